@@ -6,13 +6,14 @@
 //! 2. `ui`
 //! 3. `deploy`
 //! 4. `plan`, `hosts`, `bootstrap`, and the crate `hoist_import`
-//! 5. the crates `hoist_compose` and `hoist_engine`
+//! 5. `difference`, and the crates `hoist_compose` and `hoist_engine`
 //!
 //! A layer uses only the ones below it, except for the plain data types in `docs/architecture.md`.
 
 pub mod bootstrap;
 pub mod cli;
 pub mod deploy;
+pub mod difference;
 pub mod hosts;
 pub mod plan;
 #[cfg(test)]

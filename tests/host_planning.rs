@@ -67,7 +67,6 @@ fn situation(difference: &HostDifference) -> HostsSituation<'_> {
         held: &[],
         not_replaced: &[],
         replace: false,
-        unlisted: &[],
     }
 }
 
@@ -193,7 +192,7 @@ fn resources_are_created_before_and_removed_after_hosts() {
         resource("network", "hoist-dev", Change::Make, "not there"),
         resource("security group", "hoist-dev", Change::Change, "port 443 opens"),
     ];
-    let unready = [(host(1, "debian:12"), "its settings changed".to_owned())];
+    let unready = [(host(1, "debian:12"), "its settings changed".into())];
     let situation = HostsSituation {
         resources: &resources,
         unready: &unready,
@@ -221,7 +220,7 @@ fn changed_image_replaces_hosts_only_on_request() {
     let messages = notes(&without);
     assert_eq!(messages.len(), 1);
     assert!(
-        messages[0].message.contains("lab-1 (image debian:13 -> debian:12)")
+        messages[0].differences[0].to_string() == "image: debian:13 → debian:12"
             && messages[0].message.contains("--replace-hosts"),
         "{messages:?}"
     );
@@ -231,7 +230,7 @@ fn changed_image_replaces_hosts_only_on_request() {
     };
     assert_eq!(
         lines(&steps(&with)),
-        ["make lab-3: missing", "replace lab-1: image debian:13 -> debian:12"]
+        ["make lab-3: missing", "replace lab-1: image: debian:13 → debian:12"]
     );
     assert!(notes(&with).is_empty());
 }
@@ -280,7 +279,7 @@ fn host_with_data_is_not_removed_or_replaced() {
         ..situation
     });
     assert!(
-        later[1].message.contains("lab-1 (image debian:13 -> debian:12)"),
+        later[1].differences[0].to_string() == "image: debian:13 → debian:12",
         "{later:?}"
     );
 }

@@ -242,8 +242,8 @@ async fn removal_deletes_all_resources_and_can_be_repeated() {
         pool.provider.remove(host).await.unwrap();
         pool.provider.remove(host).await.unwrap();
     }
-    pool.provider.remove_shared(&pool.name).await.unwrap();
-    pool.provider.remove_shared(&pool.name).await.unwrap();
+    pool.provider.remove_shared(&pool.name, &drop).await.unwrap();
+    pool.provider.remove_shared(&pool.name, &drop).await.unwrap();
     assert_eq!(pool.resources(), Vec::<String>::new());
     let key = again.login.identity_file.unwrap();
     assert!(!key.exists(), "{}", key.display());

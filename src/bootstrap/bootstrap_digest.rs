@@ -7,7 +7,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use sha2::{Digest, Sha256};
 
-use super::{Api, Install, Settings, templates};
+use super::{Settings, templates};
 use crate::hosts::Host;
 
 const YEAR: u64 = 365 * 24 * 60 * 60;
@@ -25,23 +25,12 @@ pub fn bootstrap_digest(host: &Host, settings: &Settings) -> String {
 }
 
 fn bootstrap_digest_in(host: &Host, settings: &Settings, year: u64) -> String {
-    let install = match settings.install {
-        Install::Auto => "auto",
-        Install::Distro => "distro",
-        Install::DockerCe => "docker-ce",
-        Install::Never => "never",
-    };
-    let api = match settings.api {
-        Api::Tls => "tls",
-        Api::Ssh => "ssh",
-        Api::InsecureTcp => "insecure-tcp",
-    };
     // JSON keeps different inputs distinct, unlike plain concatenation.
     let inputs = serde_json::json!([
         settings.pool,
-        install,
+        settings.install.as_str(),
         settings.version,
-        api,
+        settings.api.as_str(),
         settings.port,
         settings.daemon,
         host.name,

@@ -90,6 +90,21 @@ pub enum BootstrapError {
         address: String,
         name: String,
     },
+    /// The file gives a new machine the name of one that is still in the cluster.
+    #[error("the machine at {address} cannot be host `{host}`: the machine at {holder} has that name in the cluster")]
+    NameTaken {
+        host: String,
+        address: String,
+        holder: String,
+    },
+    /// The host would have to leave the cluster and join it again, and the operator did not ask for
+    /// that. `alternative` is a way that loses nothing.
+    #[error("host `{host}` cannot return to the cluster: {reason}")]
+    MustRejoin {
+        host: String,
+        reason: String,
+        alternative: Option<String>,
+    },
     /// The cluster cannot be created, joined or changed.
     #[error("pool `{pool}`: {reason}")]
     Cluster { pool: String, reason: String },
@@ -165,10 +180,16 @@ impl BootstrapError {
             }
             BootstrapError::Engine { .. } => return None,
             BootstrapError::OtherName { .. } => {
-                "restore the order of the `ssh` list, or set the `number` of this machine in its entry: services with \
-                 local volumes are pinned to the name of their host"
+                "list the machine once, in its former group and without another `number`; to rename it, remove it from \
+                 the pool first: services with local volumes are pinned to the name of their host"
                     .to_string()
             }
+            BootstrapError::NameTaken { .. } => "remove `number` from its entry, or set a free one".to_string(),
+            BootstrapError::MustRejoin { alternative, .. } => format!(
+                "{}run `hoist hosts up --rejoin` to make it leave the cluster and join again: its replicas restart and \
+                 the labels of `hoist hosts label` are lost; its name and its named volumes stay",
+                alternative.as_ref().map(|first| format!("{first}; otherwise ")).unwrap_or_default()
+            ),
             BootstrapError::Cluster { .. } => {
                 "run `hoist hosts ls` to see the state of each host; docs/recovery.md explains how to fix it".to_string()
             }

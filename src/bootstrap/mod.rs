@@ -4,6 +4,7 @@
 //! The scripts and files that Hoist sends to hosts are the templates in `provision/`. This module
 //! does not depend on the Compose model: callers pass [`Settings`].
 
+pub mod applied_settings;
 mod bootstrap_digest;
 mod docker;
 pub mod error;
@@ -16,6 +17,7 @@ mod ready;
 mod ssh;
 mod templates;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -23,8 +25,8 @@ use std::sync::Arc;
 pub use bootstrap_digest::bootstrap_digest;
 pub use error::BootstrapError;
 pub use membership::{
-    AbsentHosts, JoinedCluster, OnHostProgress, check_name, join, known_cluster, labels_differ, leave, manager_change,
-    recovery, remove_host, restore_from, settle_managers, stored_state, usual_managers,
+    AbsentHosts, JoinOptions, JoinedCluster, OnHostProgress, check_name, join, known_cluster, label_differences, leave,
+    manager_change, nodes_over_ssh, recovery, remove_host, restore_from, settle_managers, stored_state, usual_managers,
 };
 pub use pki::certificate_store::CertificateStore;
 pub use ready::{bootstrap, prepare};
@@ -61,12 +63,35 @@ pub enum Install {
     Never,
 }
 
+impl Install {
+    /// Returns the value as in the Compose file.
+    fn as_str(self) -> &'static str {
+        match self {
+            Install::Auto => "auto",
+            Install::Distro => "distro",
+            Install::DockerCe => "docker-ce",
+            Install::Never => "never",
+        }
+    }
+}
+
 /// How clients reach the Docker API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Api {
     Tls,
     Ssh,
     InsecureTcp,
+}
+
+impl Api {
+    /// Returns the value as in the Compose file.
+    fn as_str(self) -> &'static str {
+        match self {
+            Api::Tls => "tls",
+            Api::Ssh => "ssh",
+            Api::InsecureTcp => "insecure-tcp",
+        }
+    }
 }
 
 /// Facts that a host reports about itself.
@@ -163,8 +188,8 @@ pub struct ReadyHost {
     /// With `api: ssh`, the tunnel that [`Self::engine`] uses. The engine is reachable until the
     /// tunnel is dropped.
     pub tunnel: Option<Arc<Tunnel>>,
-    /// The bootstrap digest, stored as the node label `dev.hoist.bootstrap`.
-    pub bootstrap_digest: String,
+    /// The node labels that record this bootstrap: its digest and its settings.
+    pub bootstrap_labels: BTreeMap<String, String>,
     /// Whether this run changed anything on the host.
     pub changed: bool,
     /// The directory for the sockets of further SSH connections to the host.
@@ -259,7 +284,7 @@ fn test_ready_host() -> ReadyHost {
         port: 2376,
     };
     ReadyHost {
-        bootstrap_digest: bootstrap_digest(&host, &settings),
+        bootstrap_labels: applied_settings::node_labels(&host, &settings),
         engine: Engine::new("web-1", &endpoint).unwrap(),
         host,
         facts: test_survey().facts,

@@ -347,8 +347,7 @@ mod tests {
         require_send(super::super::join(
             "dev",
             &[],
-            super::super::AbsentHosts::default(),
-            None,
+            super::super::JoinOptions::default(),
             &|_, _| (),
         ));
         require_send(crate::bootstrap::reach(host, settings, certificate_store, folder));

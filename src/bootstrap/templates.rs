@@ -46,6 +46,8 @@ pub(super) const READ_AUTHORITY: &str = include_str!("../../provision/read-autho
 
 /// Prints how recent the stored cluster state of a manager is. Variable: `root`.
 pub(super) const CLUSTER_STATE: &str = include_str!("../../provision/cluster-state.sh");
+/// Prints the id of the host's node and the nodes of its cluster. Has no variables.
+pub(super) const CLUSTER_NODES: &str = include_str!("../../provision/cluster-nodes.sh");
 /// Copies the stored cluster state. Variables: `root`, `restart`.
 pub(super) const KEEP_CLUSTER_STATE: &str = include_str!("../../provision/keep-cluster-state.sh");
 

@@ -9,6 +9,7 @@ use crate::bootstrap::recovery::NoRecovery;
 use crate::deploy::DeployError;
 use crate::deploy::error::{HostFailureCause, StepError};
 use crate::hosts::HostError;
+use crate::hosts::openstack::CloudError;
 use crate::plan::operations::in_service::Decision;
 use crate::plan::operations::volume_move::VolumeMoveError;
 use crate::ui::output::{Output, Stream};
@@ -93,10 +94,10 @@ impl CliError {
                 DeployError::NoHosts { .. } | DeployError::NotReady { .. } => 13,
                 DeployError::PoolInUse { .. } | DeployError::ServicesLeft { .. } => 14,
                 DeployError::HostsHoldData { .. } => 15,
-                DeployError::Provider(_) => 27,
+                DeployError::Provider(error) => of_provider(error),
                 DeployError::Cluster(error) => of_bootstrap(error),
                 DeployError::Hosts { failed, .. } => failed.first().map_or(27, |failure| match &failure.error {
-                    HostFailureCause::Provider(_) => 27,
+                    HostFailureCause::Provider(error) => of_provider(error),
                     HostFailureCause::Bootstrap(error) => of_bootstrap(error),
                     HostFailureCause::HoldsData { .. } | HostFailureCause::OnlyHost { .. } => 15,
                     HostFailureCause::NotEmpty { .. } => 16,
@@ -284,6 +285,13 @@ fn last_words(error: &HostError) -> Vec<String> {
     }
 }
 
+fn of_provider(error: &HostError) -> u8 {
+    match error {
+        HostError::Cloud(error) if matches!(**error, CloudError::Interrupted { .. }) => interrupt::EXIT_CODE,
+        _ => 27,
+    }
+}
+
 fn of_engine(error: &EngineError) -> u8 {
     match error {
         EngineError::Unreachable { .. }
@@ -311,8 +319,8 @@ fn of_bootstrap(error: &BootstrapError) -> u8 {
         | BootstrapError::FirstContainer { .. } => 28,
         BootstrapError::ApiOpen { .. } | BootstrapError::Certificates { .. } => 29,
         BootstrapError::Engine { source, .. } => of_engine(source),
-        BootstrapError::OtherName { .. } => 12,
-        BootstrapError::Cluster { .. } => 37,
+        BootstrapError::OtherName { .. } | BootstrapError::NameTaken { .. } => 12,
+        BootstrapError::Cluster { .. } | BootstrapError::MustRejoin { .. } => 37,
     }
 }
 

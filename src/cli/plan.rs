@@ -8,7 +8,7 @@ use super::project;
 use super::settings::Settings;
 use crate::deploy;
 use crate::plan::resources::images::ImageOptions;
-use crate::plan::{Intent, UpOptions};
+use crate::plan::{Intent, Plan, UpOptions};
 use crate::ui::output::Output;
 use crate::ui::plan as shown;
 use hoist_compose::Project;
@@ -47,11 +47,13 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
         ..UpOptions::default()
     };
     let operator = settings.read_only_operator(output);
-    let plan = deploy::commands::up::plan(&project, &operator, &Intent::Apply(options)).await?;
-    output.data(&match arguments.format {
-        TextFormat::Json => shown::render_json(&plan),
-        TextFormat::Text => shown::render(&plan),
-    });
+    let print = |plan: &Plan| {
+        output.data(&match arguments.format {
+            TextFormat::Json => shown::render_json(plan),
+            TextFormat::Text => shown::render(plan),
+        })
+    };
+    print(&deploy::commands::up::plan(&project, &operator, &Intent::Apply(options), print).await?);
     Ok(())
 }
 
@@ -63,7 +65,7 @@ pub(super) async fn show(
     output: &Output,
 ) -> Result<(), CliError> {
     let operator = settings.read_only_operator(output);
-    let plan = deploy::commands::up::plan(project, &operator, &Intent::Apply(options)).await?;
-    output.data(&shown::render(&plan));
+    let print = |plan: &Plan| output.data(&shown::render(plan));
+    print(&deploy::commands::up::plan(project, &operator, &Intent::Apply(options), print).await?);
     Ok(())
 }

@@ -71,7 +71,7 @@ pub struct UpArguments {
     /// Remove services of this project that are not in the Compose files
     #[arg(long)]
     remove_orphans: bool,
-    /// Replace hosts whose image or flavor changed in the file, one at a time, drained first
+    /// Replace hosts whose image or other creation settings changed, one at a time, drained first
     #[arg(long)]
     replace_hosts: bool,
     /// Restart engines with changed settings all at once instead of one host at a time
@@ -143,6 +143,7 @@ impl UpArguments {
             remove_orphans: self.remove_orphans,
             replace_hosts: self.replace_hosts,
             all_at_once: self.all_at_once,
+            rejoin: false,
             in_service: self.in_service(),
         }
     }

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use indexmap::IndexMap;
 
 use super::{Host, HostRequest, ProviderKind};
-use hoist_compose::model::{CloudName, GroupProvider, HostGroup, Pool};
+use crate::difference::{Consequence, Difference, Reason};
+use hoist_compose::model::{GroupProvider, HostGroup, Pool};
 
 /// The difference between the hosts that exist and those that a file requests.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -21,9 +22,10 @@ pub struct HostDifference {
     /// Hosts of this file's groups, in the file's order and with the file's current labels. They
     /// are followed by hosts of groups that only other projects of the pool define.
     pub keep: Vec<Host>,
-    /// Hosts beyond their group's count, and hosts of a group whose provider has changed.
+    /// Hosts beyond their group's count or no longer in its list, and hosts of a group whose provider
+    /// has changed.
     pub remove: Vec<Host>,
-    /// Hosts of [`Self::keep`] whose image or flavor differs from the file.
+    /// Hosts of [`Self::keep`] whose creation settings differ from the file.
     pub replace: Vec<Replacement>,
 }
 
@@ -33,8 +35,8 @@ pub struct Replacement {
     pub host: Host,
     /// The request for the new host, with the same name.
     pub request: HostRequest,
-    /// The difference, such as `image debian:12 -> debian:13`.
-    pub why: String,
+    /// The differences, such as `image: debian:12 → debian:13`.
+    pub why: Reason,
 }
 
 impl ProviderKind {
@@ -69,37 +71,31 @@ pub fn shape(settings: &GroupProvider) -> BTreeMap<String, String> {
         GroupProvider::Local(local) => [("image".to_owned(), local.image.clone())].into(),
         // Hoist does not create these machines, so it cannot replace them.
         GroupProvider::Ssh(_) => BTreeMap::new(),
-        GroupProvider::Openstack(cloud) => {
-            let named = |key: &str, name: &Option<CloudName>| Some((key.to_owned(), name.as_ref()?.text.clone()));
-            [named("image", &cloud.image), named("flavor", &cloud.flavor)]
-                .into_iter()
-                .flatten()
-                .collect()
-        }
+        GroupProvider::Openstack(cloud) => super::openstack::creation_settings(cloud),
     }
 }
 
 /// Describes how the host differs from its group's settings; `None` if nothing differs or the
 /// host's properties are unknown.
-fn differs(host: &Host, settings: &GroupProvider) -> Option<String> {
-    let differences: Vec<String> = shape(settings)
-        .into_iter()
-        .filter_map(|(key, wanted)| {
-            let made = host.shape.get(&key)?;
-            (*made != wanted).then(|| format!("{key} {made} -> {wanted}"))
-        })
-        .collect();
-    (!differences.is_empty()).then(|| differences.join(", "))
+fn differs(host: &Host, settings: &GroupProvider) -> Option<Reason> {
+    let wanted = shape(settings);
+    let compared = host.shape.iter().filter_map(|(key, old)| match wanted.get(key) {
+        Some(new) => Difference::between(key, old, new, Consequence::NeedsConsent),
+        None => Some(Difference::hidden(key, Consequence::NeedsConsent)),
+    });
+    let differences: Vec<Difference> = compared.collect();
+    (!differences.is_empty()).then(|| differences.into())
 }
 
 /// Returns the number in a host's name; `None` if [`host_name`] would not create that name.
 pub fn host_number(host: &Host) -> Option<u32> {
-    host.name
-        .strip_prefix(&host.group)?
-        .strip_prefix('-')?
-        .parse()
-        .ok()
-        .filter(|number| host_name(&host.group, *number) == host.name)
+    number_in(&host.group, &host.name)
+}
+
+/// Does the same as [`host_number`] for the name of a host in this group.
+pub fn number_in(group: &str, name: &str) -> Option<u32> {
+    let number = name.strip_prefix(group)?.strip_prefix('-')?.parse().ok()?;
+    (host_name(group, number) == name).then_some(number)
 }
 
 /// Sorts hosts by group and then by number: `web-2` before `web-10`.
@@ -178,7 +174,7 @@ pub fn difference(groups: &IndexMap<String, HostGroup>, pool: &Pool, existing: &
 fn numbers(group: &HostGroup, existing: &[Host]) -> BTreeSet<u32> {
     let count = usize::try_from(group.count).unwrap_or(usize::MAX);
     let there: BTreeSet<u32> = (existing.iter())
-        .filter(|host| is_of(host, group))
+        .filter(|host| is_of(host, group) && is_listed(host, group))
         .filter_map(host_number)
         .filter(|number| *number > 0)
         .collect();
@@ -190,6 +186,17 @@ fn numbers(group: &HostGroup, existing: &[Host]) -> BTreeSet<u32> {
         numbers.insert(free);
     }
     numbers
+}
+
+/// Returns whether the file still has the machine of a host. Only `ssh` groups list machines.
+pub fn is_listed(host: &Host, group: &HostGroup) -> bool {
+    let GroupProvider::Ssh(entries) = &group.provider else {
+        return true;
+    };
+    host.running
+        && entries
+            .iter()
+            .any(|entry| entry.host == host.login.address && entry.port == host.login.port)
 }
 
 fn is_of(host: &Host, group: &HostGroup) -> bool {
@@ -297,7 +304,7 @@ mod tests {
         };
         assert_eq!(replacement.host.name, "web-1");
         assert_eq!(replacement.request.name, "web-1");
-        assert_eq!(replacement.why, "image debian:13 -> debian:12");
+        assert_eq!(replacement.why.text, "image: debian:13 → debian:12");
     }
 
     #[test]

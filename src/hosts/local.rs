@@ -26,7 +26,10 @@ use tokio::sync::Mutex;
 
 use super::groups::sort_hosts;
 use super::key_pair::KeyPair;
-use super::{Host, HostError, HostRequest, MakeProgress, OnProgress, Provider, ProviderKind, ResourceChange};
+use super::{
+    Host, HostChanges, HostError, HostRequest, MakeProgress, OnChange, OnProgress, Provider, ProviderKind,
+    ResourceChange,
+};
 use addresses::Addresses;
 use container::{ADDRESS, AUTHORIZED_KEYS, HOST_KEY_FILE, LOGIN_USER_ID, Making, Privilege};
 use hoist_compose::model::GroupProvider;
@@ -329,8 +332,10 @@ impl LocalProvider {
         Ok(())
     }
 
-    async fn remove_pool(&self, pool: &str) -> Result<(), HostError> {
+    async fn remove_pool(&self, pool: &str, done: OnChange<'_>) -> Result<(), HostError> {
         self.addresses.forget_pool(pool).await;
+        let network = network::find(&self.engine, pool).await;
+        let network = network.map_err(|source| pool_failed(pool, "finding its network", source))?;
         // Remove what an interrupted run has left. The engine may still be processing requests of
         // that run, so retry.
         let emptied = retry(RetryPolicy::default(), EngineError::is_in_use, || async {
@@ -342,11 +347,15 @@ impl LocalProvider {
         emptied
             .await
             .map_err(|source| pool_failed(pool, "removing its network", source))?;
+        if network.is_some() {
+            done(ResourceChange::removed_with_pool("network", &network::name(pool)));
+        }
         // Remove the volumes of containers that were removed by hand.
         let failed = |source| pool_failed(pool, "removing its volumes", source);
         let left = self.engine.volumes(&[&label(POOL, pool), HOST]).await.map_err(failed)?;
         for volume in left {
             unless_missing(self.engine.remove_volume(&volume.name, true).await).map_err(failed)?;
+            done(ResourceChange::removed_with_pool("volume", &volume.name));
         }
         keys::remove_client_key(&keys::client_key_file(&self.state, pool))
     }
@@ -414,15 +423,9 @@ impl Provider for LocalProvider {
     fn resources<'a>(
         &'a self,
         pool: &'a str,
-        make: &'a [HostRequest],
-        _remove: &'a [Host],
+        hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        resources::missing(&self.engine, &self.state, pool, make).boxed()
-    }
-
-    /// Does nothing: network, key and image are created with the first host and never change.
-    fn make_shared<'a>(&'a self, _pool: &'a str) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        ready(Ok(Vec::new())).boxed()
+        resources::missing(&self.engine, &self.state, pool, hosts).boxed()
     }
 
     fn make<'a>(
@@ -442,7 +445,7 @@ impl Provider for LocalProvider {
         ready(Ok(0)).boxed()
     }
 
-    fn remove_shared<'a>(&'a self, pool: &'a str) -> BoxFuture<'a, Result<(), HostError>> {
-        self.remove_pool(pool).boxed()
+    fn remove_shared<'a>(&'a self, pool: &'a str, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
+        self.remove_pool(pool, done).boxed()
     }
 }

@@ -23,7 +23,7 @@ pub use groups::{HostDifference, Replacement, difference};
 pub use local::LocalProvider;
 pub use openstack::OpenstackProvider;
 pub use providers::Providers;
-pub use resources::{Change, ResourceChange};
+pub use resources::{Change, HostChanges, OnChange, ResourceChange};
 pub use ssh::{SshProvider, UnknownHostKeys};
 
 /// One machine of a pool.
@@ -44,10 +44,12 @@ pub struct Host {
     /// The group's labels. Placement constraints can use them as `node.labels.KEY`.
     pub labels: BTreeMap<String, String>,
     /// The properties that the machine was created with and that cannot change (`image`, `flavor`),
-    /// as written in the file. Has the same keys as the result of [`groups::shape`] for the group.
-    /// A missing key means that the value is unknown, so it is not compared.
+    /// as written in the file; empty if the file did not set them. They are compared with the result
+    /// of [`groups::shape`] for the group. A missing key is not compared. A key that only this map
+    /// has names a file whose content has changed (`user_data`).
     pub shape: BTreeMap<String, String>,
-    /// Whether the machine is running, according to the provider. Always true for `ssh` hosts.
+    /// Whether the machine is running, according to the provider. Always true for `ssh` hosts that the
+    /// file lists.
     pub running: bool,
 }
 
@@ -127,21 +129,27 @@ pub trait Provider: Send + Sync {
     /// Returns the resources to create, change and remove besides the hosts themselves, for display
     /// in the plan. Changes nothing.
     ///
-    /// This covers shared resources (network, rules, keys) and those of single hosts in `make` and
-    /// `remove` (ports, addresses, disks). The result is empty if everything matches the file.
+    /// This covers shared resources (network, rules, keys) and those of single hosts (ports,
+    /// addresses). The result is empty if everything matches the file. Fails if one of the changes
+    /// is known to be impossible.
     fn resources<'a>(
         &'a self,
         pool: &'a str,
-        make: &'a [HostRequest],
-        remove: &'a [Host],
+        hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>>;
 
-    /// Updates the shared resources that can differ from the file while all hosts are correct, such
-    /// as security group rules. Returns the completed changes.
+    /// Returns the same as [`Self::resources`], and makes the changes that need not wait for a host
+    /// to be created or removed. By default, all of them wait.
     ///
-    /// Each `up` calls this once at the start, before it creates any host. Read-only commands do
-    /// not call it. Resources that only new hosts need can wait for [`Self::make`].
-    fn make_shared<'a>(&'a self, pool: &'a str) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>>;
+    /// Each `up` calls this before it creates any host, and again after it has removed hosts.
+    fn update_resources<'a>(
+        &'a self,
+        pool: &'a str,
+        hosts: &'a HostChanges,
+        _done: OnChange<'a>,
+    ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
+        self.resources(pool, hosts)
+    }
 
     /// Creates one host, or reuses what an interrupted run has left of it. Callers may create
     /// several hosts in parallel.
@@ -152,10 +160,16 @@ pub trait Provider: Send + Sync {
     /// exists is no error. A replacement can then use the same name.
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>>;
 
+    /// Removes the machine of a host that [`Self::make`] creates again. The host keeps its addresses
+    /// if the provider can reserve them.
+    fn remove_machine<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
+        self.remove(host)
+    }
+
     /// Closes the ports that were opened on the pool's hosts for a deleted project. Returns the
     /// number of removed rules.
     fn withdraw<'a>(&'a self, project: &'a str) -> BoxFuture<'a, Result<usize, HostError>>;
 
     /// Removes the shared resources after the pool's last host was removed.
-    fn remove_shared<'a>(&'a self, pool: &'a str) -> BoxFuture<'a, Result<(), HostError>>;
+    fn remove_shared<'a>(&'a self, pool: &'a str, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>>;
 }

@@ -1,36 +1,42 @@
 //! The `openstack` provider: hosts are servers in a cloud. It also manages the network, rules and
 //! keys that they share.
 //!
-//! An ownership mark identifies all resources of a pool (see `openstack/mark.rs`), so this machine
-//! stores nothing about the cloud. Hoist logs in with the first call that needs it. A file can
-//! therefore be read and checked without access to the cloud.
+//! An ownership mark identifies all resources of a pool (see `openstack/mark.rs`), so there is no
+//! state file. Hoist logs in with the first call that needs it. A file can therefore be read and
+//! checked without access to the cloud.
 //!
-//! The provider uses `openstack_sdk` for the login, the service catalog and token renewal. It
-//! defines the API calls itself (`openstack/request.rs`), because the SDK's thousand generated
-//! calls would double the build time.
+//! The provider uses `openstack_sdk` for the login. It defines the API calls itself
+//! (`openstack/request.rs`), because the SDK's thousand generated calls would double the build time.
 
+mod apply;
+mod caller;
+mod change;
 mod cloud_spec;
 mod configuration;
 mod difference;
 mod error;
 mod group_inputs;
+mod location;
 mod login_key;
+mod lookup;
 mod mark;
 mod observed;
+mod quota;
 mod removal;
 mod request;
 mod resource_creator;
 mod rules;
 mod server_body;
+mod server_settings;
 mod servers;
 mod session;
-mod shared;
 mod survey;
 mod user_data;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -38,21 +44,27 @@ use tokio::sync::{Mutex, OnceCell};
 
 use super::groups::sort_hosts;
 use super::{
-    Host, HostError, HostKey, HostRequest, Login, MakeProgress, OnProgress, Provider, ProviderKind, ResourceChange,
+    Host, HostChanges, HostError, HostKey, HostRequest, Login, MakeProgress, OnChange, OnProgress, Provider,
+    ProviderKind, ResourceChange,
 };
+pub use caller::Caller;
+use change::CloudChange;
 pub use cloud_spec::Asked;
 use cloud_spec::CloudSpec;
 pub use cloud_spec::Published;
 pub use configuration::CloudInputs;
-use difference::CloudChange;
+use difference::CloudDifference;
 pub use error::CloudError;
+use group_inputs::GroupInputs;
 use hoist_compose::model::GroupProvider;
+use location::LocationRecord;
 use login_key::{identity_file, login_key};
 use observed::{Observed, Server};
+use quota::Demand;
 use resource_creator::ResourceCreator;
 use server_body::ServerInputs;
+pub(super) use server_settings::creation_settings;
 use session::Session;
-use shared::Shared;
 use watch::Watch;
 
 /// The servers of one pool in one cloud.
@@ -65,8 +77,37 @@ pub struct OpenstackProvider {
     /// The last list of servers. Queries of shared resources reuse it.
     listed: Mutex<Vec<Server>>,
     watch: Watch,
-    shared: OnceCell<Shared>,
-    server_inputs: OnceCell<ServerInputs>,
+    caller: Caller,
+    location: LocationRecord,
+    /// What the last update of the resources has prepared for new servers.
+    server_inputs: Mutex<Option<Arc<ServerInputs>>>,
+}
+
+/// The checked changes of one run.
+struct CloudPlan {
+    there: Observed,
+    difference: CloudDifference,
+    group_inputs: BTreeMap<String, GroupInputs>,
+    keypair: Option<String>,
+}
+
+impl CloudPlan {
+    fn shown(&self) -> Vec<ResourceChange> {
+        self.difference.all().map(CloudChange::shown).collect()
+    }
+
+    /// Returns whether ports or floating IPs of existing servers change.
+    fn changes_addresses(&self) -> bool {
+        let existing = self
+            .difference
+            .hosts
+            .iter()
+            .filter(|(host, _)| Server::of_host(&self.there.servers, host).is_some());
+        let mut changes = existing
+            .flat_map(|(_, changes)| changes)
+            .chain(&self.difference.detached);
+        changes.any(|change| change.shown().kind != "server")
+    }
 }
 
 impl OpenstackProvider {
@@ -75,16 +116,30 @@ impl OpenstackProvider {
     /// # Errors
     ///
     /// The file's settings are incomplete or contradict each other.
-    pub fn new(asked: Asked<'_>, inputs: CloudInputs) -> Result<Option<OpenstackProvider>, CloudError> {
-        let cloud_spec = cloud_spec::read(asked)?;
-        Ok(cloud_spec.map(|cloud_spec| OpenstackProvider {
+    pub fn new(
+        asked: Asked<'_>,
+        inputs: CloudInputs,
+        caller: Caller,
+        state: &Path,
+    ) -> Result<Option<OpenstackProvider>, CloudError> {
+        let Some(mut cloud_spec) = cloud_spec::read(asked)? else {
+            return Ok(None);
+        };
+        for (group, settings) in &cloud_spec.groups {
+            // Commands such as `ps` and `down` work without the file.
+            if let Ok(Some(content)) = group_inputs::read_user_data(settings) {
+                cloud_spec.user_data.insert(group.clone(), mark::short_digest(content));
+            }
+        }
+        Ok(Some(OpenstackProvider {
+            location: LocationRecord::new(state, &cloud_spec.pool),
             cloud_spec,
             inputs,
+            caller,
             creator: OnceCell::new(),
             listed: Mutex::default(),
             watch: Watch::default(),
-            shared: OnceCell::new(),
-            server_inputs: OnceCell::new(),
+            server_inputs: Mutex::default(),
         }))
     }
 
@@ -93,7 +148,7 @@ impl OpenstackProvider {
             .get_or_try_init(|| async {
                 let access = self.inputs.access(self.cloud_spec.first())?;
                 Ok(ResourceCreator::new(
-                    Session::open(&access).await?,
+                    Session::open(&access, self.caller.clone()).await?,
                     &self.cloud_spec.pool,
                 ))
             })
@@ -110,6 +165,9 @@ impl OpenstackProvider {
     async fn list_hosts(&self) -> Result<Vec<Host>, CloudError> {
         let creator = self.creator().await?;
         let servers = survey::servers(&creator.session, &self.cloud_spec.pool).await?;
+        if servers.is_empty() {
+            self.location.check(&location::of(&creator.session)?)?;
+        }
         let mut names: Vec<&str> = servers
             .iter()
             .filter_map(|server| Some(server.metadata.get(mark::HOST)?.as_str()))
@@ -126,12 +184,14 @@ impl OpenstackProvider {
     /// Converts a server to a host; `None` if Hoist did not create the server for this pool.
     fn host_of(&self, server: &Server) -> Option<Host> {
         let said = |key: &str| server.metadata.get(key).cloned();
-        let fixed = server.fixed_address(self.cloud_spec.ip_version());
+        // A server that has lost its port gets its former address back.
+        let fixed = server
+            .fixed_address(self.cloud_spec.ip_version())
+            .or(server.recorded(mark::ADDRESS));
         let reached = match self.cloud_spec.ip_version() {
             6 => fixed,
             _ => server.floating_address().or(fixed),
         };
-        let shape = [("image", mark::IMAGE), ("flavor", mark::FLAVOR)];
         Some(Host {
             name: said(mark::HOST)?,
             group: said(mark::GROUP)?,
@@ -151,97 +211,69 @@ impl OpenstackProvider {
             labels: said(mark::LABELS)
                 .and_then(|json| serde_json::from_str(&json).ok())
                 .unwrap_or_default(),
-            shape: shape
-                .into_iter()
-                .filter_map(|(key, mark)| Some((key.to_owned(), said(mark).filter(|value| !value.is_empty())?)))
-                .collect(),
+            shape: server_settings::outdated(&self.cloud_spec, &said(mark::GROUP)?, server),
             running: server.is_running() && reached.is_some(),
         })
     }
 
-    async fn observe(&self, making: bool) -> Result<Observed, CloudError> {
-        let creator = self.creator().await?;
+    async fn observe(&self) -> Result<Observed, CloudError> {
         let listed = self.listed.lock().await.clone();
-        survey::shared(&creator.session, &self.cloud_spec, listed, making).await
+        Box::pin(survey::resources(&self.creator().await?.session, listed)).await
     }
 
-    async fn changes(&self, make: &[HostRequest], remove: &[Host]) -> Result<Vec<CloudChange>, CloudError> {
-        let make: Vec<&HostRequest> = make.iter().filter(|request| is_openstack(request)).collect();
-        let remove: Vec<&Host> = remove
-            .iter()
-            .filter(|host| host.provider == ProviderKind::Openstack)
-            .collect();
-        let there = self.observe(!make.is_empty()).await?;
-        let mut changes = difference::shared(&self.cloud_spec, &there)?;
-        let key = match make.is_empty() {
-            true => None,
-            false => Some(login_key(self.cloud_spec.first(), &self.cloud_spec.pool, &self.home())?),
-        };
-        let imported = key.filter(|key| key.public.is_some()).map(|key| key.name);
-        changes.extend(difference::of_hosts(
-            &self.cloud_spec,
-            &there,
-            &make,
-            &remove,
-            imported.as_deref(),
-        )?);
-        let mut groups: Vec<&String> = make.iter().map(|request| &request.group).collect();
-        groups.dedup();
-        for group in groups {
-            // Report missing images, flavors and groups before anything is created.
-            group_inputs::find(&self.creator().await?.session, &self.cloud_spec, group, &there).await?;
+    /// Compares the cloud with the file, and checks everything that can be known before a change.
+    async fn plan(&self, hosts: &HostChanges) -> Result<CloudPlan, CloudError> {
+        let (cloud_spec, session) = (&self.cloud_spec, &self.creator().await?.session);
+        // Without the file, a changed `user_data` would go unnoticed.
+        cloud_spec
+            .groups
+            .values()
+            .try_for_each(|settings| group_inputs::read_user_data(settings).map(drop))?;
+        let there = self.observe().await?;
+        let new = difference::new_servers(cloud_spec, &there, hosts);
+        let key = (!new.is_empty()).then(|| login_key(cloud_spec.first(), &cloud_spec.pool, &self.home()));
+        let key = key.transpose()?;
+        let difference = difference::compare(cloud_spec, &there, hosts, key.as_ref())?;
+        let mut demand = Demand::of(&difference);
+        let mut group_inputs = BTreeMap::new();
+        for request in new {
+            let group = &request.group;
+            if !group_inputs.contains_key(group) {
+                group_inputs.insert(group.clone(), group_inputs::find(session, cloud_spec, group).await?);
+            }
+            demand.add_server(&group_inputs[group], Server::of_host(&there.servers, &request.name));
         }
-        Ok(changes)
+        demand.check(session).await?;
+        Ok(CloudPlan {
+            there,
+            difference,
+            group_inputs,
+            keypair: key.map(|key| key.name),
+        })
     }
 
-    /// Updates the shared resources to match the file, once per run. Returns their ids and the
-    /// changes of this call.
-    async fn bring_shared(&self) -> Result<(&Shared, Vec<CloudChange>), CloudError> {
-        let mut done = Vec::new();
-        let shared = self
-            .shared
-            .get_or_try_init(|| async {
-                let there = self.observe(false).await?;
-                let changes = difference::shared(&self.cloud_spec, &there)?;
-                shared::tag_rest(self.creator().await?, &there).await?;
-                let shared = shared::apply(self.creator().await?, &self.cloud_spec, &there, &changes).await?;
-                done = changes;
-                Ok::<_, CloudError>(shared)
-            })
+    async fn update(&self, hosts: &HostChanges, done: OnChange<'_>) -> Result<Vec<ResourceChange>, CloudError> {
+        let creator = self.creator().await?;
+        let plan = self.plan(hosts).await?;
+        self.location.store(&location::of(&creator.session)?)?;
+        let references = apply::apply(creator, &self.cloud_spec, &plan.there, &plan.difference, done).await?;
+        if plan.changes_addresses() {
+            servers::wait_for_addresses(
+                creator,
+                &self.watch,
+                &self.observe().await?,
+                self.cloud_spec.first().timeout,
+            )
             .await?;
-        Ok((shared, done))
-    }
-
-    /// Returns the inputs that all new servers of this run share.
-    async fn server_inputs(&self, progress: OnProgress<'_>) -> Result<&ServerInputs, CloudError> {
-        self.server_inputs
-            .get_or_try_init(|| async {
-                progress(MakeProgress::Preparing("network, rules, keys".into()));
-                let (shared, _) = self.bring_shared().await?;
-                let creator = self.creator().await?;
-                let there = self.observe(true).await?;
-                shared::tag_rest(creator, &there).await?;
-                let key = login_key(self.cloud_spec.first(), &self.cloud_spec.pool, &self.home())?;
-                if let Some(public) = &key.public
-                    && !there.keypairs.contains(&key.name)
-                {
-                    shared::import_key(creator, &key.name, public).await?;
-                }
-                let mut group_inputs = BTreeMap::new();
-                for group in self.cloud_spec.groups.keys() {
-                    let found = group_inputs::find(&creator.session, &self.cloud_spec, group, &there).await?;
-                    group_inputs.insert(group.clone(), found);
-                }
-                Ok(ServerInputs {
-                    cloud_spec: self.cloud_spec.clone(),
-                    shared: shared.clone(),
-                    there,
-                    group_inputs,
-                    keypair: key.name,
-                    server_groups: Mutex::default(),
-                })
-            })
-            .await
+        }
+        let shown = plan.shown();
+        *self.server_inputs.lock().await = Some(Arc::new(ServerInputs {
+            cloud_spec: self.cloud_spec.clone(),
+            references,
+            group_inputs: plan.group_inputs,
+            keypair: plan.keypair,
+        }));
+        Ok(shown)
     }
 
     async fn make_host(&self, request: &HostRequest, progress: OnProgress<'_>) -> Result<Host, HostError> {
@@ -251,10 +283,11 @@ impl OpenstackProvider {
                 provider: ProviderKind::of(&request.settings).as_str(),
             });
         }
-        let server_inputs = self.server_inputs(progress).await?;
+        let server_inputs = self.server_inputs.lock().await.clone();
+        let server_inputs = server_inputs.ok_or_else(|| server_body::unplanned(request))?;
         progress(MakeProgress::Creating);
         let booting = || progress(MakeProgress::Booting);
-        let server = servers::make(self.creator().await?, server_inputs, &self.watch, request, booting).await?;
+        let server = servers::make(self.creator().await?, &server_inputs, &self.watch, request, booting).await?;
         let host = self.host_of(&server).ok_or_else(|| CloudError::Answer {
             action: format!("create server `{}`", server.name),
             reason: "the server lacks the metadata that it was created with".into(),
@@ -267,8 +300,8 @@ impl OpenstackProvider {
 
     async fn withdraw(&self, project: &str) -> Result<usize, CloudError> {
         let creator = self.creator().await?;
-        let there = self.observe(false).await?;
-        shared::withdraw(creator, &there.security_groups, project).await
+        let there = self.observe().await?;
+        apply::withdraw(creator, &there.security_groups, project).await
     }
 }
 
@@ -288,22 +321,18 @@ impl Provider for OpenstackProvider {
     fn resources<'a>(
         &'a self,
         _pool: &'a str,
-        make: &'a [HostRequest],
-        remove: &'a [Host],
+        hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        async {
-            Ok(self
-                .changes(make, remove)
-                .await?
-                .iter()
-                .map(CloudChange::shown)
-                .collect())
-        }
-        .boxed()
+        async { Ok(self.plan(hosts).await?.shown()) }.boxed()
     }
 
-    fn make_shared<'a>(&'a self, _pool: &'a str) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        async { Ok(self.bring_shared().await?.1.iter().map(CloudChange::shown).collect()) }.boxed()
+    fn update_resources<'a>(
+        &'a self,
+        _pool: &'a str,
+        hosts: &'a HostChanges,
+        done: OnChange<'a>,
+    ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
+        async move { Ok(self.update(hosts, done).await?) }.boxed()
     }
 
     fn make<'a>(
@@ -315,11 +344,19 @@ impl Provider for OpenstackProvider {
     }
 
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
-        async { Ok(removal::host(self.creator().await?, &self.watch, &host.name, &host.id).await?) }.boxed()
+        async { Ok(removal::host(self.creator().await?, &self.watch, host).await?) }.boxed()
     }
 
-    fn remove_shared<'a>(&'a self, _pool: &'a str) -> BoxFuture<'a, Result<(), HostError>> {
-        async { Ok(removal::pool(self.creator().await?, &self.watch, self.cloud_spec.groups.keys()).await?) }.boxed()
+    fn remove_machine<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
+        async { Ok(removal::server(self.creator().await?, &self.watch, host).await?) }.boxed()
+    }
+
+    fn remove_shared<'a>(&'a self, _pool: &'a str, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
+        let removing = async move {
+            removal::pool(self.creator().await?, &self.watch, &self.cloud_spec, done).await?;
+            Ok(self.location.store("")?)
+        };
+        removing.boxed()
     }
 
     fn withdraw<'a>(&'a self, project: &'a str) -> BoxFuture<'a, Result<usize, HostError>> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::groups::sort_hosts;
 use super::local::LocalProvider;
-use super::openstack::{Asked, CloudInputs, OpenstackProvider};
+use super::openstack::{Asked, Caller, CloudInputs, OpenstackProvider};
 use super::ssh::{SshProvider, UnknownHostKeys};
 use super::{Host, HostError, Provider, ProviderKind};
 use hoist_compose::model::HostGroup;
@@ -26,6 +26,7 @@ pub struct Machine<'a> {
     pub state: &'a Path,
     pub unknown_host_keys: UnknownHostKeys,
     pub clouds: &'a CloudInputs,
+    pub caller: &'a Caller,
 }
 
 impl Providers {
@@ -48,15 +49,29 @@ impl Providers {
             by_kind.push(Arc::new(LocalProvider::new(engine, machine.state.to_owned())));
         }
         if has(ProviderKind::Ssh) {
-            by_kind.push(Arc::new(SshProvider::new(groups, pool, machine.unknown_host_keys)));
+            by_kind.push(Arc::new(SshProvider::new(groups, pool, machine.unknown_host_keys, &[])));
         }
-        if let Some(openstack) = OpenstackProvider::new(asked, machine.clouds.clone())? {
+        if let Some(openstack) =
+            OpenstackProvider::new(asked, machine.clouds.clone(), machine.caller.clone(), machine.state)?
+        {
             by_kind.push(Arc::new(openstack));
         }
         Ok(Providers {
             pool: pool.name.clone(),
             by_kind,
         })
+    }
+
+    /// Returns the same providers with another one for `ssh` groups, if the file has such groups.
+    pub fn with_ssh(&self, ssh: SshProvider) -> Providers {
+        let ssh: Arc<dyn Provider> = Arc::new(ssh);
+        let chosen = self
+            .all()
+            .map(|provider| if provider.kind() == ssh.kind() { &ssh } else { provider });
+        Providers {
+            pool: self.pool.clone(),
+            by_kind: chosen.cloned().collect(),
+        }
     }
 
     /// Returns the provider of a group.
@@ -126,6 +141,7 @@ mod tests {
             state: Path::new("."),
             unknown_host_keys: UnknownHostKeys::Refuse,
             clouds: &CloudInputs::default(),
+            caller: &Caller::default(),
         };
         (Providers::new(asked, machine, || panic!("no group is local")), group)
     }

@@ -3,6 +3,25 @@
 //!
 //! Plain data: providers return it, and `plan` turns it into steps.
 
+use super::{Host, HostRequest};
+use crate::difference::Reason;
+
+/// The reason for removing a resource together with its pool.
+pub(super) const NO_HOSTS: &str = "the pool has no hosts";
+
+/// The hosts that one run creates, replaces and removes.
+#[derive(Debug, Clone, Default)]
+pub struct HostChanges {
+    /// Hosts to create or to start.
+    pub make: Vec<HostRequest>,
+    /// Existing hosts that get a new machine.
+    pub replace: Vec<HostRequest>,
+    pub remove: Vec<Host>,
+}
+
+/// Receives each change of a resource when it is complete.
+pub type OnChange<'a> = &'a (dyn Fn(ResourceChange) + Send + Sync);
+
 /// One resource to create, change or remove.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResourceChange {
@@ -13,7 +32,19 @@ pub struct ResourceChange {
     pub name: String,
     pub change: Change,
     /// A short reason, such as what is missing or different.
-    pub why: String,
+    pub why: Reason,
+}
+
+impl ResourceChange {
+    /// Returns the removal of a resource together with its pool.
+    pub(super) fn removed_with_pool(kind: &'static str, name: &str) -> ResourceChange {
+        ResourceChange {
+            kind,
+            name: name.to_owned(),
+            change: Change::Remove,
+            why: NO_HOSTS.into(),
+        }
+    }
 }
 
 /// The action on a resource.

@@ -2,6 +2,8 @@
 //!
 //! It never creates, changes or removes a machine, and never connects to one; `bootstrap` does.
 
+mod known_machine;
+
 use std::collections::BTreeMap;
 
 use futures_util::FutureExt;
@@ -10,9 +12,11 @@ use indexmap::IndexMap;
 
 use super::groups::host_name;
 use super::{
-    Host, HostError, HostKey, HostRequest, Login, MakeProgress, OnProgress, Provider, ProviderKind, ResourceChange,
+    Host, HostChanges, HostError, HostKey, HostRequest, Login, MakeProgress, OnChange, OnProgress, Provider,
+    ProviderKind, ResourceChange,
 };
 use hoist_compose::model::{GroupProvider, HostGroup, Pool, SshHost};
+pub use known_machine::KnownMachine;
 
 /// How to handle a machine whose host key is neither in the file nor in `known_hosts`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -30,20 +34,38 @@ pub struct SshProvider {
 }
 
 impl SshProvider {
-    pub fn new(groups: &IndexMap<String, HostGroup>, pool: &Pool, unknown: UnknownHostKeys) -> SshProvider {
+    /// Creates the provider. Machines that are `known` keep their names, and stay hosts of the pool
+    /// even if their group no longer lists them.
+    pub fn new(
+        groups: &IndexMap<String, HostGroup>,
+        pool: &Pool,
+        unknown: UnknownHostKeys,
+        known: &[KnownMachine],
+    ) -> SshProvider {
         let mut hosts = Vec::new();
         for group in groups.values() {
-            if let GroupProvider::Ssh(machines) = &group.provider {
-                hosts.extend(machines.iter().map(|machine| {
-                    host(
-                        &host_name(&group.name, machine.number),
-                        &group.name,
-                        &pool.name,
-                        &group.labels,
-                        machine,
-                        unknown,
-                    )
-                }));
+            let GroupProvider::Ssh(entries) = &group.provider else {
+                continue;
+            };
+            let host = |number, entry: &SshHost| {
+                host(
+                    &host_name(&group.name, number),
+                    &group.name,
+                    &pool.name,
+                    &group.labels,
+                    entry,
+                    unknown,
+                )
+            };
+            let known: Vec<&KnownMachine> = known.iter().filter(|machine| machine.group == group.name).collect();
+            let numbers = known_machine::numbers(entries, &known);
+            hosts.extend(numbers.iter().zip(entries).map(|(number, entry)| host(*number, entry)));
+            for machine in known.iter().filter(|machine| !numbers.contains(&machine.number)) {
+                let lost_address = entries.iter().any(|entry| machine.is_at(&entry.host, entry.port));
+                hosts.push(Host {
+                    running: !machine.down && !lost_address,
+                    ..host(machine.number, &machine.entry(entries.first()))
+                });
             }
         }
         SshProvider { hosts }
@@ -108,13 +130,8 @@ impl Provider for SshProvider {
     fn resources<'a>(
         &'a self,
         _pool: &'a str,
-        _make: &'a [HostRequest],
-        _remove: &'a [Host],
+        _hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        ready(Ok(Vec::new())).boxed()
-    }
-
-    fn make_shared<'a>(&'a self, _pool: &'a str) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
         ready(Ok(Vec::new())).boxed()
     }
 
@@ -145,7 +162,7 @@ impl Provider for SshProvider {
         ready(Ok(0)).boxed()
     }
 
-    fn remove_shared<'a>(&'a self, _pool: &'a str) -> BoxFuture<'a, Result<(), HostError>> {
+    fn remove_shared<'a>(&'a self, _pool: &'a str, _done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
         ready(Ok(())).boxed()
     }
 }
@@ -159,6 +176,7 @@ mod tests {
         SshHost {
             host: host.into(),
             number: 1,
+            has_number: false,
             user: None,
             port: None,
             identity_file: None,
@@ -181,7 +199,7 @@ mod tests {
             docker: DockerSettings::default(),
             host_updates: Default::default(),
         };
-        SshProvider::new(&[("db".to_owned(), group)].into(), &pool, unknown)
+        SshProvider::new(&[("db".to_owned(), group)].into(), &pool, unknown, &[])
     }
 
     #[tokio::test]

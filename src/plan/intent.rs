@@ -68,6 +68,8 @@ pub struct UpOptions {
     pub replace_hosts: bool,
     /// Restart all engines at once if a host update requires a restart.
     pub all_at_once: bool,
+    /// Hosts that cannot return to the cluster leave it and join it again.
+    pub rejoin: bool,
     /// Options of an upgrade in place, which the operator confirms or rolls back later.
     pub in_service: Option<InService>,
 }

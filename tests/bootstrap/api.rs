@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use hoist::bootstrap::{AbsentHosts, Api, BootstrapError, BootstrapProgress, CertificateStore, bootstrap, join};
+use hoist::bootstrap::{Api, BootstrapError, BootstrapProgress, CertificateStore, JoinOptions, bootstrap, join};
 use hoist_engine::{Endpoint, Engine};
 use hoist_test_support::{inside, try_inside};
 
@@ -165,7 +165,7 @@ async fn api_is_reachable_over_ssh() {
     let again = pool.bootstrap(&hosts[0], &settings).await.unwrap();
     println!("a second run over SSH: {:.2?}", began.elapsed());
     assert!(!again.changed);
-    let cluster = join(&pool.name, &[again], AbsentHosts::default(), None, &|_, _| ())
+    let cluster = join(&pool.name, &[again], JoinOptions::default(), &|_, _| ())
         .await
         .unwrap();
     assert_eq!(cluster.nodes.len(), 1);

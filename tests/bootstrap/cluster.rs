@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use hoist::bootstrap::{AbsentHosts, join, reach, remove_host};
+use hoist::bootstrap::{JoinOptions, join, reach, remove_host};
 use hoist_engine::{Engines, labels};
 use hoist_test_support::{engine_start, inside};
 
@@ -21,7 +21,7 @@ async fn three_bare_hosts_join_one_cluster() {
     let began = Instant::now();
     let ready = pool.bootstrap_all(&hosts, &settings).await;
     let bare_to_ready = began.elapsed();
-    let cluster = join(&pool.name, &ready, AbsentHosts::default(), None, &|_, _| ())
+    let cluster = join(&pool.name, &ready, JoinOptions::default(), &|_, _| ())
         .await
         .unwrap();
     println!(
@@ -45,10 +45,10 @@ async fn three_bare_hosts_join_one_cluster() {
         assert_eq!(shown[labels::HOST], host.name);
         assert_eq!(shown[labels::GROUP], "lab");
         assert_eq!(shown[labels::POOL], pool.name);
-        assert_eq!(shown[labels::BOOTSTRAP], before.bootstrap_digest);
+        assert_eq!(shown[labels::BOOTSTRAP], before.bootstrap_labels[labels::BOOTSTRAP]);
         assert_eq!(shown["tier"], "front");
         assert_eq!(
-            before.bootstrap_digest,
+            before.bootstrap_labels[labels::BOOTSTRAP],
             hoist::bootstrap::bootstrap_digest(host, &settings)
         );
     }
@@ -62,7 +62,7 @@ async fn three_bare_hosts_join_one_cluster() {
     let began = Instant::now();
     let again = pool.bootstrap_all(&hosts, &settings).await;
     let second = began.elapsed();
-    let rejoined = join(&pool.name, &again, AbsentHosts::default(), None, &|_, _| ())
+    let rejoined = join(&pool.name, &again, JoinOptions::default(), &|_, _| ())
         .await
         .unwrap();
     println!(
@@ -98,7 +98,7 @@ async fn three_bare_hosts_join_one_cluster() {
     assert_eq!(left, "inactive");
     assert_eq!(inside(&hosts[0].id, "docker node ls --quiet").lines().count(), 2);
     // The removed host joins the same cluster again.
-    let back = join(&pool.name, &again, AbsentHosts::default(), None, &|_, _| ())
+    let back = join(&pool.name, &again, JoinOptions::default(), &|_, _| ())
         .await
         .unwrap();
     assert_eq!(back.id, cluster.id);
@@ -115,12 +115,28 @@ async fn interrupted_join_is_completed_in_same_cluster() {
     let settings = pool.settings();
     let ready = pool.bootstrap_all(&hosts, &settings).await;
     for milliseconds in [30, 200, 500, 900] {
-        let joining = join(&pool.name, &ready, AbsentHosts::default(), Some(2), &|_, _| ());
+        let joining = join(
+            &pool.name,
+            &ready,
+            JoinOptions {
+                managers: Some(2),
+                ..JoinOptions::default()
+            },
+            &|_, _| (),
+        );
         let _ = tokio::time::timeout(Duration::from_millis(milliseconds), joining).await;
     }
-    let cluster = join(&pool.name, &ready, AbsentHosts::default(), Some(2), &|_, _| ())
-        .await
-        .unwrap();
+    let cluster = join(
+        &pool.name,
+        &ready,
+        JoinOptions {
+            managers: Some(2),
+            ..JoinOptions::default()
+        },
+        &|_, _| (),
+    )
+    .await
+    .unwrap();
     let ids: Vec<String> = hosts
         .iter()
         .map(|host| inside(&host.id, "docker info --format '{{.Swarm.Cluster.ID}}'"))
@@ -128,7 +144,7 @@ async fn interrupted_join_is_completed_in_same_cluster() {
     assert!(ids.iter().all(|id| *id == cluster.id), "{ids:?}");
 
     // Hosts of a cluster cannot join another pool.
-    let error = join("other-pool", &ready, AbsentHosts::default(), None, &|_, _| ())
+    let error = join("other-pool", &ready, JoinOptions::default(), &|_, _| ())
         .await
         .unwrap_err();
     assert!(error.to_string().contains(&pool.name), "{error}");

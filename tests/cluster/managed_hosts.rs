@@ -147,7 +147,7 @@ fn host_labels_are_editable_unless_set_in_file(project: &Project, hosts: &[Local
     assert_eq!((label("disk").as_str(), label("tier").as_str()), ("", "front"));
     // Hoist updates the labels of nodes when the Compose file changes.
     project.compose(&compose(3, "hoist-test-host").replace("tier: front", "tier: back"));
-    assert!(project.hoist(&["plan"]).contains("its labels changed"));
+    assert!(project.hoist(&["plan"]).contains("labels.tier: front → back"));
     let messages = project.stderr_of(0, &["hosts", "up"]);
     assert!(messages.contains("3 changes"), "{messages}");
     assert_eq!(label("tier"), "back");

@@ -2,7 +2,7 @@
 //! then with `api: ssh`.
 
 use hoist::hosts::{Host, HostKey};
-use hoist_test_support::{Cleanup, inside};
+use hoist_test_support::{Cleanup, Project, inside};
 
 use crate::{bare_hosts, empty_project};
 
@@ -39,12 +39,12 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     let other_pool = format!("t-metal-{}", std::process::id());
     let cleanup = Cleanup::default();
     cleanup.pool(&other_pool);
-    let project = empty_project("ssh");
+    let mut project = empty_project("ssh");
     // The machines are bare and in another pool, so Hoist finds them only through the Compose file.
     let provider = bare_hosts::provider(&project.path("machines"));
     let names = [("metal-1", "debian:12"), ("metal-2", "debian:12")];
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let machines = runtime.block_on(bare_hosts::create(&provider, &other_pool, &names));
+    let mut machines = runtime.block_on(bare_hosts::create(&provider, &other_pool, &names));
     project.compose(&compose(&machines, "tls"));
 
     project.hoist(&["up"]);
@@ -75,33 +75,9 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     );
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
 
-    // Services are pinned to volumes by the host's name, so a machine must keep its name when the
-    // order of the list changes.
-    let swapped: Vec<Host> = machines.iter().rev().cloned().collect();
-    let swapped = compose(&swapped, "tls");
-    project.compose(&swapped);
-    for command in ["plan", "up"] {
-        let refused = project.run(&[command]);
-        assert!(
-            refused.exits(12).stderr.contains("is host `site-2` of the cluster"),
-            "{refused}"
-        );
-    }
-    let mut numbered = swapped;
-    for (number, machine) in (1..).zip(&machines) {
-        let host = format!("{{host: {},", machine.login.address);
-        numbered = numbered.replace(&host, &format!("{host} number: {number},"));
-    }
-    project.compose(&numbered);
-    assert!(project.hoist(&["plan"]).contains("nothing to do"));
+    machines_keep_their_names(&mut project, &machines);
 
-    // Hoist cannot log in to a machine that the file no longer lists, so it says what to do.
-    project.compose(&compose(&machines[..1], "tls"));
-    let plan = project.hoist(&["plan"]);
-    assert!(
-        plan.contains("host `site-2`") && plan.contains("`hoist hosts rm site-2`"),
-        "{plan}"
-    );
+    changed_address_is_noticed(&project, &mut machines);
 
     // With `api: ssh`, the engines listen on no TCP port, and all commands work as before.
     project.compose(&compose(&machines, "ssh"));
@@ -123,6 +99,8 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     let third: Vec<String> = machines.iter().map(|machine| inside(&machine.id, REPLICAS)).collect();
     assert_eq!(third, again);
 
+    deleted_entry_removes_only_its_machine(&project, &machines);
+
     // Hoist removes the machines from the cluster, but does not delete them.
     project.hoist(&["down", "-v", "--hosts"]);
     for machine in &machines {
@@ -132,4 +110,67 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
         );
         assert_eq!(state, "inactive 0");
     }
+}
+
+/// Services are pinned to volumes by the host's name, so the order of the list must not matter.
+fn machines_keep_their_names(project: &mut Project, machines: &[Host]) {
+    let swapped: Vec<Host> = machines.iter().rev().cloned().collect();
+    let swapped = compose(&swapped, "tls");
+    project.compose(&swapped);
+    assert!(project.hoist(&["plan"]).contains("nothing to do"));
+    project.forget_state("second");
+    let messages = project.stderr_of(0, &["up"]);
+    assert!(messages.contains("nothing to change"), "{messages}");
+    assert_eq!(
+        project.hoist(&["hosts", "ssh", "site-2", "--", "hostname"]),
+        "metal-2\n"
+    );
+
+    project.compose(&swapped.replacen("{host:", "{number: 7, host:", 1));
+    project
+        .run(&["up"])
+        .fails(12, &["is host `site-2` of the cluster", "`site-7`"]);
+}
+
+/// Moves the second machine to another address.
+fn changed_address_is_noticed(project: &Project, machines: &mut [Host]) {
+    let old = machines[1].login.address.clone();
+    let (network, _) = old.rsplit_once('.').unwrap();
+    let new = format!("{network}.200");
+    let readdress = format!(
+        "ip -4 address flush dev eth0 && ip address add {new}/24 dev eth0 && ip route add default via {network}.1"
+    );
+    inside(&machines[1].id, &readdress);
+    machines[1].login.address.clone_from(&new);
+    project.compose(&compose(machines, "tls"));
+    let plan = project.run(&["plan"]).output();
+    assert!(
+        plan.contains(&format!("~ site-2  address: {old} → {new}")) && !plan.contains("site-3"),
+        "{plan}"
+    );
+
+    let reason = format!("host `site-2` cannot return to the cluster: its address has changed from {old} to {new}");
+    project.run(&["up"]).fails(37, &[&reason, "`hoist hosts up --rejoin`"]);
+    project.hoist(&["hosts", "up", "--rejoin"]);
+    let nodes = "docker node inspect $(docker node ls --quiet --filter node.label=dev.hoist.host=site-2) --format '{{.Status.Addr}}'";
+    assert_eq!(inside(&machines[0].id, nodes), new);
+}
+
+/// Deletes the entry of the first machine, which is the only manager.
+fn deleted_entry_removes_only_its_machine(project: &Project, machines: &[Host]) {
+    let replica = inside(&machines[1].id, REPLICAS);
+    project.compose(&compose(&machines[1..], "ssh"));
+    inside(&machines[0].id, "docker volume create data");
+    let plan = project.hoist(&["plan"]);
+    assert!(plan.contains("but is kept") && plan.contains("nothing to do"), "{plan}");
+    inside(&machines[0].id, "docker volume rm data");
+    let plan = project.hoist(&["plan"]);
+    assert!(plan.contains("- site-1  is no longer in the file"), "{plan}");
+    project.hoist(&["up"]);
+    assert_eq!(project.hoist(&["hosts", "ls", "--quiet"]), "site-2\n");
+    assert_eq!(inside(&machines[1].id, REPLICAS), replica);
+    assert_eq!(
+        inside(&machines[0].id, "docker info --format '{{.Swarm.LocalNodeState}}'"),
+        "inactive"
+    );
 }

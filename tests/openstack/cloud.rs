@@ -250,7 +250,9 @@ pub fn assert_marked(inventory: &Value, pool: &str) {
                 .unwrap()
                 .contains(&Value::from(mark.as_str()))
         };
-        let marked = is_named(kind, resource, pool).unwrap_or_else(|| resource["description"] == mark || tagged());
+        let marked = is_named(kind, resource, pool).unwrap_or_else(|| {
+            resource["description"].as_str().and_then(|text| text.split(' ').next()) == Some(&mark) || tagged()
+        });
         assert!(marked, "{kind}: {resource}");
     }
 }

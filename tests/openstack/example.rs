@@ -266,12 +266,12 @@ fn example_is_deployed_to_empty_cloud_and_removed() {
         "the database stores the number of visits"
     );
 
-    // An `up` without changes makes at most 8 API calls, including the login.
+    // An `up` without changes makes at most 11 API calls, including the login.
     let existing = cloud.inventory();
     let calls = cloud.watch();
     let messages = lab.succeed(&["up"]);
     let asked = calls.of_hoist();
-    assert!(asked.len() <= 8, "{} calls: {asked:#?} {messages}", asked.len());
+    assert!(asked.len() <= 11, "{} calls: {asked:#?} {messages}", asked.len());
     assert_eq!(cloud.inventory(), existing);
 
     // A second project opens its own port. It prevents the removal of the hosts, and its port is

@@ -11,7 +11,7 @@ const COMPOSE: &str = "
 name: trial
 x-openstack:
   region: RegionOne
-  interface: public
+  interface: internal
   insecure: false
   availability_zone: nova
   image: {id: IMAGE}

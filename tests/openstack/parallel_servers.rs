@@ -60,11 +60,11 @@ fn parallel_servers_leave_other_resources_unchanged() {
         "the network of another user must not be used: {existing:#}"
     );
 
-    // A second run creates no duplicates. It makes at most 8 API calls for all three hosts.
+    // A second run creates no duplicates. It makes at most 11 API calls for all three hosts.
     let calls = cloud.watch();
     lab.up_to_docker();
     let asked = calls.of_hoist();
-    assert!(asked.len() <= 8, "{} calls: {asked:#?}", asked.len());
+    assert!(asked.len() <= 11, "{} calls: {asked:#?}", asked.len());
     assert_eq!(cloud.inventory(), existing);
 
     lab.succeed(&["down", "--hosts"]);

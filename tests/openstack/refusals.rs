@@ -3,8 +3,8 @@
 
 use serde_json::Value;
 
-use crate::cloud::{assert_tagged, count, names};
-use crate::lab::{Lab, POOL, STOPS_AT_DOCKER};
+use crate::cloud::{count, names};
+use crate::lab::{Lab, STOPS_AT_DOCKER};
 
 const SERVICE: &str = "services: {page: {image: registry.invalid/page}}";
 
@@ -35,8 +35,17 @@ fn unknown_cloud_resources_are_reported_with_suggestions() {
     assert_rejected(&lab, &["no image `windows-95` in the cloud", "`debian-12`"]);
     lab.write(&compose("{openstack: {security_groups: [unknown]}}"));
     assert_rejected(&lab, &["no security group `unknown` in the cloud", "`default`"]);
-    assert_eq!(count(&lab.cloud.inventory(), "servers"), 0);
-    lab.remove_all();
+    lab.write(&compose("{openstack: {availability_zone: moon}}"));
+    assert_rejected(&lab, &["no availability zone `moon` in the cloud", "`nova`"]);
+    lab.write(&compose("{openstack: {keypair: lost}}"));
+    assert_rejected(&lab, &["no keypair `lost` in the cloud"]);
+    lab.write(&compose("{openstack: {boot_volume: {size: 5}}}"));
+    assert_rejected(&lab, &["`boot_volume` needs the volume service"]);
+    lab.write(&compose("{openstack: {user_data: ./first-boot}}"));
+    assert_rejected(&lab, &["reading the `user_data` file", "first-boot"]);
+    lab.write_file("project/first-boot", "packages: [vim]\n");
+    assert_rejected(&lab, &["cloud-init does not support the first line"]);
+    assert!(lab.cloud.is_empty(), "{:#}", lab.cloud.inventory());
     for (key, kind) in [
         ("network: nowhere", "no network `nowhere` in the cloud"),
         (
@@ -54,28 +63,32 @@ fn unknown_cloud_resources_are_reported_with_suggestions() {
 }
 
 #[test]
-fn exceeded_quota_is_reported_and_next_run_continues() {
+fn all_exceeded_quotas_are_reported_before_any_change() {
     let lab = Lab::with(&compose("{count: 2, openstack: {}}"));
     let cloud = &lab.cloud;
-    cloud.administrate(&["quota", "set", "--instances", "1", "demo"]);
-    let result = lab.hoist(&["up"]);
-    cloud.administrate(&["quota", "set", "--instances", "10", "demo"]);
-    let messages = result.output();
-    assert!(messages.contains("Quota exceeded for instances"), "{messages}");
-    assert!(
-        messages.contains("hint: request a higher quota, or create fewer or smaller hosts"),
-        "{messages}"
-    );
-    let existing = cloud.inventory();
-    assert_tagged(&existing, POOL);
-    // Hoist requests both servers at the same time. The cloud may reject the second one. It may
-    // also accept both, check the quota again before each build, and reject one or both.
-    let servers = existing["servers"].as_array().unwrap();
-    let running = servers.iter().filter(|server| server["status"] == "ACTIVE").count();
-    assert!(running <= 1, "{existing:#}");
-    lab.up_to_docker();
-    assert_eq!(names(&cloud.inventory(), "servers"), ["trial-web-1", "trial-web-2"]);
-    lab.remove_all();
+    let limit = |to| {
+        cloud.administrate(&[
+            "quota",
+            "set",
+            "--instances",
+            to,
+            "--cores",
+            to,
+            "--floating-ips",
+            to,
+            "demo",
+        ])
+    };
+    limit("1");
+    let results = [lab.hoist(&["plan"]), lab.hoist(&["up"])];
+    limit("10");
+    for result in results {
+        let shortages =
+            "instances: 2 needed, 1 of 1 free; cores: 2 needed, 1 of 1 free; floating IPs: 2 needed, 1 of 1 free";
+        result.fails(27, &[shortages, "hint: request a higher quota"]);
+    }
+    assert!(cloud.is_empty(), "{:#}", cloud.inventory());
+    lab.succeed(&["plan"]);
 }
 
 #[test]

@@ -35,7 +35,17 @@ pub(in crate::bootstrap) async fn restart_unused_engine(
     if others.filter(|container| container.state == "running").count() > 0 {
         return Ok(false);
     }
+    restart_engine(ready).await?;
+    Ok(true)
+}
+
+/// Restarts the engine, which stops its containers.
+///
+/// # Errors
+///
+/// The host does not answer SSH, or its engine does not start.
+pub(in crate::bootstrap) async fn restart_engine(ready: &ReadyHost) -> Result<(), BootstrapError> {
     let session = Session::connect(&ready.host, &ready.runtime_directory, SSH_TIMEOUT, &|_| ()).await?;
     session.run_as_root_to_success(STEP, RESTART).await?;
-    Ok(true)
+    Ok(())
 }

@@ -15,7 +15,7 @@ use super::next_step::{EngineState, NodeState, Pending, Refusal, Step, next_step
 use super::observe::{AbsentHosts, Membership, Participant, observe, observe_known};
 use super::stored_state::stored_state;
 use super::{OnHostProgress, listen};
-use crate::bootstrap::docker::restart::restart_unused_engine;
+use crate::bootstrap::docker::restart::{restart_engine, restart_unused_engine};
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost};
 use hoist_engine::cluster::{ClusterSettings, LogSettings};
 use hoist_engine::error::cause_chain;
@@ -55,16 +55,10 @@ pub(super) enum Source<'a> {
     ReadyHosts {
         ready: &'a [ReadyHost],
         absent: AbsentHosts<'a>,
+        rejoin: bool,
     },
     /// The members of the cluster with this id: no host joins.
     Cluster(String),
-}
-
-/// The result of a change.
-pub(super) struct Changed {
-    pub membership: Membership,
-    /// Number of managers that were demoted to workers.
-    pub demoted: usize,
 }
 
 /// The progress of a change, and the problems so far.
@@ -77,7 +71,6 @@ struct ChangeState {
     restarted: BTreeSet<String>,
     attempts: BTreeMap<String, usize>,
     resets: BTreeMap<String, usize>,
-    demoted: usize,
     /// The manager to call to restore the usual log settings. Set while the cluster keeps a
     /// shortened log.
     short_log: Option<Engine>,
@@ -93,7 +86,7 @@ impl MembershipChange<'_> {
     ///
     /// [`BootstrapError::Cluster`] with the reason why the change cannot continue. Completed steps
     /// stay, and the next run continues from there.
-    pub async fn run(&self, managers: usize) -> Result<Changed, BootstrapError> {
+    pub async fn run(&self, managers: usize) -> Result<Membership, BootstrapError> {
         let mut state = ChangeState::default();
         let changed = self.take_steps(managers, &mut state).await;
         if changed.is_err()
@@ -105,7 +98,7 @@ impl MembershipChange<'_> {
         changed
     }
 
-    async fn take_steps(&self, managers: usize, state: &mut ChangeState) -> Result<Changed, BootstrapError> {
+    async fn take_steps(&self, managers: usize, state: &mut ChangeState) -> Result<Membership, BootstrapError> {
         let mut last = (Step::Done, Instant::now());
         loop {
             let membership = self.observe(state).await?;
@@ -123,10 +116,7 @@ impl MembershipChange<'_> {
                 }
             }
             if step == Step::Done {
-                return Ok(Changed {
-                    membership,
-                    demoted: state.demoted,
-                });
+                return Ok(membership);
             }
             if step != last.0 {
                 last = (step.clone(), Instant::now());
@@ -180,6 +170,9 @@ impl MembershipChange<'_> {
             if is_in && member.joined_now && state.told.insert(identity.name.clone()) {
                 (self.progress)(&identity.name, BootstrapProgress::Joined);
             }
+        }
+        if let Source::ReadyHosts { rejoin, .. } = self.source {
+            super::rejoin::decide(&mut membership, &self.hosts, rejoin)?;
         }
         Ok(membership)
     }
@@ -239,7 +232,7 @@ impl MembershipChange<'_> {
                 let Some(engine) = &membership.identities[*place].engine else {
                     return Ok(());
                 };
-                leave(self.pool, name(*place), engine).await.map_err(Failure::Final)
+                self.reset(name(*place), engine).await.map_err(Failure::Final)
             }
             Step::Promote(place) | Step::Demote(place) => {
                 let manages = matches!(step, Step::Promote(_));
@@ -263,8 +256,7 @@ impl MembershipChange<'_> {
                     state.short_log = Some(manager.clone());
                     manager.tune_cluster(&log(LogSettings::SHORT)).await?;
                 }
-                let changed = manager()?.change_node(node, &change).await?;
-                state.demoted += usize::from(changed && !manages);
+                manager()?.change_node(node, &change).await?;
                 Ok(())
             }
             Step::Leave(place) => {
@@ -283,6 +275,20 @@ impl MembershipChange<'_> {
             Step::Refuse(refusal) => Err(Failure::Final(self.refused(membership, *refusal))),
             Step::Wait(_) | Step::Done => Ok(()),
         }
+    }
+
+    /// Makes an engine leave a cluster that it has lost contact with. While it waits on a dead
+    /// connection to a manager, only a restart lets it leave.
+    async fn reset(&self, name: &str, engine: &Engine) -> Result<(), BootstrapError> {
+        let left = leave(self.pool, name, engine).await;
+        if let (Err(error), Source::ReadyHosts { ready, .. }) = (&left, &self.source)
+            && cause_chain(error).contains("context deadline exceeded")
+            && let Some(host) = ready.iter().find(|host| host.host.name == name)
+        {
+            restart_engine(host).await?;
+            return leave(self.pool, name, engine).await;
+        }
+        left
     }
 
     async fn create_cluster(&self, name: &str, state: &mut ChangeState) -> Result<(), Failure> {

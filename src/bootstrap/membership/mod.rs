@@ -13,7 +13,9 @@ mod leave;
 mod next_step;
 mod node_labels;
 mod observe;
+mod over_ssh;
 pub mod recovery;
+mod rejoin;
 mod remove_host;
 mod stored_state;
 
@@ -22,12 +24,13 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use self::carry_out::{Changed, MembershipChange, Source};
+use self::carry_out::{MembershipChange, Source};
 pub use self::leave::leave;
 use self::next_step::{EngineState, Member, NodeState, Step, next_step, possible_managers};
-pub use self::node_labels::{check_name, labels_differ};
+pub use self::node_labels::{check_name, label_differences};
 pub use self::observe::AbsentHosts;
 use self::observe::{Participant, node_state};
+pub use self::over_ssh::nodes_over_ssh;
 pub use self::remove_host::remove_host;
 pub use self::stored_state::{restore_from, stored_state};
 use super::{BootstrapError, BootstrapProgress, ReadyHost};
@@ -58,8 +61,6 @@ pub struct JoinedCluster {
     pub nodes: BTreeMap<String, ObservedNode>,
     /// Names of the hosts whose node labels were changed.
     pub labelled: BTreeSet<String>,
-    /// Number of hosts that were demoted to workers.
-    pub demoted: usize,
 }
 
 /// Receives each progress message with the name of its host.
@@ -71,10 +72,18 @@ pub fn usual_managers(hosts: usize) -> usize {
     possible_managers(5, hosts)
 }
 
+/// Options of [`join`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct JoinOptions<'a> {
+    /// Hosts of the pool that cannot be queried.
+    pub absent: AbsentHosts<'a>,
+    /// The number of managers; `None` means 1, 3 or 5, depending on the number of hosts.
+    pub managers: Option<usize>,
+    /// Whether hosts that cannot return to the cluster leave it and join it again.
+    pub rejoin: bool,
+}
+
 /// Joins the hosts to the pool's cluster, and creates the cluster if there is none.
-///
-/// `managers` is the number of managers; `None` means 1, 3 or 5, depending on the number of hosts.
-/// `absent` lists hosts of the pool that cannot be queried.
 ///
 /// # Errors
 ///
@@ -83,19 +92,22 @@ pub fn usual_managers(hosts: usize) -> usize {
 pub async fn join(
     pool: &str,
     ready: &[ReadyHost],
-    absent: AbsentHosts<'_>,
-    managers: Option<usize>,
+    options: JoinOptions<'_>,
     progress: OnHostProgress<'_>,
 ) -> Result<JoinedCluster, BootstrapError> {
     let change = MembershipChange {
         pool,
         hosts: ready.iter().map(Participant::from).collect(),
-        source: Source::ReadyHosts { ready, absent },
+        source: Source::ReadyHosts {
+            ready,
+            absent: options.absent,
+            rejoin: options.rejoin,
+        },
         leaving: BTreeSet::new(),
         progress,
     };
-    let wanted = managers.unwrap_or_else(|| usual_managers(ready.len()));
-    let Changed { membership, demoted } = change.run(wanted).await?;
+    let wanted = options.managers.unwrap_or_else(|| usual_managers(ready.len()));
+    let membership = change.run(wanted).await?;
     let Some(manager) = membership.manager.clone() else {
         return Err(BootstrapError::Cluster {
             pool: pool.to_owned(),
@@ -132,7 +144,6 @@ pub async fn join(
             .filter_map(|node| Some((host_of(&node)?, node)))
             .collect(),
         labelled,
-        demoted,
     })
 }
 

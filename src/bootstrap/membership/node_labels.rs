@@ -1,8 +1,12 @@
 //! Determines the labels of a host's node: its pool and group, the group's own labels, and the
 //! bootstrap digest.
 
+use std::collections::BTreeSet;
+
 use crate::bootstrap::{BootstrapError, ReadyHost};
+use crate::difference::{Consequence, Difference};
 use crate::hosts::Host;
+use crate::hosts::ssh::KnownMachine;
 use hoist_engine::labels;
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
@@ -11,16 +15,22 @@ use hoist_engine::observation::ObservedNode;
 /// no longer has.
 const GROUP_LABELS: &str = "dev.hoist.group-labels";
 
-/// Returns whether the node lacks a label of its host's group, or has one that was removed from the
-/// group.
-pub fn labels_differ(host: &Host, node: &ObservedNode) -> bool {
+/// Compares the labels of a host's group with its node. Labels that an operator has added do not
+/// count.
+pub fn label_differences(host: &Host, node: &ObservedNode) -> Vec<Difference> {
     let before = node.labels.get(GROUP_LABELS).map(String::as_str).unwrap_or_default();
-    let lacks = host
-        .labels
-        .iter()
-        .any(|(name, value)| node.labels.get(name) != Some(value));
-    let names = before.split(',').filter(|name| !name.is_empty());
-    lacks || names.into_iter().any(|name| !host.labels.contains_key(name))
+    let names: BTreeSet<&str> = before
+        .split(',')
+        .chain(host.labels.keys().map(String::as_str))
+        .collect();
+    let differences = names.into_iter().filter_map(|name| {
+        let [old, new] = [&node.labels, &host.labels].map(|labels| match labels.get(name).map(String::as_str) {
+            Some("") => "\"\"",
+            value => value.unwrap_or_default(),
+        });
+        Difference::between(&format!("labels.{name}"), old, new, Consequence::ChangedInPlace)
+    });
+    differences.collect()
 }
 
 /// Fails if the cluster knows the host's machine by another name.
@@ -46,11 +56,12 @@ pub fn check_name(host: &Host, node: &ObservedNode) -> Result<(), BootstrapError
 pub(super) fn label_change(host: &ReadyHost, node: &ObservedNode) -> NodeChange {
     let group_labels: Vec<&str> = host.host.labels.keys().map(String::as_str).collect();
     let mut wanted = host.host.labels.clone();
+    wanted.extend(host.bootstrap_labels.clone());
+    wanted.extend(KnownMachine::of_host(&host.host).map(|machine| (labels::MACHINE.to_owned(), machine.label())));
     for (name, value) in [
         (labels::POOL, host.host.pool.as_str()),
         (labels::GROUP, host.host.group.as_str()),
         (labels::HOST, host.host.name.as_str()),
-        (labels::BOOTSTRAP, host.bootstrap_digest.as_str()),
         (labels::IPVS, if host.facts.ipvs { "true" } else { "false" }),
         (labels::ESP, if host.facts.esp { "true" } else { "false" }),
         (GROUP_LABELS, &group_labels.join(",")),
@@ -99,7 +110,7 @@ mod tests {
         assert_eq!(change.set_labels["tier"], "web");
         assert_eq!(change.set_labels[labels::HOST], "web-1");
         node.labels.extend(change.set_labels);
-        assert!(!labels_differ(&host.host, &node));
+        assert_eq!(label_differences(&host.host, &node), []);
         assert_eq!(label_change(&host, &node), NodeChange::default());
     }
 
@@ -112,7 +123,10 @@ mod tests {
         node.labels.insert("custom".to_string(), "value".to_string());
         host.host.labels.clear();
         let change = label_change(&host, &node);
-        assert!(labels_differ(&host.host, &node));
+        assert_eq!(
+            label_differences(&host.host, &node)[0].to_string(),
+            "labels.tier: web → (not set)"
+        );
         assert_eq!(change.remove_labels, ["tier"]);
         assert_eq!(change.set_labels[GROUP_LABELS], "");
     }

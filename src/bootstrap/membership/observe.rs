@@ -73,6 +73,8 @@ pub(super) struct Identity {
     /// Whether the engine answers and belongs to this cluster. It can then leave and join again,
     /// because the other managers have its state.
     pub belongs: bool,
+    /// The engine's own report.
+    pub state: Option<SwarmState>,
 }
 
 /// Queries the cluster state of every host, and the nodes from a manager.
@@ -185,6 +187,7 @@ impl Membership {
             engine: None,
             said: None,
             belongs: false,
+            state: None,
         });
     }
 
@@ -222,6 +225,7 @@ impl Membership {
             identity.engine = Some(host.engine.clone());
             identity.said = said(state);
             identity.belongs = belongs;
+            identity.state = state.as_ref().ok().cloned();
         }
     }
 

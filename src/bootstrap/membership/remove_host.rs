@@ -92,7 +92,7 @@ pub(super) async fn change_members(
         leaving: leaving.into_iter().collect(),
         progress: &|_, _| (),
     };
-    let manager = change.run(managers).await?.membership.manager;
+    let manager = change.run(managers).await?.manager;
     let stays = |(name, _): &(&String, &Engine)| leaving != Some(name.as_str());
     let others = engines.hosts.iter().filter(stays).map(|(_, engine)| engine);
     Ok(manager.map(|manager| manager.backed_by(others)))

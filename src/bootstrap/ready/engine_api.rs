@@ -15,7 +15,7 @@ use crate::bootstrap::files::{ApplyMethod, Files};
 use crate::bootstrap::ssh::reach::new_engine;
 use crate::bootstrap::ssh::session::Session;
 use crate::bootstrap::templates::CLOSE_API;
-use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, bootstrap_digest};
+use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, applied_settings};
 use hoist_engine::Endpoint;
 
 /// How long a newly opened port may take to answer.
@@ -170,7 +170,7 @@ impl Bootstrap<'_> {
             endpoint,
             engine,
             tunnel,
-            bootstrap_digest: bootstrap_digest(self.host, self.settings),
+            bootstrap_labels: applied_settings::node_labels(self.host, self.settings),
             changed: false,
             runtime_directory: self.runtime_directory.to_path_buf(),
         })

@@ -11,12 +11,15 @@ use hoist_compose::Project;
 
 #[derive(Debug, Args)]
 pub struct UpArguments {
-    /// Replace hosts whose image or flavor changed in the file, one at a time, drained first
+    /// Replace hosts whose image or other creation settings changed, one at a time, drained first
     #[arg(long)]
     replace_hosts: bool,
     /// Restart engines with changed settings all at once instead of one host at a time
     #[arg(long)]
     all_at_once: bool,
+    /// Make hosts leave the cluster and join it again if they cannot return to it; restarts their replicas
+    #[arg(long)]
+    rejoin: bool,
 }
 
 #[derive(Debug, Args)]
@@ -81,6 +84,7 @@ pub async fn up(
     let options = HostOptions {
         replace: arguments.replace_hosts,
         all_at_once: arguments.all_at_once,
+        rejoin: arguments.rejoin,
         ..HostOptions::default()
     };
     let story = async |operator: &Operator| manage_hosts::up(project, operator, options).await;

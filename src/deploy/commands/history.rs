@@ -126,7 +126,7 @@ pub async fn roll_back_to(project: Arc<Project>, operator: &Operator, number: u6
 pub async fn planned(project: &Project, operator: &Operator, number: u64) -> Result<Plan, DeployError> {
     let pool = pool::reached(project, operator).await?;
     let (former, restore) = former(project, operator, &pool, number).await?;
-    up::plan(&former, operator, &restore).await
+    up::plan(&former, operator, &restore, |_| ()).await
 }
 
 /// Returns the project of a revision and the intent to restore it.

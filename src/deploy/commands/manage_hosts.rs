@@ -9,10 +9,10 @@ use std::time::Instant;
 use crate::bootstrap;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
-use crate::deploy::hosts::decommission::{decommission, settle_managers};
+use crate::deploy::hosts::decommission::{Removal, decommission, settle_managers};
 use crate::deploy::hosts::drain_host::{self, Purpose};
 use crate::deploy::hosts::make_ready::HostOptions;
-use crate::deploy::hosts::pool::{Survey, survey};
+use crate::deploy::hosts::pool::{Survey, machines, survey};
 use crate::deploy::hosts::{host_data, make_ready, remove_hosts, serving};
 use crate::deploy::operator::Operator;
 use crate::hosts::groups::difference;
@@ -60,7 +60,7 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     let started = Instant::now();
     needs_groups(project)?;
     let survey = survey(project, operator).await?;
-    let all = survey.all_hosts().await?;
+    let all = survey.existing.clone();
     let named = named(project, &all, names)?;
     if named.len() == all.len() {
         return Err(DeployError::WholePool {
@@ -85,13 +85,14 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
         });
     }
     let mut engines = survey.engines.clone();
-    let failed = decommission(operator, &survey.providers, &named, &mut engines).await?;
+    let failed = decommission(operator, &survey.providers, &named, &mut engines, Removal::Host).await?;
     let removed = named.len() - failed.len();
     let gone = |host: &&Host| !names.contains(&host.name) || failed.iter().any(|failure| failure.host == host.name);
     let left: Vec<Host> = all.iter().filter(gone).cloned().collect();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
     let managers = requested.unwrap_or_else(|| bootstrap::usual_managers(left.len()));
     settle_managers(&project.pool.name, &mut engines, managers).await?;
+    machines::remember(project, operator, &left);
     say_what_the_file_says(project, operator, &left);
     ended(failed, named.len())?;
     finished("hosts rm", project, operator, removed, started);
@@ -242,7 +243,7 @@ async fn members(
 ) -> Result<(Survey, Engine, Vec<(String, ObservedNode)>), DeployError> {
     needs_groups(project)?;
     let survey = survey(project, operator).await?;
-    let all = survey.all_hosts().await?;
+    let all = survey.existing.clone();
     let named = named(project, &all, names)?;
     let Some(manager) = survey.engines.manager.clone() else {
         return Err(survey.not_ready(project));

@@ -154,7 +154,17 @@ pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&s
         words: "recover",
     };
     lock::while_holding(&project.name, operator, named.words, async |lock, operator| {
-        change(&project, operator, &Intent::Apply(UpOptions::default()), lock, named).await
+        change(
+            &project,
+            operator,
+            &Intent::Apply(UpOptions {
+                rejoin: true,
+                ..UpOptions::default()
+            }),
+            lock,
+            named,
+        )
+        .await
     })
     .await?;
     Ok(true)

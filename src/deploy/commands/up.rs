@@ -173,6 +173,7 @@ fn host_options(project: &Project, intent: &Intent) -> HostOptions {
         replicas: replicas.collect(),
         replace: replaces_hosts(intent),
         all_at_once: intent.up().is_some_and(|options| options.all_at_once),
+        rejoin: intent.up().is_some_and(|options| options.rejoin),
     }
 }
 
@@ -255,10 +256,17 @@ fn tell_what_waits(session: &DeploymentSession<'_>, observed: &Observation) {
 
 /// Plans `up` without changing anything. Treats missing hosts as if they were created already.
 ///
+/// This fails if the engines do not answer. `show_hosts` first gets the steps that may bring them back.
+///
 /// # Errors
 ///
 /// The same as [`up`], as far as they occur while reading files and querying engines.
-pub async fn plan(project: &Project, operator: &Operator, intent: &Intent) -> Result<Plan, DeployError> {
+pub async fn plan(
+    project: &Project,
+    operator: &Operator,
+    intent: &Intent,
+    show_hosts: impl Fn(&Plan),
+) -> Result<Plan, DeployError> {
     check_intent(project, intent)?;
     let contents = Contents::read(project)?;
     let builder = operator.builder().await;
@@ -272,16 +280,31 @@ pub async fn plan(project: &Project, operator: &Operator, intent: &Intent) -> Re
         return plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors));
     }
     let survey = pool::survey(project, operator).await?;
+    let (hosts, notes) = survey.plan(&project.pool.name, replaces_hosts(intent)).await?;
+    let show_repairs = |steps: &[Step]| {
+        let repairs = |step: &&Step| {
+            matches!(step.action, Action::StartHost { .. } | Action::ChangeResource { .. })
+                || !step.reason.differences.is_empty()
+        };
+        let steps: Vec<Step> = steps.iter().filter(repairs).cloned().collect();
+        if !steps.is_empty() {
+            show_hosts(&Plan {
+                steps,
+                ..Plan::default()
+            });
+        }
+    };
     if survey.engines.manager.is_none() && survey.may_have_a_cluster() {
+        show_repairs(&hosts);
         // The running services are unknown, so the plan would create everything again.
         return Err(survey.not_ready(project));
     }
     // The key comes with the pool's certificates, which the survey may have fetched.
     let contents = contents.with_digests(&digest_key::of_project(project, operator)?);
-    let (hosts, notes) = survey.plan(&project.pool.name, replaces_hosts(intent)).await?;
     let engines = survey.engines.clone();
     let mut observed = if engines.manager.is_some() {
-        observe_project(&engines, project, &images, builder.as_ref()).await?
+        let observed = observe_project(&engines, project, &images, builder.as_ref()).await;
+        observed.inspect_err(|_| show_repairs(&hosts))?
     } else {
         let mut observed = Observation::default();
         if let Some(builder) = &builder {
@@ -291,7 +314,7 @@ pub async fn plan(project: &Project, operator: &Operator, intent: &Intent) -> Re
         }
         observed
     };
-    let restarting = survey.may_restart();
+    let restarting = survey.may_restart(&pool::settings(project, operator));
     let pace = &project.pool.host_updates;
     let at_once = host_options(project, intent).all_at_once;
     let turns = plan::operations::host_updates::notes(&restarting, &observed, pace, at_once);

@@ -20,7 +20,7 @@ use hoist_compose::model::HostUpdates;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
-use hoist_engine::{Engine, EngineError, Engines, labels};
+use hoist_engine::{Engine, EngineError, Engines};
 
 /// Time limit for a node to rejoin its cluster. With a running engine, it takes much less.
 pub(super) const REJOIN_TIMEOUT: Duration = Duration::from_secs(90);
@@ -38,6 +38,7 @@ pub(in crate::deploy) struct HostContext<'a> {
     /// The cluster's nodes before any change.
     pub nodes: &'a [ObservedNode],
     pub all_at_once: bool,
+    pub rejoin: bool,
 }
 
 /// Hosts that have joined the cluster.
@@ -90,11 +91,8 @@ impl HostContext<'_> {
                     deferred.push(host.host.clone());
                     // Keep the old bootstrap digest in the node's label, so that the next run still
                     // sees the pending update.
-                    let before = ObservedNode::of_host(self.nodes, &host.host.name);
-                    let bootstrap_digest = before.and_then(|node| node.labels.get(labels::BOOTSTRAP).cloned());
-                    let bootstrap_digest = bootstrap_digest.unwrap_or_default();
                     ready.push(ReadyHost {
-                        bootstrap_digest,
+                        bootstrap_labels: Default::default(),
                         ..host
                     });
                 }
@@ -145,7 +143,12 @@ impl HostContext<'_> {
             hosts: &absent,
             may_know_cluster: known_cluster::had_cluster(certificate_store.folder()),
         };
-        let joining = bootstrap::join(&settings.pool, &ready, absent, Some(self.managers), &on_progress);
+        let options = bootstrap::JoinOptions {
+            absent,
+            managers: Some(self.managers),
+            rejoin: self.rejoin,
+        };
+        let joining = bootstrap::join(&settings.pool, &ready, options, &on_progress);
         let cluster = tokio::select! {
             () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the cluster".into()] }),
             joined = joining => joined.map_err(DeployError::Cluster)?,
@@ -162,7 +165,16 @@ impl HostContext<'_> {
         for ready in ready.iter().filter(labelled).filter(|ready| !ready.changed) {
             operator.tell_host(&ready.host.name, HostProgress::Labelled);
         }
-        let changed = ready.iter().filter(|ready| ready.changed || labelled(ready)).count() + cluster.demoted;
+        let was_off = |ready: &ReadyHost| {
+            self.existing
+                .iter()
+                .any(|host| host.name == ready.host.name && !host.running)
+        };
+        // A deferred host counts when it is updated.
+        let complete = ready.iter().filter(|ready| !deferred.contains(&ready.host));
+        let changed = complete
+            .filter(|ready| ready.changed || labelled(ready) || was_off(ready))
+            .count();
         let hosts = ready.iter().map(|ready| ready.host.clone()).collect();
         let engines = engines_of(&ready);
         let engines = Engines {

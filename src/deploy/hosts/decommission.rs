@@ -14,6 +14,15 @@ use hoist_engine::Engines;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 
+/// What the provider removes.
+#[derive(Debug, Clone, Copy)]
+pub enum Removal {
+    /// The machine and all its resources.
+    Host,
+    /// Only the machine, because the host gets a new one.
+    Machine,
+}
+
 /// Decommissions hosts, one after another. Returns the failures; the next run continues there.
 ///
 /// Removes the decommissioned hosts from `engines` and keeps its manager on a remaining host.
@@ -26,6 +35,7 @@ pub async fn decommission(
     providers: &Providers,
     hosts: &[&Host],
     engines: &mut Engines,
+    removal: Removal,
 ) -> Result<Vec<HostFailure>, DeployError> {
     let mut failed = Vec::new();
     let nodes = match &engines.manager {
@@ -41,7 +51,7 @@ pub async fn decommission(
     };
     for (turn, host) in hosts.iter().enumerate() {
         let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
-        let taken = one(operator, providers, host, engines).await;
+        let taken = one(operator, providers, host, engines, removal).await;
         if taken.is_err() && was_open {
             reopen(&host.name, engines).await;
         }
@@ -72,13 +82,18 @@ async fn one(
     providers: &Providers,
     host: &Host,
     engines: &mut Engines,
+    removal: Removal,
 ) -> Result<(), HostFailure> {
     let tell = |progress| operator.tell_host(&host.name, progress);
     let steps = async {
         drain(&host.name, engines, operator, Purpose::Leave).await?;
         tell(HostProgress::Removing);
         let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
-        providers.of_host(host)?.remove(host).await?;
+        let provider = providers.of_host(host)?;
+        match removal {
+            Removal::Host => provider.remove(host).await?,
+            Removal::Machine => provider.remove_machine(host).await?,
+        }
         Ok::<_, HostFailureCause>(manager)
     };
     match steps.await {

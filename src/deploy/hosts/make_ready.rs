@@ -4,15 +4,15 @@
 use std::collections::BTreeMap;
 
 use super::connect::{Connected, HostContext};
-use super::decommission::{decommission, settle_managers};
+use super::decommission::{Removal, decommission, settle_managers};
 use super::drain_host;
-use super::pool::{Pool, Survey, survey, without_hosts};
-use super::update_hosts;
+use super::pool::{Pool, Survey, machines, survey, without_hosts};
+use super::{resources, update_hosts};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
-use crate::hosts::providers::Providers;
-use crate::hosts::{Change, Host};
+use crate::difference::Reason;
+use crate::hosts::{Host, HostChanges};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 
@@ -23,6 +23,8 @@ pub struct HostOptions {
     pub replace: bool,
     /// Stop all engines at the same time if an update requires a stop.
     pub all_at_once: bool,
+    /// Make hosts that cannot return to the cluster leave it and join it again.
+    pub rejoin: bool,
     /// Requested replicas of the project's services, by service name. Services that have more are
     /// scaled down before hosts are removed.
     pub replicas: BTreeMap<String, u64>,
@@ -60,14 +62,16 @@ pub async fn make_ready_from(
     let Some(survey) = survey else {
         return Ok(without_hosts(operator.local_engine()?));
     };
+    // This comes first, because a missing rule or address may be why the cluster has no leader.
+    let changes = survey.host_changes(options.replace);
+    let updated = resources::update(project, operator, &survey.providers, &changes).await?;
+    let again = match updated.done > 0 && !survey.existing.is_empty() {
+        true => Some(survey.again(project, operator).await?),
+        false => None,
+    };
+    let survey = again.as_ref().unwrap_or(survey);
     survey.check_leader(project)?;
-    for note in survey.notes(options.replace) {
-        operator.events.emit(Event::Warning {
-            message: note.message,
-            hint: None,
-        });
-    }
-    let shared = make_shared(project, operator, &survey.providers).await?;
+    tell_differences(survey, operator, options.replace);
     if survey.is_settled(options.replace) {
         let hosts = survey.difference.keep.clone();
         for host in &hosts {
@@ -78,7 +82,7 @@ pub async fn make_ready_from(
             engines: survey.engines.clone(),
             nodes: survey.nodes.clone(),
             failed: Vec::new(),
-            changed: shared,
+            changed: updated.planned,
             tunnels: survey.tunnels.clone(),
         });
     }
@@ -98,9 +102,10 @@ pub async fn make_ready_from(
         existing: &survey.existing,
         nodes: &survey.nodes,
         all_at_once: options.all_at_once,
+        rejoin: options.rejoin,
     };
     let Connected { mut pool, deferred } = work.connect(hosts, survey.difference.make.clone()).await?;
-    pool.changed += shared;
+    pool.changed += updated.planned + usize::from(survey.manager_change().is_some());
     pool.tunnels.extend(survey.tunnels.iter().cloned());
     for (name, engine) in &survey.engines.hosts {
         pool.engines.hosts.entry(name.clone()).or_insert_with(|| engine.clone());
@@ -110,29 +115,39 @@ pub async fn make_ready_from(
     if options.replace && pool.failed.is_empty() {
         replace_hosts(&work, survey, &mut pool).await?;
     }
+    if pool.failed.is_empty() {
+        machines::remember(project, operator, &pool.hosts);
+        if !(changes.remove.is_empty() && changes.replace.is_empty()) {
+            // Remove what only the former machines used. Providers compare with their last list.
+            survey.providers.list().await.map_err(DeployError::Provider)?;
+            resources::update(project, operator, &survey.providers, &HostChanges::default()).await?;
+        }
+    }
     Ok(pool)
 }
 
-/// Creates or updates resources that all hosts of the pool share, such as security group rules.
-/// Returns the number of changes.
-async fn make_shared(project: &Project, operator: &Operator, providers: &Providers) -> Result<usize, DeployError> {
-    let mut changed = 0;
-    for provider in providers.all() {
-        let shared = provider.make_shared(&project.pool.name);
-        for done in shared.await.map_err(DeployError::Provider)? {
-            changed += 1;
-            let what = match done.change {
-                Change::Make => "made",
-                Change::Change => "changed",
-                Change::Remove => "removed",
-            };
-            operator.events.emit(Event::Note {
-                message: format!("{} `{}` {what}: {}", done.kind, done.name, done.why),
-                place: None,
-            });
-        }
+/// Reports how hosts differ from the file, and which of them stay as they are.
+fn tell_differences(survey: &Survey, operator: &Operator, replace: bool) {
+    for note in survey.notes(replace) {
+        let message = match note.differences.is_empty() {
+            true => note.message,
+            false => format!("{} ({})", note.message, Reason::from(note.differences).in_full()),
+        };
+        operator.events.emit(Event::Warning { message, hint: None });
     }
-    Ok(changed)
+    let replaced = survey
+        .difference
+        .replace
+        .iter()
+        .filter(|_| replace)
+        .map(|replaced| (&replaced.host, &replaced.why));
+    let all = survey.unready.iter().map(|(host, why)| (host, why)).chain(replaced);
+    for (host, why) in all.filter(|(_, why)| !why.differences.is_empty()) {
+        operator.events.emit(Event::Differences {
+            subject: format!("host `{}`", host.name),
+            differences: why.differences.clone(),
+        });
+    }
 }
 
 /// Removes hosts beyond their group's count, one after another. Scales services down first, then
@@ -162,7 +177,14 @@ async fn remove_surplus(
     let surplus: Vec<&Host> = surplus.iter().collect();
     pool.hosts
         .retain(|host| !surplus.iter().any(|other| other.name == host.name));
-    let failed = decommission(work.operator, work.providers, &surplus, &mut pool.engines).await?;
+    let failed = decommission(
+        work.operator,
+        work.providers,
+        &surplus,
+        &mut pool.engines,
+        Removal::Host,
+    )
+    .await?;
     pool.changed += surplus.len() - failed.len();
     pool.failed.extend(failed);
     refresh(work, pool).await
@@ -194,7 +216,14 @@ async fn replace_hosts(work: &HostContext<'_>, survey: &Survey, pool: &mut Pool)
             });
             break;
         }
-        let failed = decommission(work.operator, work.providers, &[host], &mut pool.engines).await?;
+        let failed = decommission(
+            work.operator,
+            work.providers,
+            &[host],
+            &mut pool.engines,
+            Removal::Machine,
+        )
+        .await?;
         if !failed.is_empty() {
             pool.failed.extend(failed);
             break;

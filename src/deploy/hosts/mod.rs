@@ -7,5 +7,6 @@ pub(in crate::deploy) mod host_data;
 pub(in crate::deploy) mod make_ready;
 pub mod pool;
 pub(in crate::deploy) mod remove_hosts;
+mod resources;
 pub(in crate::deploy) mod serving;
 pub(in crate::deploy) mod update_hosts;

@@ -4,30 +4,31 @@
 //! `make_ready` prepares hosts and `remove_hosts` removes them.
 
 mod engines;
+pub(in crate::deploy) mod machines;
 
 use std::sync::Arc;
 
 use indexmap::IndexMap;
 
 use super::host_data;
-use crate::bootstrap::{self, CertificateStore, Tunnel};
+use crate::bootstrap::{self, CertificateStore, Tunnel, applied_settings};
 use crate::deploy::error::{DeployError, HostFailure, LeaderLoss};
+use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
 use crate::deploy::wait::published;
-use crate::hosts::Host;
-use crate::hosts::groups::{HostDifference, difference};
-use crate::hosts::openstack::Asked;
+use crate::hosts::groups::HostDifference;
+use crate::hosts::openstack::{Asked, Caller};
 use crate::hosts::providers::{Machine, Providers};
+use crate::hosts::{Host, HostChanges};
 use crate::plan::operations::hosts::HostsSituation;
 use crate::plan::resources::host_data::{Held, keep_hosts_with_data};
-use crate::plan::{self, Note, Step};
+use crate::plan::{self, Note, Reason, Step};
+use engines::Contact;
 use hoist_compose::Project;
 use hoist_compose::model::{DockerApi, DockerInstall};
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::Answer;
 use hoist_engine::{Engine, Engines, Quorum, labels};
-
-const SETTINGS_CHANGED: &str = "its settings changed";
 
 /// The hosts that a project runs on, and the engines that answer.
 pub struct Pool {
@@ -63,13 +64,11 @@ pub struct Survey {
     pub quorum: Quorum,
     pub nodes: Vec<ObservedNode>,
     /// Existing hosts that need a bootstrap, with the reason.
-    pub unready: Vec<(Host, String)>,
+    pub unready: Vec<(Host, Reason)>,
     /// Surplus hosts that stay because they hold data.
     pub held: Vec<Held>,
     /// Hosts that are not replaced because they hold data.
     pub not_replaced: Vec<Held>,
-    /// Nodes of machines that the file no longer lists.
-    pub unlisted: Vec<ObservedNode>,
     /// Number of hosts that should manage the cluster.
     pub managers: usize,
     pub(in crate::deploy) tunnels: Vec<Arc<Tunnel>>,
@@ -78,13 +77,19 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Lists all hosts of the pool that the providers know, running or not.
-    ///
-    /// # Errors
-    ///
-    /// A provider cannot list its hosts.
-    pub async fn all_hosts(&self) -> Result<Vec<Host>, DeployError> {
-        self.providers.list().await.map_err(DeployError::Provider)
+    /// Surveys the pool once more, with the same providers.
+    pub(in crate::deploy) async fn again(&self, project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
+        survey_with(project, operator, &self.providers, false).await
+    }
+
+    /// Returns the hosts to create, to remove and, with `replace`, to replace.
+    pub(in crate::deploy) fn host_changes(&self, replace: bool) -> HostChanges {
+        let replaced = self.difference.replace.iter().filter(|_| replace);
+        HostChanges {
+            make: self.difference.make.clone(),
+            replace: replaced.map(|replacement| replacement.request.clone()).collect(),
+            remove: self.difference.remove.clone(),
+        }
     }
 
     /// Returns whether all hosts exist and need no change. With `replace`, hosts with changed
@@ -196,8 +201,11 @@ impl Survey {
 
     /// Returns the hosts whose settings differ from the Compose file. Their engine may have to
     /// restart, which only the bootstrap can find out.
-    pub(in crate::deploy) fn may_restart(&self) -> Vec<&str> {
-        let changed = self.unready.iter().filter(|(_, why)| why == SETTINGS_CHANGED);
+    pub(in crate::deploy) fn may_restart(&self, settings: &bootstrap::Settings) -> Vec<&str> {
+        let changed = self.unready.iter().filter(|(host, _)| {
+            let node = ObservedNode::of_host(&self.nodes, &host.name).filter(|node| node.ready);
+            node.is_some_and(|node| applied_settings::compare(host, settings, node).is_some())
+        });
         changed.map(|(host, _)| host.name.as_str()).collect()
     }
 
@@ -218,18 +226,10 @@ impl Survey {
     ///
     /// A provider cannot list its resources.
     pub async fn plan(&self, pool: &str, replace: bool) -> Result<(Vec<Step>, Vec<Note>), DeployError> {
-        let mut make = self.difference.make.clone();
-        if replace {
-            make.extend(
-                self.difference
-                    .replace
-                    .iter()
-                    .map(|replacement| replacement.request.clone()),
-            );
-        }
+        let changes = self.host_changes(replace);
         let mut resources = Vec::new();
         for provider in self.providers.all() {
-            let found = provider.resources(pool, &make, &self.difference.remove);
+            let found = provider.resources(pool, &changes);
             resources.extend(found.await.map_err(DeployError::Provider)?);
         }
         let situation = HostsSituation {
@@ -256,7 +256,6 @@ impl Survey {
             held: &self.held,
             not_replaced: &self.not_replaced,
             replace,
-            unlisted: &self.unlisted,
         }
     }
 }
@@ -296,7 +295,13 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
         project: &project.name,
         published: &published::ports(project),
     };
+    let events = operator.events.clone();
+    let caller = Caller {
+        report: Arc::new(move |message| events.emit(Event::Note { message, place: None })),
+        interrupt: operator.interrupt.clone(),
+    };
     let machine = Machine {
+        caller: &caller,
         state: &operator.state,
         unknown_host_keys: operator.unknown_host_keys,
         clouds: &operator.clouds,
@@ -311,32 +316,27 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
 /// A provider cannot list its hosts, or this machine's keys cannot be read.
 pub async fn survey(project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
     // Commands that prepare hosts get the certificates during the bootstrap.
-    survey_with(project, operator, operator.read_only).await
+    survey_with(project, operator, &providers(project, operator)?, operator.read_only).await
 }
 
 /// Surveys the pool. With `fetch`, a machine without the pool's certificates gets them from the
 /// hosts.
-async fn survey_with(project: &Project, operator: &Operator, fetch: bool) -> Result<Survey, DeployError> {
-    let providers = Arc::new(providers(project, operator)?);
-    let existing = providers.list().await.map_err(DeployError::Provider)?;
-    let mut difference = difference(&project.hosts, &project.pool, &existing);
+async fn survey_with(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+    fetch: bool,
+) -> Result<Survey, DeployError> {
+    let Contact {
+        providers,
+        existing,
+        mut difference,
+        certificate_store,
+        engines,
+        quorum,
+        tunnels,
+    } = machines::contact(project, operator, providers, fetch).await?;
     let settings = settings(project, operator);
-    let wanted = difference.make.iter().map(|request| request.name.clone());
-    let known = difference.keep.iter().map(|host| host.name.clone());
-    let certificate_store = Arc::new(CertificateStore::new(
-        &operator.state,
-        &project.pool.name,
-        wanted.chain(known),
-    ));
-    // Include hosts that will be removed: one of them may be the only manager, and they may hold
-    // data.
-    let there: Vec<&Host> = (difference.keep.iter())
-        .chain(difference.remove.iter().filter(|host| host.running))
-        .collect();
-    let (hosts, tunnels) = engines::reach(&there, &settings, &certificate_store, operator, fetch).await?;
-    let all_run = existing.iter().all(|host| host.running);
-    let quorum = engines::ask(&hosts, all_run, operator).await;
-    let engines = Engines::led_by(hosts, &quorum);
     let nodes = quorum.leading().map_or_else(Vec::new, |(_, nodes)| nodes.to_vec());
     let leaving = difference.remove.iter();
     let leaving: Vec<&Host> = leaving
@@ -345,20 +345,24 @@ async fn survey_with(project: &Project, operator: &Operator, fetch: bool) -> Res
     let data = host_data::of(&leaving, &engines, &nodes).await;
     let (held, not_replaced) = keep_hosts_with_data(&mut difference, &data);
     let own = |host: &Host| project.hosts.contains_key(&host.group);
-    let unready: Vec<(Host, String)> = difference
+    let unready: Vec<(Host, Reason)> = difference
         .keep
         .iter()
         .filter_map(|host| Some((host.clone(), why_unready(host, own(host), &settings, &quorum, &nodes)?)))
         .collect();
-    engines::check_names(unready.iter().map(|(host, _)| host), &engines, &quorum, &nodes).await?;
+    engines::check_names(
+        unready.iter().map(|(host, _)| host).chain(&difference.remove),
+        &engines,
+        &quorum,
+        &nodes,
+    )
+    .await?;
     let total = difference.keep.len() + difference.make.len();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
-    let unlisted = plan::operations::hosts::unlisted(&project.hosts, &existing, &nodes);
     Ok(Survey {
         managers: requested.unwrap_or_else(|| bootstrap::usual_managers(total)),
         held,
         not_replaced,
-        unlisted,
         existing,
         difference,
         engines,
@@ -379,29 +383,29 @@ fn why_unready(
     settings: &bootstrap::Settings,
     quorum: &Quorum,
     nodes: &[ObservedNode],
-) -> Option<String> {
+) -> Option<Reason> {
     let Some(answer) = quorum.answers.get(&host.name) else {
-        return Some("not reached from this machine before".to_owned());
+        return Some("not reached from this machine before".into());
     };
     let Some(node) = ObservedNode::of_host(nodes, &host.name) else {
         return Some(match answer {
-            Answer::Nodes(_) | Answer::Outside => "not in the cluster".to_owned(),
-            other => other.to_string(),
+            Answer::Nodes(_) | Answer::Outside => "not in the cluster".into(),
+            other => other.to_string().into(),
         });
     };
-    if !node.ready {
-        return Some("does not answer the cluster".to_owned());
+    let mut differences = if own {
+        bootstrap::label_differences(host, node)
+    } else {
+        Vec::new()
+    };
+    match applied_settings::compare(host, settings, node) {
+        Some(reason) if reason.differences.is_empty() && differences.is_empty() => return Some(reason),
+        Some(reason) => differences.extend(reason.differences),
+        None if !node.ready => return Some("does not answer the cluster".into()),
+        None if node.labels.contains_key(labels::UPDATING) => return Some("its update was interrupted".into()),
+        None => {}
     }
-    if node.labels.get(labels::BOOTSTRAP) != Some(&bootstrap::bootstrap_digest(host, settings)) {
-        return Some(SETTINGS_CHANGED.to_owned());
-    }
-    if node.labels.contains_key(labels::UPDATING) {
-        return Some("its update was interrupted".to_owned());
-    }
-    if own && bootstrap::labels_differ(host, node) {
-        return Some("its labels changed".to_owned());
-    }
-    None
+    (!differences.is_empty()).then(|| differences.into())
 }
 
 /// Connects to the engines of a project without changing anything.
@@ -415,7 +419,9 @@ pub async fn reached(project: &Project, operator: &Operator) -> Result<Pool, Dep
     if project.hosts.is_empty() {
         return Ok(without_hosts(operator.local_engine()?));
     }
-    survey_with(project, operator, true).await?.into_pool(project)
+    survey_with(project, operator, &providers(project, operator)?, true)
+        .await?
+        .into_pool(project)
 }
 
 pub(in crate::deploy) fn without_hosts(engine: Engine) -> Pool {

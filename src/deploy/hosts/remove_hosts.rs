@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::decommission::decommission;
-use super::host_data;
-use super::pool::{Survey, survey};
+use super::decommission::{Removal, decommission};
+use super::pool::{Survey, machines, survey};
+use super::{host_data, resources};
 use crate::bootstrap::{self, known_cluster};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
@@ -23,7 +23,7 @@ use hoist_engine::{Engines, labels};
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Removes all hosts of the project's groups and their shared resources. Returns the number of
-/// hosts.
+/// hosts and resources.
 ///
 /// With `force`, removes them even if projects run on the pool. `but_for` is a project to ignore in
 /// this check, because it is removed too.
@@ -41,7 +41,7 @@ pub async fn remove_hosts(
     if !force {
         check_unused(project, &survey.engines, but_for).await?;
     }
-    let existing = survey.all_hosts().await?;
+    let existing = survey.existing.clone();
     let (own, others): (Vec<Host>, Vec<Host>) = existing
         .into_iter()
         .partition(|host| project.hosts.contains_key(&host.group));
@@ -54,7 +54,14 @@ pub async fn remove_hosts(
         // The other hosts keep the cluster, so it needs a manager among them, and replicas must
         // move first.
         let own: Vec<&Host> = own.iter().collect();
-        decommission(operator, &survey.providers, &own, &mut survey.engines.clone()).await?
+        decommission(
+            operator,
+            &survey.providers,
+            &own,
+            &mut survey.engines.clone(),
+            Removal::Host,
+        )
+        .await?
     };
     if !failed.is_empty() {
         return Err(DeployError::Hosts {
@@ -68,12 +75,8 @@ pub async fn remove_hosts(
         // keys.
         return Ok(total);
     }
-    for provider in survey.providers.all() {
-        provider
-            .remove_shared(&project.pool.name)
-            .await
-            .map_err(DeployError::Provider)?;
-    }
+    let total = total + resources::remove(project, operator, &survey.providers).await?;
+    machines::remember(project, operator, &[]);
     let stays = project
         .hosts
         .values()

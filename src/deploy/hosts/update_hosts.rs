@@ -287,7 +287,7 @@ async fn back(manager: &Engine, host: &ReadyHost) -> Result<(), HostFailureCause
         };
         let change = NodeChange {
             availability: is_closed(node).then_some(Availability::Active),
-            set_labels: [(labels::BOOTSTRAP.to_owned(), host.bootstrap_digest.clone())].into(),
+            set_labels: host.bootstrap_labels.clone(),
             remove_labels: vec![labels::UPDATING.to_owned()],
             ..NodeChange::default()
         };

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::json_file;
 use crate::deploy::error::DeployError;
 use hoist_compose::Project;
 
@@ -33,27 +34,16 @@ pub(in crate::deploy) fn remember(state: &Path, project: &Project) -> Result<(),
     if recall(state, &project.name).as_ref() == Some(&known) {
         return Ok(());
     }
-    write(&path, &known).map_err(|error| DeployError::Content {
+    json_file::write(&path, &known).map_err(|error| DeployError::Content {
         kind: "state file",
         key: path.display().to_string(),
         reason: error.to_string(),
     })
 }
 
-fn write(path: &Path, known: &KnownProject) -> std::io::Result<()> {
-    if let Some(folder) = path.parent() {
-        std::fs::create_dir_all(folder)?;
-    }
-    // Replace the file at once, so that an interruption leaves no partial one.
-    let unfinished = path.with_extension(format!("{}.new", std::process::id()));
-    std::fs::write(&unfinished, serde_json::to_vec_pretty(known)?)?;
-    std::fs::rename(&unfinished, path)
-}
-
 /// Returns the stored host settings of a project. `None` if there are none or they cannot be read.
 pub fn recall(state: &Path, project: &str) -> Option<KnownProject> {
-    let text = std::fs::read(path(state, project)).ok()?;
-    serde_json::from_slice(&text).ok()
+    json_file::read(&path(state, project))
 }
 
 fn path(state: &Path, project: &str) -> PathBuf {

@@ -4,20 +4,20 @@
 use std::path::Path;
 
 use super::{image, keys, network, pool_failed};
-use crate::hosts::{Change, HostError, HostRequest, ResourceChange};
+use crate::hosts::{Change, HostChanges, HostError, ResourceChange};
 use hoist_compose::model::GroupProvider;
 use hoist_engine::Engine;
 
-/// Returns the missing resources for the local hosts in `make`. The result is empty if `make` has
-/// no local hosts.
+/// Returns the missing resources for new local hosts. The result is empty if there are no such
+/// hosts.
 pub async fn missing(
     engine: &Engine,
     state: &Path,
     pool: &str,
-    make: &[HostRequest],
+    hosts: &HostChanges,
 ) -> Result<Vec<ResourceChange>, HostError> {
     let mut bases: Vec<&str> = Vec::new();
-    for request in make {
+    for request in hosts.make.iter().chain(&hosts.replace) {
         if let GroupProvider::Local(settings) = &request.settings
             && !bases.contains(&settings.image.as_str())
         {
@@ -33,7 +33,7 @@ pub async fn missing(
             kind,
             name,
             change: Change::Make,
-            why: why.to_owned(),
+            why: why.into(),
         });
     };
     let looking = |source| pool_failed(pool, "checking the shared resources of local hosts", source);

@@ -35,6 +35,10 @@ pub struct CloudSpec {
     pub docker_port: Option<u16>,
     pub encrypt: bool,
     pub groups: IndexMap<String, Openstack>,
+    /// The labels of each group, as JSON.
+    pub labels: IndexMap<String, String>,
+    /// The digest of each group's `user_data`, if the file is readable. The provider adds them.
+    pub user_data: IndexMap<String, String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -115,6 +119,10 @@ pub fn read(asked: Asked<'_>) -> Result<Option<CloudSpec>, CloudError> {
         published: asked.published.to_vec(),
         docker_port: (docker.api != DockerApi::Ssh).then_some(docker.port),
         encrypt: asked.pool.encrypt,
+        labels: (groups.keys())
+            .map(|name| (name.clone(), serde_json::json!(asked.groups[name].labels).to_string()))
+            .collect(),
+        user_data: IndexMap::new(),
         groups,
     }))
 }
@@ -123,6 +131,12 @@ impl CloudSpec {
     /// Returns the first group's settings, for the settings that all groups share.
     pub fn first(&self) -> &Openstack {
         &self.groups[0]
+    }
+
+    /// Returns whether Hoist gives this name to the server group of one of the file's groups.
+    pub fn owns_server_group(&self, name: &str) -> bool {
+        let mut groups = self.groups.keys();
+        groups.any(|group| super::mark::shared_resource(&self.pool, Some(group)) == name)
     }
 
     /// Returns the IP version of the hosts' login addresses: 4 or 6.

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+const MORE_QUOTA: &str = "request a higher quota, or create fewer or smaller hosts";
+
 /// An error of a cloud, or of its settings in the file or on the operator's machine.
 #[derive(Debug, thiserror::Error)]
 pub enum CloudError {
@@ -16,12 +18,28 @@ pub enum CloudError {
         message: String,
         hint: String,
     },
+    /// The addresses of all hosts depend on a setting that differs from the file.
+    #[error("`{key}` cannot change on an existing pool: {old} → {new}")]
+    Fixed {
+        key: &'static str,
+        old: String,
+        new: String,
+    },
     /// The cloud refused the operator's credentials.
     #[error("OpenStack refuses the login with `{cloud}`: {reason}")]
     Login { cloud: String, reason: String },
     /// The cloud did not answer, even after retries.
     #[error("cannot {action}: no answer from the cloud: {reason}")]
     NoAnswer { action: String, reason: String },
+    /// Nothing accepts connections at the address of a service.
+    #[error("{service} is not listening at {url}")]
+    NotListening { service: &'static str, url: String },
+    /// The operator ended the command during a call or a wait.
+    #[error("interrupted while waiting for the cloud: {action}")]
+    Interrupted { action: String },
+    /// The planned changes exceed quotas of the cloud's project. Each shortage has its numbers.
+    #[error("the quota of the cloud is too small: {}", shortages.join("; "))]
+    Quota { shortages: Vec<String> },
     /// The cloud refused the call.
     #[error("cannot {action}: the cloud returned {status}: {message}")]
     Refused {
@@ -76,6 +94,14 @@ pub(super) fn seconds(waited: &Duration) -> String {
 }
 
 impl CloudError {
+    pub(super) fn fixed(key: &'static str, old: &str, new: &str) -> CloudError {
+        CloudError::Fixed {
+            key,
+            old: old.to_owned(),
+            new: new.to_owned(),
+        }
+    }
+
     /// Returns the HTTP status if the cloud refused the call.
     pub fn status(&self) -> Option<u16> {
         match self {
@@ -89,6 +115,11 @@ impl CloudError {
         self.status() == Some(404)
     }
 
+    /// Returns whether the cloud lacks the call, or its policy denies it to this user.
+    pub fn is_not_offered(&self) -> bool {
+        matches!(self.status(), Some(403 | 404))
+    }
+
     /// Returns what the user can do about the error.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
@@ -96,11 +127,14 @@ impl CloudError {
             CloudError::Login { .. } => {
                 "check the user or application credential, the project and its domain in `clouds.yaml` or the `OS_*` variables".into()
             }
-            CloudError::NoAnswer { .. } => "run the same command again to continue; existing resources are reused".into(),
+            CloudError::NotListening { .. } => "check that the cloud runs, and check `auth_url` and `interface` in its settings".into(),
+            CloudError::Fixed { .. } => "restore the former value; to move the project, deploy it with another `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts`".into(),
+            CloudError::Quota { .. } => MORE_QUOTA.into(),
+            CloudError::NoAnswer { .. } | CloudError::Interrupted { .. } => "run the same command again to continue; existing resources are reused".into(),
             CloudError::Refused { message, .. } | CloudError::ServerFault { fault: message, .. }
                 if message.to_lowercase().contains("quota") =>
             {
-                "request a higher quota, or create fewer or smaller hosts".into()
+                MORE_QUOTA.into()
             }
             CloudError::Refused { status: 403, .. } => "ask the cloud's operator for the required role: the cloud's policy denies this action to your user".into(),
             CloudError::Missing { known, .. } if !known.is_empty() => {

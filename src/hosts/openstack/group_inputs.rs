@@ -1,14 +1,16 @@
-//! Resolves the inputs of new servers before anything is created: image, flavor, security groups
-//! and login user.
+//! Resolves and checks the inputs of new servers before anything is created: image, flavor, zone,
+//! boot volume, user data and login user.
 
 use serde_json::Value;
 
-use super::cloud_spec::{CloudSpec, NetworkSpec, named};
+use super::cloud_spec::{CloudSpec, named};
 use super::error::CloudError;
-use super::observed::Observed;
+use super::observed::Flavor;
 use super::request::{Request, Service};
+use super::server_settings;
 use super::session::Session;
-use hoist_compose::model::{CloudName, NamedBy, Openstack, ServerGroup};
+use super::user_data::{Identity, user_data};
+use hoist_compose::model::{CloudName, NamedBy, Openstack};
 
 /// The resolved inputs for the servers of one host group.
 #[derive(Debug, Clone, PartialEq)]
@@ -16,14 +18,12 @@ pub struct GroupInputs {
     /// The image's id; `None` if the servers boot from an existing volume.
     pub image: Option<String>,
     pub flavor: String,
-    /// Ids of the file's `security_groups`.
-    pub security_groups: Vec<String>,
+    pub size: Flavor,
     pub user: String,
     /// Size in GiB of a new boot volume.
     pub volume_size: Option<u64>,
-    pub subnet: Option<String>,
-    /// Id of an existing server group that the file names.
-    pub server_group: Option<String>,
+    /// The content of the `user_data` file.
+    pub user_data: Option<Vec<u8>>,
 }
 
 /// Resolves the inputs of a host group.
@@ -32,12 +32,7 @@ pub struct GroupInputs {
 ///
 /// A setting is missing, or the cloud lacks a resource that the file names. The error lists the
 /// existing resources.
-pub async fn find(
-    session: &Session,
-    cloud_spec: &CloudSpec,
-    group: &str,
-    there: &Observed,
-) -> Result<GroupInputs, CloudError> {
+pub async fn find(session: &Session, cloud_spec: &CloudSpec, group: &str) -> Result<GroupInputs, CloudError> {
     let settings = &cloud_spec.groups[group];
     let flavor = match &settings.flavor {
         Some(flavor) => self::flavor(session, flavor).await?,
@@ -52,12 +47,6 @@ pub async fn find(
         (None, Some(_)) => Value::Null,
         (None, None) => return Err(missing(group, "image")),
     };
-    let groups = settings.security_groups.iter().map(|wanted| {
-        named(&there.security_groups, wanted, "security group", |group| {
-            (&group.id, &group.name)
-        })
-        .map(|group| group.id.clone())
-    });
     let user = match &settings.user {
         Some(user) => user.clone(),
         None => usual_user(&image).ok_or_else(|| CloudError::Settings {
@@ -66,35 +55,89 @@ pub async fn find(
             hint: "set `user: NAME` in `x-openstack`".into(),
         })?,
     };
-    let subnet = match &cloud_spec.network {
-        NetworkSpec::Existing {
-            subnet: Some(wanted), ..
-        } => Some(
-            named(&there.subnets, wanted, "subnet", |subnet| (&subnet.id, &subnet.name))?
-                .id
-                .clone(),
-        ),
-        _ => None,
-    };
-    let server_group = match &settings.server_group {
-        Some(ServerGroup::Existing(wanted)) => Some(
-            named(&there.server_groups, wanted, "server group", |group| {
-                (&group.id, &group.name)
-            })?
-            .id
-            .clone(),
-        ),
-        _ => None,
-    };
+    if let Some(zone) = &settings.availability_zone {
+        check_zone(session, zone).await?;
+    }
+    if settings.boot_volume.is_some() && session.endpoint(Service::Volume).is_err() {
+        return Err(CloudError::Settings {
+            group: group.to_owned(),
+            message: "`boot_volume` needs the volume service (Cinder), which the cloud does not have".into(),
+            hint: "remove `boot_volume` to boot from the disk of the flavor".into(),
+        });
+    }
+    let user_data = read_user_data(settings)?;
+    // As long as a real Ed25519 key, so that the check of the length is right.
+    let (private_key, public_key) = (&"x".repeat(450), &"x".repeat(100));
+    encode_user_data(
+        group,
+        Identity {
+            hostname: group,
+            private_key,
+            public_key,
+        },
+        user_data.as_deref(),
+    )?;
+    server_settings::metadata(cloud_spec, group)?;
     Ok(GroupInputs {
-        security_groups: groups.collect::<Result<_, _>>()?,
         volume_size: volume_size(settings, &image, &flavor, group)?,
         image: image["id"].as_str().map(str::to_owned),
         flavor: text(&flavor, "id"),
+        size: serde_json::from_value(flavor).map_err(|error| CloudError::Answer {
+            action: "list flavors".into(),
+            reason: error.to_string(),
+        })?,
         user,
-        subnet,
-        server_group,
+        user_data,
     })
+}
+
+/// Reads the file that `user_data` names.
+///
+/// # Errors
+///
+/// [`CloudError::File`].
+pub fn read_user_data(settings: &Openstack) -> Result<Option<Vec<u8>>, CloudError> {
+    let Some(path) = &settings.user_data else {
+        return Ok(None);
+    };
+    std::fs::read(path).map(Some).map_err(|source| CloudError::File {
+        action: "reading the `user_data` file",
+        path: path.clone(),
+        source,
+    })
+}
+
+/// Returns the user data of one server of a group, encoded for Nova.
+///
+/// # Errors
+///
+/// The user's part is invalid, too long, or conflicts with Hoist's part.
+pub fn encode_user_data(group: &str, identity: Identity<'_>, users: Option<&[u8]>) -> Result<String, CloudError> {
+    user_data(identity, users).map_err(|reason| CloudError::Settings {
+        group: group.to_owned(),
+        message: format!("`user_data`: {reason}"),
+        hint: "see \"User-data formats\" in the documentation of cloud-init".into(),
+    })
+}
+
+async fn check_zone(session: &Session, wanted: &str) -> Result<(), CloudError> {
+    let request = Request::get(Service::Compute, "os-availability-zone", "list availability zones");
+    let answer = session.call_if_offered(&request).await?;
+    let Some(zones) = answer["availabilityZoneInfo"].as_array() else {
+        return Ok(());
+    };
+    let available = zones.iter().filter(|zone| zone["zoneState"]["available"] == true);
+    let known: Vec<String> = available.map(|zone| text(zone, "zoneName")).collect();
+    // Administrators can write `ZONE:HOST`, also without a zone.
+    let name = wanted.split(':').next().unwrap_or_default().to_owned();
+    match name.is_empty() || known.contains(&name) {
+        true => Ok(()),
+        false => Err(CloudError::Missing {
+            kind: "availability zone",
+            name,
+            known,
+        }),
+    }
 }
 
 fn missing(group: &str, key: &str) -> CloudError {

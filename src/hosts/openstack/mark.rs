@@ -23,9 +23,12 @@ pub const USER: &str = "hoist-user";
 pub const PORT: &str = "hoist-port";
 /// The labels of the server's group as JSON, for projects whose files do not define the group.
 pub const LABELS: &str = "hoist-labels";
-/// The image and the flavor that the server was created with, as written in the file.
-pub const IMAGE: &str = "hoist-image";
-pub const FLAVOR: &str = "hoist-flavor";
+/// The name of the flavor at creation. A server with another one was resized.
+pub const FLAVOR_NAME: &str = "hoist-flavor-name";
+/// The addresses of the server's port. A new port gets the same ones, because the cluster and the
+/// server's network configuration depend on them.
+pub const ADDRESS: &str = "hoist-address";
+pub const MAC_ADDRESS: &str = "hoist-mac-address";
 
 /// Returns the pool's ownership mark, used as tag and description. Nova allows neither `/` nor `,`
 /// in a tag.
@@ -56,6 +59,16 @@ pub fn project_of<'a>(thing: &'a impl Marked, pool: &str) -> Option<&'a str> {
         .strip_prefix(" hoist-project=")
 }
 
+/// Returns the description of a host's floating IP, which has no name.
+pub fn of_host(pool: &str, host: &str) -> String {
+    format!("{POOL}={pool} {HOST}={host}")
+}
+
+/// Returns the host that the description of a resource names.
+pub fn host_of<'a>(thing: &'a impl Marked, pool: &str) -> Option<&'a str> {
+    thing.description()?.strip_prefix(&of_host(pool, ""))
+}
+
 /// Returns the name of a host's server and port.
 pub fn host_resource(pool: &str, host: &str) -> String {
     format!("{pool}-{host}")
@@ -79,12 +92,16 @@ pub fn shared_resource(pool: &str, group: Option<&str>) -> String {
 /// key, so operators who share a cloud user have separate keypairs.
 pub fn keypair(pool: &str, public_key: &str) -> String {
     let key = public_key.split_whitespace().take(2).collect::<Vec<_>>().join(" ");
-    let digest: String = Sha256::digest(key)
+    format!("hoist-{pool}-key-{}", short_digest(key))
+}
+
+/// Returns the first eight hexadecimal digits of the SHA-256 digest.
+pub fn short_digest(content: impl AsRef<[u8]>) -> String {
+    Sha256::digest(content)
         .iter()
         .take(4)
         .map(|byte| format!("{byte:02x}"))
-        .collect();
-    format!("hoist-{pool}-key-{digest}")
+        .collect()
 }
 
 /// Returns whether Hoist imported the keypair for this pool.

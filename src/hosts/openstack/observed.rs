@@ -19,7 +19,7 @@ pub struct Observed {
     pub ports: Vec<Port>,
     pub security_groups: Vec<SecurityGroup>,
     pub floating_ips: Vec<FloatingIp>,
-    /// Names of the keypairs. Only queried if servers will be created.
+    /// Names of the keypairs.
     pub keypairs: Vec<String>,
     pub server_groups: Vec<ServerGroup>,
     pub servers: Vec<Server>,
@@ -75,6 +75,9 @@ pub struct Network {
     pub tags: Vec<String>,
     #[serde(default, rename = "router:external")]
     pub external: bool,
+    /// The default for new ports.
+    pub port_security_enabled: Option<bool>,
+    pub admin_state_up: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -88,6 +91,7 @@ pub struct Subnet {
     pub cidr: String,
     #[serde(default)]
     pub dns_nameservers: Vec<String>,
+    pub enable_dhcp: Option<bool>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -97,6 +101,14 @@ pub struct Router {
     pub description: Option<String>,
     #[serde(default)]
     pub tags: Vec<String>,
+    pub admin_state_up: Option<bool>,
+    #[serde(rename = "external_gateway_info")]
+    pub gateway: Option<Gateway>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+pub struct Gateway {
+    pub network_id: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -113,11 +125,32 @@ pub struct Port {
     pub device_owner: String,
     #[serde(default)]
     pub fixed_ips: Vec<FixedIp>,
+    #[serde(default)]
+    pub mac_address: String,
+    #[serde(default)]
+    pub security_groups: Vec<String>,
+    /// `None` if the cloud has no such setting.
+    pub port_security_enabled: Option<bool>,
+    pub admin_state_up: Option<bool>,
+}
+
+impl Port {
+    pub fn ipv4_address(&self) -> Option<&str> {
+        let mut all = self.fixed_ips.iter().map(|address| address.ip_address.as_str());
+        all.find(|address| address.contains('.'))
+    }
+
+    /// Returns whether the port connects a router to its network.
+    pub fn is_router_interface(&self) -> bool {
+        self.device_owner.starts_with("network:") && self.device_owner.contains("_interface")
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 pub struct FixedIp {
     pub subnet_id: String,
+    #[serde(default)]
+    pub ip_address: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -151,12 +184,33 @@ pub struct FloatingIp {
     #[serde(default)]
     pub tags: Vec<String>,
     pub port_id: Option<String>,
+    #[serde(rename = "floating_ip_address")]
+    pub address: String,
+    #[serde(rename = "floating_network_id")]
+    pub network_id: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 pub struct ServerGroup {
     pub id: String,
     pub name: String,
+    pub policy: String,
+    /// Ids of its servers.
+    #[serde(default)]
+    pub members: Vec<String>,
+}
+
+/// The size of a server.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub struct Flavor {
+    #[serde(alias = "original_name")]
+    pub name: String,
+    pub vcpus: u64,
+    /// In MiB.
+    pub ram: u64,
+    /// In GiB.
+    pub disk: u64,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
@@ -170,6 +224,11 @@ pub struct Server {
     #[serde(rename = "OS-SRV-USG:launched_at")]
     pub launched_at: Option<String>,
     pub fault: Option<Fault>,
+    #[serde(default)]
+    pub flavor: Flavor,
+    #[serde(rename = "OS-EXT-AZ:availability_zone")]
+    pub zone: Option<String>,
+    pub key_name: Option<String>,
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
     /// Addresses by network name.
@@ -193,6 +252,21 @@ impl Server {
 
     pub fn is_leaving(&self) -> bool {
         self.task_state.as_deref() == Some("deleting")
+    }
+
+    /// Returns whether Nova could not build the server. It has no data, so it can be deleted.
+    pub fn never_started(&self) -> bool {
+        self.status == "ERROR" && self.launched_at.is_none()
+    }
+
+    /// Returns whether Nova accepts changes of the server's metadata and ports.
+    pub fn accepts_changes(&self) -> bool {
+        matches!(self.status.as_str(), "ACTIVE" | "SHUTOFF" | "PAUSED") && self.task_state.is_none()
+    }
+
+    /// Returns the value of a metadata key.
+    pub fn recorded(&self, key: &str) -> Option<&str> {
+        self.metadata.get(key).map(String::as_str)
     }
 
     /// Returns whether the server is running and usable.

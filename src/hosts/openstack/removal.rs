@@ -7,159 +7,136 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use super::apply::{References, in_order};
+use super::change::{CloudAction, CloudChange};
+use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
-use super::mark;
-use super::observed::{FloatingIp, Network, Port, Router, SecurityGroup, ServerGroup, Subnet};
+use super::lookup::{host_of_address, ports_of};
+use super::observed::{FloatingIp, Observed, Tagged};
 use super::request::{Request, Service};
 use super::resource_creator::{
     FLOATING_IP, NETWORK, PORT, ROUTER, ResourceCreator, ResourceType, SECURITY_GROUP, SUBNET,
 };
-use super::servers;
-use super::survey::list;
 use super::watch::Watch;
+use super::{mark, servers, survey};
+use crate::hosts::resources::NO_HOSTS;
+use crate::hosts::{Host, OnChange, ResourceChange};
 
 /// Time limit for removing a server.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Removes one host's server and all resources that belong only to it. `id` is the server's id.
+/// Removes one host's server and all resources that belong only to it.
 ///
 /// # Errors
 ///
 /// The cloud refuses a call or does not answer, or the server remains after the time limit.
-pub async fn host(creator: &ResourceCreator, watch: &Watch, name: &str, id: &str) -> Result<(), CloudError> {
-    let request = Request::delete(
-        Service::Compute,
-        format!("servers/{id}"),
-        format!("remove the server of host `{name}`"),
-    );
-    creator.session.remove(&request).await?;
-    servers::gone(creator, watch, name, TIMEOUT).await?;
-    let port_name = mark::host_resource(&creator.pool, name);
-    for port in marked::<Port>(creator, PORT)
-        .await?
-        .iter()
-        .filter(|port| port.name == port_name)
-    {
-        for address in marked::<FloatingIp>(creator, FLOATING_IP).await? {
-            if address.port_id.as_ref() == Some(&port.id) {
-                creator.remove(FLOATING_IP, &address.id).await?;
-            }
-        }
+pub async fn host(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Result<(), CloudError> {
+    servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await?;
+    let there = survey::resources(&creator.session, Vec::new()).await?;
+    let ports = ports_of(&there, &creator.pool, &host.name);
+    let is_own = |address: &&FloatingIp| {
+        let is_free = address
+            .port_id
+            .as_ref()
+            .is_none_or(|id| ports.iter().any(|port| port.id == *id));
+        is_free && host_of_address(&there, &creator.pool, address) == Some(&host.name)
+    };
+    let addresses: Vec<&FloatingIp> = there.floating_ips.iter().filter(is_own).collect();
+    for address in addresses {
+        creator.remove(FLOATING_IP, &address.id).await?;
+    }
+    for port in ports {
         creator.remove(PORT, &port.id).await?;
     }
     Ok(())
 }
 
-/// Removes all resources of the pool, including servers that an interrupted run has left.
-///
-/// `groups` are the host groups of the file. Server groups of Nova have no ownership mark, so they
-/// are identified by name.
+/// Removes one host's server, and keeps its port and floating IP for the next server.
 ///
 /// # Errors
 ///
 /// Same as [`host`].
-pub async fn pool<'a>(
+pub async fn server(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Result<(), CloudError> {
+    // In a cloud that can restore deleted servers, only a forced deletion frees the port.
+    let (path, action) = (
+        format!("servers/{}/action", host.id),
+        format!("remove the server of host `{}`", host.name),
+    );
+    let request = Request::post(Service::Compute, path, json!({"forceDelete": null}), action);
+    match creator.session.call(&request).await {
+        Ok(_) => servers::gone(creator, watch, &host.name, TIMEOUT).await,
+        Err(_) => servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await,
+    }
+}
+
+/// Removes all resources of the pool, including servers that an interrupted run has left.
+///
+/// # Errors
+///
+/// Same as [`host`].
+pub async fn pool(
     creator: &ResourceCreator,
     watch: &Watch,
-    groups: impl Iterator<Item = &'a String>,
+    cloud_spec: &CloudSpec,
+    done: OnChange<'_>,
 ) -> Result<(), CloudError> {
-    for server in super::survey::servers(&creator.session, &creator.pool).await? {
+    for server in survey::servers(&creator.session, &creator.pool).await? {
         if !server.is_gone() {
-            servers::delete(creator, &server).await?;
-            if let Some(host) = server.metadata.get(mark::HOST) {
-                servers::gone(creator, watch, host, TIMEOUT).await?;
+            let host = server.recorded(mark::HOST).unwrap_or(&server.name);
+            servers::delete(creator, watch, host, &server.id, TIMEOUT).await?;
+            done(ResourceChange::removed_with_pool("server", &server.name));
+        }
+    }
+    let there = survey::resources(&creator.session, Vec::new()).await?;
+    in_order(creator, &removals(cloud_spec, &there), References::default(), done)
+        .await
+        .map(drop)
+}
+
+/// Returns the removals of all resources of a pool without servers.
+fn removals(cloud_spec: &CloudSpec, there: &Observed) -> Vec<CloudChange> {
+    let pool = &cloud_spec.pool;
+    let mut all = marked(pool, FLOATING_IP, &there.floating_ips, |address| &address.address);
+    for port in &there.ports {
+        let network = there.networks.iter().find(|network| network.id == port.network_id);
+        match network.filter(|network| mark::is_of_pool(*network, pool)) {
+            // This includes routers that the pool did not create. Neutron removes the port.
+            Some(network) if port.is_router_interface() => {
+                let action = CloudAction::DisconnectRouter {
+                    router: port.device_id.clone(),
+                    port: port.id.clone(),
+                };
+                all.push(CloudChange::new(&network.name, action, NO_HOSTS));
             }
+            _ if mark::is_of_pool(port, pool) => all.push(CloudChange::remove(PORT, &port.id, &port.name, NO_HOSTS)),
+            _ => {}
         }
     }
-    all::<FloatingIp>(creator, FLOATING_IP, |address| &address.id).await?;
-    for port in marked::<Port>(creator, PORT).await? {
-        // Neutron removes a router's port when the router is disconnected from the network.
-        if !port.device_owner.starts_with("network:") {
-            creator.remove(PORT, &port.id).await?;
-        }
+    all.extend(marked(pool, ROUTER, &there.routers, |router| &router.name));
+    all.extend(marked(pool, SUBNET, &there.subnets, |subnet| &subnet.name));
+    all.extend(marked(pool, NETWORK, &there.networks, |network| &network.name));
+    all.extend(marked(pool, SECURITY_GROUP, &there.security_groups, |group| {
+        &group.name
+    }));
+    // Server groups and keypairs have no ownership mark, so their names identify them.
+    for group in there
+        .server_groups
+        .iter()
+        .filter(|group| cloud_spec.owns_server_group(&group.name))
+    {
+        all.push(CloudChange::new(
+            &group.name,
+            CloudAction::RemoveServerGroup { id: group.id.clone() },
+            NO_HOSTS,
+        ));
     }
-    for network in marked::<Network>(creator, NETWORK).await? {
-        disconnect(creator, &network.id).await?;
-    }
-    all::<Router>(creator, ROUTER, |router| &router.id).await?;
-    all::<Subnet>(creator, SUBNET, |subnet| &subnet.id).await?;
-    all::<Network>(creator, NETWORK, |network| &network.id).await?;
-    all::<SecurityGroup>(creator, SECURITY_GROUP, |group| &group.id).await?;
-    server_groups(creator, groups).await?;
-    keypairs(creator).await
+    let keypairs = there.keypairs.iter().filter(|name| mark::is_keypair(pool, name));
+    all.extend(keypairs.map(|name| CloudChange::new(name, CloudAction::RemoveKeypair, NO_HOSTS)));
+    all
 }
 
-async fn marked<T: for<'a> serde::Deserialize<'a>>(
-    creator: &ResourceCreator,
-    kind: ResourceType,
-) -> Result<Vec<T>, CloudError> {
-    let request = Request::get(Service::Network, kind.path, format!("list {}s", kind.words))
-        .query("description", mark::of_pool(&creator.pool));
-    list(&creator.session, &request, kind.many).await
-}
-
-async fn all<T: for<'a> serde::Deserialize<'a>>(
-    creator: &ResourceCreator,
-    kind: ResourceType,
-    id: impl Fn(&T) -> &String,
-) -> Result<(), CloudError> {
-    for thing in marked::<T>(creator, kind).await? {
-        creator.remove(kind, id(&thing)).await?;
-    }
-    Ok(())
-}
-
-/// Disconnects all routers from a network of the pool, including routers that the pool did not
-/// create.
-async fn disconnect(creator: &ResourceCreator, network: &str) -> Result<(), CloudError> {
-    let request = Request::get(Service::Network, "ports", "list ports").query("network_id", network);
-    for port in list::<Port>(&creator.session, &request, "ports").await? {
-        if !port.device_owner.starts_with("network:") || !port.device_owner.contains("router") {
-            continue;
-        }
-        let request = Request::put(
-            Service::Network,
-            format!("routers/{}/remove_router_interface", port.device_id),
-            json!({"port_id": port.id}),
-            "disconnect the router from the network",
-        );
-        match creator.session.call(&request).await {
-            Err(error) if error.is_not_found() => {}
-            other => drop(other?),
-        }
-    }
-    Ok(())
-}
-
-async fn server_groups<'a>(
-    creator: &ResourceCreator,
-    groups: impl Iterator<Item = &'a String>,
-) -> Result<(), CloudError> {
-    let names: Vec<String> = groups
-        .map(|group| mark::shared_resource(&creator.pool, Some(group)))
-        .collect();
-    let request = Request::get(Service::Compute, "os-server-groups", "list server groups");
-    for group in list::<ServerGroup>(&creator.session, &request, "server_groups").await? {
-        if names.contains(&group.name) {
-            let path = format!("os-server-groups/{}", group.id);
-            let request = Request::delete(Service::Compute, path, format!("remove server group `{}`", group.name));
-            creator.session.remove(&request).await?;
-        }
-    }
-    Ok(())
-}
-
-async fn keypairs(creator: &ResourceCreator) -> Result<(), CloudError> {
-    let request = Request::get(Service::Compute, "os-keypairs", "list keypairs");
-    for item in creator.session.list(&request, "keypairs").await? {
-        let Some(name) = item["keypair"]["name"].as_str() else {
-            continue;
-        };
-        if mark::is_keypair(&creator.pool, name) {
-            let path = format!("os-keypairs/{name}");
-            let request = Request::delete(Service::Compute, path, format!("remove keypair `{name}`"));
-            creator.session.remove(&request).await?;
-        }
-    }
-    Ok(())
+fn marked<T: Tagged>(pool: &str, kind: ResourceType, all: &[T], name: fn(&T) -> &str) -> Vec<CloudChange> {
+    let own = all.iter().filter(|resource| mark::is_of_pool(*resource, pool));
+    own.map(|resource| CloudChange::remove(kind, resource.id(), name(resource), NO_HOSTS))
+        .collect()
 }

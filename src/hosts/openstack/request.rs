@@ -1,12 +1,10 @@
 //! Defines OpenStack API calls as data, and decides how to handle their answers. Pure.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
-use http::{HeaderMap, HeaderValue, Method};
-use openstack_sdk::api::rest_endpoint_prelude::{BodyError, QueryParams, RestEndpoint};
-use openstack_sdk::types::ServiceType;
+use http::{HeaderMap, Method};
 use serde_json::Value;
+use url::Url;
 
 /// The lowest microversion of Nova that supports everything Hoist uses:
 ///
@@ -29,14 +27,26 @@ pub enum Service {
     Compute,
     Image,
     Network,
+    Volume,
 }
 
 impl Service {
-    pub fn kind(self) -> ServiceType {
+    /// Returns the types under which catalogs list the service (OpenStack Service Types Authority).
+    pub fn types(self) -> &'static [&'static str] {
         match self {
-            Service::Compute => ServiceType::Compute,
-            Service::Image => ServiceType::Image,
-            Service::Network => ServiceType::Network,
+            Service::Compute => &["compute"],
+            Service::Image => &["image"],
+            Service::Network => &["network"],
+            Service::Volume => &["block-storage", "volumev3", "block-store"],
+        }
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Service::Compute => "Nova",
+            Service::Image => "Glance",
+            Service::Network => "Neutron",
+            Service::Volume => "Cinder",
         }
     }
 
@@ -47,6 +57,7 @@ impl Service {
             Service::Compute => "v2.1",
             Service::Image => "v2",
             Service::Network => "v2.0",
+            Service::Volume => "v3",
         }
     }
 
@@ -111,63 +122,33 @@ impl Request {
         self.query.push((key, value.into()));
         self
     }
-}
 
-/// A request in the format that the SDK sends.
-pub struct Addressed<'a> {
-    pub request: &'a Request,
-    /// The API version for the path, or an empty text.
-    pub prefix: &'static str,
-    headers: HeaderMap,
-}
-
-impl<'a> Addressed<'a> {
-    pub fn new(request: &'a Request, prefix: &'static str) -> Addressed<'a> {
-        let mut headers = HeaderMap::new();
-        if request.service == Service::Compute {
-            headers.insert("OpenStack-API-Version", HeaderValue::from_static(COMPUTE_VERSION));
+    /// Returns head and body of the HTTP request to the service at `endpoint`.
+    pub fn to_http(&self, endpoint: &Url) -> (http::request::Builder, Vec<u8>) {
+        let mut url = endpoint.clone();
+        let root = format!(
+            "{}/{}",
+            endpoint.path().trim_end_matches('/'),
+            self.service.prefix(endpoint.path())
+        );
+        url.set_path(&format!("{}/{}", root.trim_end_matches('/'), self.path));
+        if !self.query.is_empty() {
+            url.query_pairs_mut().extend_pairs(&self.query);
         }
-        Addressed {
-            request,
-            prefix,
-            headers,
+        let mut head = http::Request::builder()
+            .method(&self.method)
+            .uri(url.as_str())
+            .header("Accept", "application/json");
+        if self.service == Service::Compute {
+            head = head.header("OpenStack-API-Version", COMPUTE_VERSION);
         }
-    }
-}
-
-impl RestEndpoint for Addressed<'_> {
-    fn method(&self) -> Method {
-        self.request.method.clone()
-    }
-
-    fn endpoint(&self) -> Cow<'static, str> {
-        match self.prefix {
-            "" => self.request.path.clone().into(),
-            prefix => format!("{prefix}/{}", self.request.path).into(),
+        match &self.body {
+            None => (head, Vec::new()),
+            Some(body) => (
+                head.header("Content-Type", "application/json"),
+                body.to_string().into_bytes(),
+            ),
         }
-    }
-
-    fn service_type(&self) -> ServiceType {
-        self.request.service.kind()
-    }
-
-    fn parameters(&self) -> QueryParams<'_> {
-        let mut parameters = QueryParams::default();
-        for (key, value) in &self.request.query {
-            parameters.push(*key, value.as_str());
-        }
-        parameters
-    }
-
-    fn body(&self) -> Result<Option<(&'static str, Vec<u8>)>, BodyError> {
-        match &self.request.body {
-            None => Ok(None),
-            Some(body) => Ok(Some(("application/json", serde_json::to_vec(body)?))),
-        }
-    }
-
-    fn request_headers(&self) -> Option<&HeaderMap> {
-        Some(&self.headers)
     }
 }
 
@@ -255,6 +236,8 @@ pub fn message(body: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use http::HeaderValue;
+
     use super::*;
 
     fn answered(status: u16) -> Outcome {

@@ -12,7 +12,7 @@ use super::request::{Request, Service};
 use super::session::Session;
 
 /// A resource type of Neutron: its keys in JSON bodies for one resource and for lists.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResourceType {
     pub one: &'static str,
     pub many: &'static str,
@@ -36,7 +36,7 @@ pub const RULE: ResourceType = kind(
     "security_group_rule",
     "security_group_rules",
     "security-group-rules",
-    "security group rule",
+    "rule",
 );
 
 /// Creates and removes resources for one pool.
@@ -67,9 +67,9 @@ impl ResourceCreator {
         mut body: Map<String, Value>,
         found_by: &[(&'static str, String)],
     ) -> Result<Value, CloudError> {
-        let mark = mark::of_pool(&self.pool);
         let action = format!("create {} `{name}`", kind.words);
-        body.insert("description".into(), mark.clone().into());
+        let mark = body.entry("description").or_insert(mark::of_pool(&self.pool).into());
+        let mark = mark.as_str().unwrap_or_default().to_owned();
         let find = || async {
             let mut request =
                 Request::get(Service::Network, kind.path, action.clone()).query("description", mark.clone());
@@ -111,6 +111,17 @@ impl ResourceCreator {
             format!("tag {} {id}", kind.words),
         );
         let request = Request { body: None, ..request };
+        self.session.call(&request).await.map(drop)
+    }
+
+    /// Sets fields of a resource. `name` is for messages.
+    ///
+    /// # Errors
+    ///
+    /// The cloud refuses the call or does not answer.
+    pub async fn update(&self, kind: ResourceType, id: &str, name: &str, fields: &Value) -> Result<(), CloudError> {
+        let (path, action) = (format!("{}/{id}", kind.path), format!("update {} `{name}`", kind.words));
+        let request = Request::put(Service::Network, path, json!({kind.one: fields}), action);
         self.session.call(&request).await.map(drop)
     }
 

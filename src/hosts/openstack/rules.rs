@@ -45,8 +45,8 @@ impl fmt::Display for Rule {
     }
 }
 
-/// Returns the rules that a file requires.
-pub fn wanted(cloud_spec: &CloudSpec) -> Vec<Rule> {
+/// Returns the rules that a file requires. `ssh_ports` are those of the existing servers.
+pub fn wanted(cloud_spec: &CloudSpec, ssh_ports: &[u16]) -> Vec<Rule> {
     let mut rules: Vec<Rule> = Vec::new();
     // Neutron refuses two rules for the same traffic. If the pool's own rules already open a port,
     // the project gets no second rule.
@@ -57,6 +57,7 @@ pub fn wanted(cloud_spec: &CloudSpec) -> Vec<Rule> {
     };
     let settings = cloud_spec.first();
     let mut management: Vec<u16> = cloud_spec.groups.values().map(|group| group.port).collect();
+    management.extend(ssh_ports);
     management.extend(cloud_spec.docker_port);
     for cidr in &settings.allow {
         for port in &management {
@@ -123,8 +124,8 @@ pub struct RuleDifference {
 
 /// Compares the desired with the existing rules. Keeps rules of the pool's other projects and rules
 /// that Hoist did not create.
-pub fn difference(cloud_spec: &CloudSpec, there: &SecurityGroup) -> RuleDifference {
-    let wanted = wanted(cloud_spec);
+pub fn difference(cloud_spec: &CloudSpec, ssh_ports: &[u16], there: &SecurityGroup) -> RuleDifference {
+    let wanted = wanted(cloud_spec, ssh_ports);
     let open = wanted
         .iter()
         .filter(|rule| !there.rules.iter().any(|found| is_same(rule, found, &there.id)))

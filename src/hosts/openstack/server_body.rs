@@ -1,106 +1,73 @@
-//! Builds the body of `POST /servers` for a new server (Compute API v2.67). The only file that it
-//! reads is the user's `user_data`.
+//! Builds the body of `POST /servers` for a new server (Compute API v2.67). Pure.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
 
+use super::apply::References;
 use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
-use super::group_inputs::GroupInputs;
-use super::mark;
-use super::observed::Observed;
+use super::group_inputs::{GroupInputs, encode_user_data};
 use super::resource_creator::fields;
-use super::shared::Shared;
-use super::user_data::{Identity, user_data};
+use super::user_data::Identity;
+use super::{mark, server_settings};
 use crate::hosts::HostRequest;
 use crate::hosts::key_pair::KeyPair;
-use hoist_compose::model::{BootVolume, CloudName, Openstack};
+use hoist_compose::model::BootVolume;
 
 /// The inputs that all new servers of a run share.
 #[derive(Debug)]
 pub struct ServerInputs {
     pub cloud_spec: CloudSpec,
-    pub shared: Shared,
-    pub there: Observed,
-    /// Image, flavor and other resolved inputs, by host group.
+    pub references: References,
+    /// Image, flavor and other resolved inputs of the host groups with new servers.
     pub group_inputs: BTreeMap<String, GroupInputs>,
-    /// The keypair's name.
-    pub keypair: String,
-    /// Ids of existing and new server groups, by host group.
-    pub server_groups: Mutex<BTreeMap<String, String>>,
+    /// The keypair's name; `None` if there are no new servers.
+    pub keypair: Option<String>,
 }
 
-/// Maximum length of a metadata value.
-const LONGEST_VALUE: usize = 255;
+/// Returns the error for a host that needs a server, but did not when the run began.
+pub fn unplanned(request: &HostRequest) -> CloudError {
+    CloudError::Configuration {
+        message: format!(
+            "the server of host `{}` was removed while this command ran",
+            request.name
+        ),
+        hint: "run the same command again to create it".into(),
+    }
+}
 
-/// Builds the body. `port` is the id of the server's port, and `group` the id of its server group.
+/// Builds the body. `key` is the server's SSH host key.
 ///
 /// # Errors
 ///
-/// The user's `user_data` is unreadable or conflicts with Hoist's part, or the group's labels are
-/// too long for the metadata.
-pub fn body(
-    server_inputs: &ServerInputs,
-    cloud_spec: &Openstack,
-    request: &HostRequest,
-    port: &str,
-    key: &KeyPair,
-    group: Option<&str>,
-) -> Result<Value, CloudError> {
-    let group_inputs = &server_inputs.group_inputs[&request.group];
-    let users = match &cloud_spec.user_data {
-        None => None,
-        Some(path) => Some(std::fs::read(path).map_err(|source| CloudError::File {
-            action: "reading",
-            path: path.clone(),
-            source,
-        })?),
-    };
+/// The run did not plan this server, or its user data or metadata are invalid.
+pub fn body(server_inputs: &ServerInputs, request: &HostRequest, key: &KeyPair) -> Result<Value, CloudError> {
+    let cloud_spec = &server_inputs.cloud_spec.groups[&request.group];
+    let group_inputs = server_inputs.group_inputs.get(&request.group);
+    let port = server_inputs.references.ports.get(&request.name);
+    let (group_inputs, port) = group_inputs.zip(port).ok_or_else(|| unplanned(request))?;
     let identity = Identity {
         hostname: &request.name,
         private_key: &key.private,
         public_key: &key.public,
     };
-    let user_data = user_data(identity, users.as_deref()).map_err(|reason| CloudError::Settings {
-        group: request.group.clone(),
-        message: format!("`user_data`: {reason}"),
-        hint: "see \"User-data formats\" in the documentation of cloud-init".into(),
-    })?;
-    let name_of = |name: &Option<CloudName>| name.as_ref().map(|name| name.text.clone()).unwrap_or_default();
-    let mut metadata: BTreeMap<String, String> = cloud_spec
-        .metadata
-        .iter()
-        .map(|(key, value)| (key.clone(), value.clone()))
-        .collect();
-    let labels = json!(request.labels).to_string();
-    if labels.len() > LONGEST_VALUE {
-        return Err(CloudError::Settings {
-            group: request.group.clone(),
-            message: format!(
-                "`labels` have {} bytes as JSON, but a metadata value of a server can have only {LONGEST_VALUE}",
-                labels.len()
-            ),
-            hint: "use fewer or shorter labels".into(),
-        });
-    }
+    let user_data = encode_user_data(&request.group, identity, group_inputs.user_data.as_deref())?;
+    let mut metadata = server_settings::metadata(&server_inputs.cloud_spec, &request.group)?;
     let own = [
-        (mark::LABELS, labels),
-        (mark::POOL, request.pool.clone()),
-        (mark::GROUP, request.group.clone()),
-        (mark::HOST, request.name.clone()),
-        (mark::HOST_KEY, key.public.clone()),
-        (mark::USER, group_inputs.user.clone()),
-        (mark::PORT, cloud_spec.port.to_string()),
-        (mark::IMAGE, name_of(&cloud_spec.image)),
-        (mark::FLAVOR, name_of(&cloud_spec.flavor)),
+        (mark::POOL, &request.pool),
+        (mark::GROUP, &request.group),
+        (mark::HOST, &request.name),
+        (mark::HOST_KEY, &key.public),
+        (mark::USER, &group_inputs.user),
+        (mark::FLAVOR_NAME, &group_inputs.size.name),
     ];
-    metadata.extend(own.into_iter().map(|(key, value)| (key.to_owned(), value)));
+    metadata.extend(own.map(|(key, value)| (key.to_owned(), value.clone())));
+    metadata.extend(server_settings::addresses(port));
     let mut server = fields(json!({
         "name": mark::host_resource(&request.pool, &request.name),
         "flavorRef": group_inputs.flavor,
-        "networks": [{"port": port}],
+        "networks": [{"port": port.id}],
         "key_name": server_inputs.keypair,
         "user_data": user_data,
         "metadata": metadata,
@@ -117,7 +84,7 @@ pub fn body(
         server.insert("config_drive".into(), drive.into());
     }
     let mut body = json!({"server": server});
-    if let Some(group) = group {
+    if let Some(group) = server_inputs.references.server_groups.get(&request.group) {
         body["os:scheduler_hints"] = json!({"group": group});
     }
     Ok(body)
@@ -152,17 +119,16 @@ fn disk(volume: &BootVolume, group_inputs: &GroupInputs) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hoist_compose::model::NamedBy;
+    use hoist_compose::model::{CloudName, NamedBy};
 
     fn group_inputs() -> GroupInputs {
         GroupInputs {
             image: Some("image-id".into()),
             flavor: "flavor-id".into(),
-            security_groups: Vec::new(),
+            size: Default::default(),
             user: "debian".into(),
             volume_size: Some(20),
-            subnet: None,
-            server_group: None,
+            user_data: None,
         }
     }
 

@@ -1,24 +1,21 @@
-//! Creates, starts and removes servers, each with its port and its floating IP. Callers may create
-//! many servers in parallel.
+//! Creates, starts and removes servers. Callers may create many servers in parallel.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::cloud_spec::floating_from;
-use super::difference::port_of;
 use super::error::CloudError;
 use super::mark;
-use super::observed::Server;
+use super::observed::{Observed, Port, Server};
 use super::request::{Request, Service};
-use super::resource_creator::{PORT, ResourceCreator, fields, id};
+use super::resource_creator::ResourceCreator;
 use super::server_body::{ServerInputs, body};
-use super::shared;
 use super::survey;
 use super::watch::Watch;
 use crate::hosts::HostRequest;
 use crate::hosts::key_pair::KeyPair;
-use hoist_compose::model::{Openstack, ServerGroup};
 
 /// Creates the host's server, or continues with an existing one. Waits until it is active, and
 /// calls `booting` once it was requested.
@@ -36,23 +33,17 @@ pub async fn make(
     let cloud_spec = &server_inputs.cloud_spec.groups[&request.group];
     let host = request.name.as_str();
     match watch.server(creator, host).await? {
-        Some(server) if server.status == "ERROR" && server.launched_at.is_none() => {
-            // The server never started, so it contains no data and can be deleted.
-            delete(creator, &server).await?;
-            gone(creator, watch, host, cloud_spec.timeout).await?;
-            ask(creator, server_inputs, cloud_spec, request).await?;
-        }
-        Some(server) if server.is_leaving() => {
-            gone(creator, watch, host, cloud_spec.timeout).await?;
-            ask(creator, server_inputs, cloud_spec, request).await?;
+        Some(server) if server.never_started() || server.is_leaving() => {
+            delete(creator, watch, host, &server.id, cloud_spec.timeout).await?;
+            ask(creator, server_inputs, request).await?;
         }
         Some(server) => start(creator, &server).await?,
-        None => ask(creator, server_inputs, cloud_spec, request).await?,
+        None => ask(creator, server_inputs, request).await?,
     }
     booting();
     let wanted = floating_from(cloud_spec).is_some();
     watch
-        .until(creator, host, cloud_spec.timeout, |server| {
+        .until(creator, host, "start", cloud_spec.timeout, |server| {
             let server = server?;
             match server.status.as_str() {
                 // Nova reports a new floating IP slightly later than it becomes usable.
@@ -92,16 +83,7 @@ async fn start(creator: &ResourceCreator, server: &Server) -> Result<(), CloudEr
     }
 }
 
-async fn ask(
-    creator: &ResourceCreator,
-    server_inputs: &ServerInputs,
-    cloud_spec: &Openstack,
-    request: &HostRequest,
-) -> Result<(), CloudError> {
-    let port = port(creator, server_inputs, request).await?;
-    if let Some(external) = floating_from(cloud_spec) {
-        shared::floating_ip(creator, &server_inputs.there, &request.name, &port, external).await?;
-    }
+async fn ask(creator: &ResourceCreator, server_inputs: &ServerInputs, request: &HostRequest) -> Result<(), CloudError> {
     let key = KeyPair::generate(&request.name)
         .await
         .map_err(|error| CloudError::Settings {
@@ -111,8 +93,7 @@ async fn ask(
         })?;
     let name = mark::host_resource(&creator.pool, &request.name);
     let action = format!("create server `{name}`");
-    let group = server_group(creator, server_inputs, cloud_spec, &request.group).await?;
-    let body = body(server_inputs, cloud_spec, request, &port, &key, group.as_deref())?;
+    let body = body(server_inputs, request, &key)?;
     let find = || async {
         let servers = survey::servers(&creator.session, &creator.pool).await?;
         Ok(Server::of_host(&servers, &request.name).map(|server| json!({"id": server.id})))
@@ -121,77 +102,66 @@ async fn ask(
     creator.session.create(&request, find).await.map(drop)
 }
 
-/// Returns the id of the server group for a host group. The first server that needs the group
-/// creates it.
-async fn server_group(
-    creator: &ResourceCreator,
-    server_inputs: &ServerInputs,
-    cloud_spec: &Openstack,
-    group: &str,
-) -> Result<Option<String>, CloudError> {
-    let policy = match &cloud_spec.server_group {
-        None => return Ok(None),
-        Some(ServerGroup::Existing(_)) => return Ok(server_inputs.group_inputs[group].server_group.clone()),
-        Some(ServerGroup::Made(policy)) => policy,
-    };
-    let mut known = server_inputs.server_groups.lock().await;
-    if let Some(known) = known.get(group) {
-        return Ok(Some(known.clone()));
-    }
-    let name = mark::shared_resource(&creator.pool, Some(group));
-    let there = server_inputs
-        .there
-        .server_groups
-        .iter()
-        .find(|other| other.name == name);
-    let id = match there {
-        Some(there) => there.id.clone(),
-        None => shared::server_group(creator, &name, policy.as_str()).await?,
-    };
-    known.insert(group.to_owned(), id.clone());
-    Ok(Some(id))
-}
-
-/// Returns the id of the host's port. The port is created before the server, so that the server has
-/// its addresses when it boots.
-async fn port(
-    creator: &ResourceCreator,
-    server_inputs: &ServerInputs,
-    request: &HostRequest,
-) -> Result<String, CloudError> {
-    if let Some(port) = port_of(&server_inputs.there, &creator.pool, &request.name) {
-        return Ok(port.id.clone());
-    }
-    let name = mark::host_resource(&creator.pool, &request.name);
-    let network = server_inputs.shared.network.clone().unwrap_or_default();
-    let group_inputs = &server_inputs.group_inputs[&request.group];
-    let mut body = fields(json!({"name": name, "network_id": network}));
-    let secure = server_inputs.cloud_spec.groups[&request.group].port_security;
-    if let Some(secure) = secure {
-        body.insert("port_security_enabled".into(), secure.into());
-    }
-    let own = server_inputs.shared.security_group.clone();
-    let groups: Vec<&String> = own.iter().chain(&group_inputs.security_groups).collect();
-    // Neutron refuses security groups on a port without port security.
-    let groups = if secure == Some(false) { Vec::new() } else { groups };
-    body.insert("security_groups".into(), json!(groups));
-    if let Some(subnet) = &group_inputs.subnet {
-        body.insert("fixed_ips".into(), json!([{"subnet_id": subnet}]));
-    }
-    let found_by = [("name", name.clone()), ("network_id", network)];
-    let made = creator.make(PORT, &name, body, &found_by).await?;
-    Ok(id(&made, "create port")?.to_owned())
-}
-
-/// Requests the deletion of a server.
+/// Waits until Nova reports the addresses that Neutron has given to the servers, because Hoist logs
+/// in at those.
 ///
 /// # Errors
 ///
-/// The cloud refuses the call or does not answer.
-pub async fn delete(creator: &ResourceCreator, server: &Server) -> Result<(), CloudError> {
-    let action = format!("remove server `{}`", server.name);
-    let request = Request::delete(Service::Compute, format!("servers/{}", server.id), action);
-    creator.session.remove(&request).await
+/// [`CloudError::NeverActive`], or the error of a refused call.
+pub async fn wait_for_addresses(
+    creator: &ResourceCreator,
+    watch: &Watch,
+    there: &Observed,
+    within: Duration,
+) -> Result<(), CloudError> {
+    for server in &there.servers {
+        let Some(host) = server.recorded(mark::HOST).filter(|_| server.accepts_changes()) else {
+            continue;
+        };
+        let ports: Vec<&Port> = there.ports.iter().filter(|port| port.device_id == server.id).collect();
+        let fixed = ports
+            .iter()
+            .flat_map(|port| &port.fixed_ips)
+            .map(|address| &address.ip_address);
+        let floating = there
+            .floating_ips
+            .iter()
+            .filter(|address| ports.iter().any(|port| address.port_id.as_ref() == Some(&port.id)));
+        let expected: BTreeSet<&String> = fixed.chain(floating.map(|address| &address.address)).collect();
+        let agrees = |server: Option<&Server>| {
+            let reported: BTreeSet<&String> = server?
+                .addresses
+                .values()
+                .flatten()
+                .map(|address| &address.addr)
+                .collect();
+            (reported == expected).then_some(Ok(()))
+        };
+        watch
+            .until(creator, host, "report the new addresses of", within, agrees)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Deletes the server with this id, and waits until its host has no server.
+///
+/// # Errors
+///
+/// The cloud refuses a call or does not answer, or the server remains after the time limit.
+pub async fn delete(
+    creator: &ResourceCreator,
+    watch: &Watch,
+    host: &str,
+    id: &str,
+    within: Duration,
+) -> Result<(), CloudError> {
+    let action = format!("remove the server of host `{host}`");
+    creator
+        .session
+        .remove(&Request::delete(Service::Compute, format!("servers/{id}"), action))
+        .await?;
+    gone(creator, watch, host, within).await
 }
 
 /// Waits until the host has no server.
@@ -201,7 +171,7 @@ pub async fn delete(creator: &ResourceCreator, server: &Server) -> Result<(), Cl
 /// [`CloudError::NeverActive`] with the server's last state.
 pub async fn gone(creator: &ResourceCreator, watch: &Watch, host: &str, within: Duration) -> Result<(), CloudError> {
     watch
-        .until(creator, host, within, |server| match server {
+        .until(creator, host, "remove", within, |server| match server {
             None => Some(Ok(())),
             Some(_) => None,
         })

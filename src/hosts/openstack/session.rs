@@ -1,20 +1,25 @@
 //! Logs in to a cloud, sends API calls and handles their errors.
 //!
-//! The SDK renews an expired token automatically. [`judge`] decides about all other errors.
+//! The SDK only logs in and sends requests. This module selects endpoints and renews the token,
+//! because the SDK (0.22) deadlocks with every interface but `public`: it finds no Keystone, asks
+//! for the catalog without a token, and waits for its own renewal of the token.
 
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use openstack_sdk::api::{AsyncClient, QueryAsync, raw};
+use openstack_sdk::api::AsyncClient;
 use openstack_sdk::{AsyncOpenStack, AuthError, OpenStackError};
 use openstack_sdk_auth_applicationcredential::ApplicationCredentialAuthenticator;
 use openstack_sdk_auth_password::PasswordAuthenticator;
 use openstack_sdk_auth_token::TokenAuthenticator;
 use serde_json::Value;
+use tokio::sync::Mutex;
+use url::Url;
 
+use super::caller::Caller;
 use super::configuration::CloudAccess;
 use super::error::CloudError;
-use super::request::{Addressed, Outcome, Request, TRIES, Verdict, judge, message, retry_after};
+use super::request::{Outcome, Request, Service, TRIES, Verdict, judge, message, retry_after};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{RetryPolicy, retry};
 
@@ -37,10 +42,23 @@ const LOGIN: RetryPolicy = RetryPolicy {
     limit: Duration::MAX,
 };
 
-/// A logged-in session. Clones share it.
-#[derive(Clone)]
+/// A logged-in session.
 pub struct Session {
-    client: AsyncOpenStack,
+    access: CloudAccess,
+    /// The client, and how many logins preceded its own.
+    client: Mutex<(AsyncOpenStack, u32)>,
+    catalog: Vec<Endpoint>,
+    /// The id of the project of this login.
+    pub project_id: Option<String>,
+    pub caller: Caller,
+}
+
+/// An entry of the service catalog.
+pub struct Endpoint {
+    service_type: String,
+    interface: String,
+    pub region: String,
+    url: Url,
 }
 
 impl std::fmt::Debug for Session {
@@ -54,44 +72,62 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// [`CloudError::Login`] if the cloud refuses the credentials, and [`CloudError::NoAnswer`] if
-    /// it does not answer.
-    pub async fn open(access: &CloudAccess) -> Result<Session, CloudError> {
-        // Do not store the token on disk: a file that grants access to the cloud would outlive this
-        // run.
-        let connect = || {
-            let connecting = AsyncOpenStack::builder(&access.config)
-                .disable_auth_cache(true)
-                .http_timeout(ANSWER_TIMEOUT)
-                .connect();
-            connecting.inspect_err(|error| {
-                tracing::debug!(
-                    cloud = access.name,
-                    reason = cause_chain(error),
-                    "login to OpenStack failed"
-                );
+    /// [`CloudError::Login`] if the cloud refuses the credentials. [`CloudError::NotListening`] or
+    /// [`CloudError::NoAnswer`] if it does not answer.
+    pub async fn open(access: &CloudAccess, caller: Caller) -> Result<Session, CloudError> {
+        let client = caller
+            .wait(&format!("log in at {}", access.auth_url), log_in(access))
+            .await?;
+        let services = client.get_token_catalog().unwrap_or_default();
+        let catalog = services.iter().flat_map(|service| {
+            service.endpoints.iter().filter_map(|endpoint| {
+                Some(Endpoint {
+                    service_type: service.service_type.clone(),
+                    interface: endpoint.interface.clone(),
+                    region: endpoint.region.clone().unwrap_or_default(),
+                    url: endpoint.url.parse().ok()?,
+                })
             })
-        };
-        let connected = retry(LOGIN, |error| !is_refusal(error), connect).await;
-        let client = connected.map_err(|error| {
-            let reason = cause_chain(&error);
-            match is_refusal(&error) {
-                true => CloudError::Login {
-                    cloud: access.name.clone(),
-                    reason,
-                },
-                false => CloudError::NoAnswer {
-                    action: format!("log in to OpenStack at {} with `{}`", access.auth_url, access.name),
-                    reason,
-                },
-            }
-        })?;
-        Ok(Session { client })
+        });
+        Ok(Session {
+            access: access.clone(),
+            catalog: catalog.collect(),
+            project_id: client.get_auth_info().and_then(|login| login.token.project?.id),
+            client: Mutex::new((client, 0)),
+            caller,
+        })
     }
 
-    /// Returns the id of the project of this login.
-    pub fn project_id(&self) -> Option<String> {
-        self.client.get_auth_info()?.token.project?.id
+    /// Returns the endpoint of a service for the configured interface and region.
+    ///
+    /// # Errors
+    ///
+    /// [`CloudError::Configuration`] with the endpoints that the service has.
+    pub fn endpoint(&self, service: Service) -> Result<&Endpoint, CloudError> {
+        let interface = self.access.config.interface.as_deref().unwrap_or("public");
+        let region = self.access.config.region_name.as_deref();
+        let all = || {
+            self.catalog
+                .iter()
+                .filter(|found| service.types().contains(&found.service_type.as_str()))
+        };
+        let fits =
+            |found: &&Endpoint| found.interface == interface && region.is_none_or(|region| region == found.region);
+        all().find(fits).ok_or_else(|| {
+            let others: Vec<String> = all()
+                .map(|found| format!("`{}` in `{}`", found.interface, found.region))
+                .collect();
+            let region = region
+                .map(|region| format!(" in region `{region}`"))
+                .unwrap_or_default();
+            CloudError::Configuration {
+                message: format!("the cloud has no `{interface}` endpoint of {}{region}", service.name()),
+                hint: match others.is_empty() {
+                    true => "check that the login names a project, and ask the cloud's operator for the service".into(),
+                    false => format!("set `interface` and `region` to one of: {}", others.join(", ")),
+                },
+            }
+        })
     }
 
     /// Sends a call, with retries if necessary. Returns `Null` if the answer is empty.
@@ -102,6 +138,33 @@ impl Session {
     /// [`TRIES`] attempts, or after the first one if the call creates a resource.
     /// [`Session::create`] then checks whether the resource exists.
     pub async fn call(&self, request: &Request) -> Result<Value, CloudError> {
+        match self.caller.wait(&request.action, self.call_with_retries(request)).await {
+            // Callers repeat the other methods themselves, and the service may be restarting.
+            Err(CloudError::NoAnswer { reason, .. })
+                if request.method == http::Method::GET && is_closed_port(&reason) =>
+            {
+                Err(CloudError::NotListening {
+                    service: request.service.name(),
+                    url: self.endpoint(request.service)?.url.to_string(),
+                })
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Sends a call that a cloud may not offer to this user; `Null` if it does not.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`Session::call`].
+    pub async fn call_if_offered(&self, request: &Request) -> Result<Value, CloudError> {
+        match self.call(request).await {
+            Err(error) if error.is_not_offered() => Ok(Value::Null),
+            outcome => outcome,
+        }
+    }
+
+    async fn call_with_retries(&self, request: &Request) -> Result<Value, CloudError> {
         let mut tries = 0;
         loop {
             tries += 1;
@@ -201,17 +264,26 @@ impl Session {
         }
     }
 
+    /// Sends a request once, or twice if its token has expired.
     async fn send(&self, request: &Request) -> Result<Outcome, CloudError> {
-        let endpoint = self
-            .client
-            .get_service_endpoint(&request.service.kind(), None)
-            .await
-            .map_err(|error| CloudError::Configuration {
-                message: format!("cannot {}: {}", request.action, cause_chain(&error)),
-                hint: "check `region` and `interface`: the cloud's catalog has no such service for them".into(),
-            })?;
-        let addressed = Addressed::new(request, request.service.prefix(endpoint.url().path()));
-        let answer = raw(addressed).skip_error_check(true).query_async(&self.client).await;
+        let (client, login) = self.client.lock().await.clone();
+        let outcome = self.send_with(&client, request).await?;
+        if !matches!(outcome, Outcome::Answered { status: 401, .. }) {
+            return Ok(outcome);
+        }
+        let mut current = self.client.lock().await;
+        // A parallel call may have renewed the token already.
+        if current.1 == login {
+            *current = (log_in(&self.access).await?, login + 1);
+        }
+        let client = current.0.clone();
+        drop(current);
+        self.send_with(&client, request).await
+    }
+
+    async fn send_with(&self, client: &AsyncOpenStack, request: &Request) -> Result<Outcome, CloudError> {
+        let (head, body) = request.to_http(&self.endpoint(request.service)?.url);
+        let answer = client.rest_async(head, body).await;
         tracing::debug!(action = request.action, method = %request.method, path = request.path,
             status = answer.as_ref().ok().map(|answer| answer.status().as_u16()), "OpenStack call");
         Ok(match answer {
@@ -225,6 +297,55 @@ impl Session {
             },
         })
     }
+}
+
+async fn log_in(access: &CloudAccess) -> Result<AsyncOpenStack, CloudError> {
+    let mut config = access.config.clone();
+    // The SDK knows `auth_url` only as the public endpoint of Keystone.
+    config.interface = Some("public".to_owned());
+    // Do not store the token on disk: a file that grants access to the cloud would outlive this run.
+    let connect = || {
+        let builder = AsyncOpenStack::builder(&config)
+            .disable_auth_cache(true)
+            .max_auth_retries(0);
+        builder.http_timeout(ANSWER_TIMEOUT).connect().inspect_err(|error| {
+            tracing::debug!(
+                cloud = access.name,
+                reason = cause_chain(error),
+                "login to OpenStack failed"
+            );
+        })
+    };
+    let connected = Box::pin(retry(LOGIN, |error| !is_refusal(error), connect)).await;
+    let is_closed = connected.is_err() && refuses_connections(&access.auth_url).await;
+    connected.map_err(|error| match cause_chain(&error) {
+        reason if is_refusal(&error) => CloudError::Login {
+            cloud: access.name.clone(),
+            reason,
+        },
+        _ if is_closed => CloudError::NotListening {
+            service: "Keystone",
+            url: access.auth_url.clone(),
+        },
+        reason => CloudError::NoAnswer {
+            action: format!("log in to OpenStack at {} with `{}`", access.auth_url, access.name),
+            reason,
+        },
+    })
+}
+
+/// Tries the port of a URL, because the SDK does not say why it found no Keystone there.
+async fn refuses_connections(url: &str) -> bool {
+    let address = |url: Url| Some(format!("{}:{}", url.host_str()?, url.port_or_known_default()?));
+    let Some(address) = url.parse().ok().and_then(address) else {
+        return false;
+    };
+    let connected = tokio::time::timeout(Duration::from_secs(5), tokio::net::TcpStream::connect(address)).await;
+    matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
+}
+
+fn is_closed_port(reason: &str) -> bool {
+    reason.contains("Connection refused")
 }
 
 fn refuses(outcome: &Outcome) -> bool {

@@ -43,7 +43,7 @@ impl Watch {
         Ok(Server::of_host(&self.after(creator, Instant::now()).await?, host).cloned())
     }
 
-    /// Polls once per second until `done` returns a result.
+    /// Polls once per second until `done` returns a result. `action` is a verb, for messages.
     ///
     /// # Errors
     ///
@@ -52,28 +52,33 @@ impl Watch {
         &self,
         creator: &ResourceCreator,
         host: &str,
+        action: &str,
         within: Duration,
         done: impl Fn(Option<&Server>) -> Option<Result<T, CloudError>>,
     ) -> Result<T, CloudError> {
         let began = Instant::now();
-        loop {
-            let servers = self.after(creator, Instant::now() - LOOK / 2).await?;
-            let server = Server::of_host(&servers, host);
-            if let Some(outcome) = done(server) {
-                return outcome;
+        let polling = async {
+            loop {
+                let servers = self.after(creator, Instant::now() - LOOK / 2).await?;
+                let server = Server::of_host(&servers, host);
+                if let Some(outcome) = done(server) {
+                    return outcome;
+                }
+                if began.elapsed() > within {
+                    let status = server.map_or("missing".to_owned(), |server| match &server.task_state {
+                        Some(task) => format!("{} ({task})", server.status),
+                        None => server.status.clone(),
+                    });
+                    return Err(CloudError::NeverActive {
+                        server: mark::host_resource(&creator.pool, host),
+                        status,
+                        waited: began.elapsed(),
+                    });
+                }
+                tokio::time::sleep(LOOK).await;
             }
-            if began.elapsed() > within {
-                let status = server.map_or("missing".to_owned(), |server| match &server.task_state {
-                    Some(task) => format!("{} ({task})", server.status),
-                    None => server.status.clone(),
-                });
-                return Err(CloudError::NeverActive {
-                    server: mark::host_resource(&creator.pool, host),
-                    status,
-                    waited: began.elapsed(),
-                });
-            }
-            tokio::time::sleep(LOOK).await;
-        }
+        };
+        let action = format!("{action} server `{}`", mark::host_resource(&creator.pool, host));
+        creator.session.caller.wait(&action, polling).await
     }
 }

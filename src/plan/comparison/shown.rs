@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::difference::one_line;
 use hoist_compose::units::duration_text;
-
-/// Longest text of a value. The rest is cut.
-const LONGEST: usize = 60;
 
 /// The unit of a field in the Engine API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,11 +34,7 @@ impl Unit {
             (Unit::Mode, Some(number)) => format!("0{number:o}"),
             _ => plain(value),
         };
-        let text: String = text.chars().flat_map(visible).collect();
-        match text.chars().count() > LONGEST {
-            true => text.chars().take(LONGEST - 1).chain(['…']).collect(),
-            false => text,
-        }
+        one_line(&text)
     }
 }
 
@@ -70,17 +64,10 @@ fn bytes(number: u64) -> String {
     )
 }
 
-/// Escapes control characters, which could change what a terminal shows.
-fn visible(character: char) -> Vec<char> {
-    match character.is_control() {
-        true => character.escape_default().collect(),
-        false => vec![character],
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::difference::LONGEST;
     use serde_json::json;
 
     #[test]

@@ -7,18 +7,17 @@ use indexmap::IndexMap;
 
 use crate::hosts::groups::HostDifference;
 use crate::hosts::{Change, Host, ProviderKind, ResourceChange};
-use crate::plan::resources::host_data::Held;
-use crate::plan::{Action, Note, Plan, Step};
-use hoist_compose::model::HostGroup;
+use crate::plan::resources::host_data::{Held, why_removed};
+use crate::plan::{Action, Note, Plan, Reason, Step};
+use hoist_engine::Observation;
 use hoist_engine::observation::{Cluster, ObservedNode};
-use hoist_engine::{Observation, labels};
 
 /// The observed state of the pool, compared with the Compose file.
 #[derive(Debug, Clone, Copy)]
 pub struct HostsSituation<'a> {
     pub difference: &'a HostDifference,
     /// Existing hosts that must be bootstrapped, with the reason.
-    pub unready: &'a [(Host, String)],
+    pub unready: &'a [(Host, Reason)],
     /// Changes of provider resources other than hosts.
     pub resources: &'a [ResourceChange],
     /// Current and desired number of managers. `None` if they are equal.
@@ -29,8 +28,6 @@ pub struct HostsSituation<'a> {
     pub not_replaced: &'a [Held],
     /// `--replace-hosts`: replace hosts that differ from the file.
     pub replace: bool,
-    /// Nodes of machines that the file no longer lists.
-    pub unlisted: &'a [ObservedNode],
 }
 
 /// Returns the steps for hosts and provider resources. New resources come first, removals last.
@@ -38,10 +35,10 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     let HostsSituation {
         difference, unready, ..
     } = situation;
-    let step = |action, reason: &str| Step {
+    let step = |action, reason: Reason| Step {
         action,
         after: Vec::new(),
-        reason: reason.into(),
+        reason,
     };
     let resources = |removed: bool| {
         let resources = situation.resources.iter();
@@ -50,14 +47,14 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
             let action = Action::ChangeResource {
                 resource: resource.clone(),
             };
-            step(action, &resource.why)
+            step(action, resource.why.clone())
         })
     };
     let make = difference.make.iter().map(|request| {
         let provider = ProviderKind::of(&request.settings).as_str();
         if difference.stopped.contains(&request.name) {
             let host = request.name.clone();
-            return step(Action::StartHost { host }, "stopped, will be started");
+            return step(Action::StartHost { host }, "stopped, will be started".into());
         }
         step(
             Action::MakeHost {
@@ -65,7 +62,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
                 group: request.group.clone(),
                 provider,
             },
-            "missing",
+            "missing".into(),
         )
     });
     let bootstrap = unready.iter().map(|(host, why)| {
@@ -73,7 +70,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
             Action::BootstrapHost {
                 host: host.name.clone(),
             },
-            why,
+            why.clone(),
         )
     });
     let remove = difference.remove.iter().map(|host| {
@@ -81,7 +78,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
             Action::RemoveHost {
                 host: host.name.clone(),
             },
-            "exceeds `count` of its group",
+            why_removed(host),
         )
     });
     let replace = difference
@@ -95,13 +92,13 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
                     group: replacement.host.group.clone(),
                     provider: replacement.host.provider.as_str(),
                 },
-                &replacement.why,
+                replacement.why.clone(),
             )
         });
     let managers = situation
         .managers
         .iter()
-        .map(|(from, to)| step(Action::ChangeManagers { to: *to }, &format!("{from} → {to}")));
+        .map(|(from, to)| step(Action::ChangeManagers { to: *to }, format!("{from} → {to}").into()));
     resources(false)
         .chain(make)
         .chain(bootstrap)
@@ -123,59 +120,44 @@ pub fn notes(situation: &HostsSituation<'_>) -> Vec<Note> {
     let held = situation.held.iter().map(|held| {
         note(format!(
             "host `{0}` {1} but is kept: {2} (`hoist hosts rm --force {0}` removes it)",
-            held.host, held.reason, held.objection
+            held.host,
+            held.reason.in_full(),
+            held.objection
         ))
     });
     let not_replaced = situation.not_replaced.iter().filter(|_| situation.replace).map(|held| {
         note(format!(
-            "host `{0}` differs from the file ({1}) and is not replaced: {2} (`hoist hosts rm --force {0}` removes it \
-             anyway; the next `hoist up` recreates it)",
-            held.host, held.reason, held.objection
+            "host `{0}` differs from the file ({1}) and is not replaced: {2} (`hoist volumes move` takes \
+             volumes to another host; `hoist hosts rm --force {0}` removes it anyway, and the next `hoist up` recreates it)",
+            held.host, held.reason.in_full(), held.objection
         ))
     });
-    let unlisted = situation.unlisted.iter().map(|node| {
-        note(format!(
-            "host `{0}` ({1}) still belongs to the cluster, but the file no longer lists its machine: to remove the \
-             host, list the machine again, run `hoist hosts rm {0}`, and then delete it from the file",
-            node.host_name(),
-            node.address
-        ))
-    });
-    held.chain(not_replaced)
-        .chain(later(situation).map(note))
-        .chain(unlisted)
-        .collect()
+    held.chain(not_replaced).chain(later(situation)).collect()
 }
 
-/// Returns the nodes of machines that were deleted from the `ssh` list of a group in this file.
-///
-/// Hoist cannot log in to such a machine, so the host stays in the cluster with its replicas. A
-/// group that this file does not have may belong to another project of the pool.
-pub fn unlisted(groups: &IndexMap<String, HostGroup>, listed: &[Host], nodes: &[ObservedNode]) -> Vec<ObservedNode> {
-    let is_ssh = |node: &&ObservedNode| {
-        let group = node.labels.get(labels::GROUP).and_then(|group| groups.get(group));
-        group.is_some_and(|group| ProviderKind::of(&group.provider) == ProviderKind::Ssh)
-    };
-    let is_listed = |node: &&ObservedNode| listed.iter().any(|host| host.name == node.host_name());
-    let found = nodes.iter().filter(is_ssh).filter(|node| !is_listed(node));
-    found.cloned().collect()
-}
-
-/// Returns a note about hosts that differ from the file and are kept, because the operator did not
-/// ask to replace them.
-fn later(situation: &HostsSituation<'_>) -> Option<String> {
-    let replaceable = situation.difference.replace.iter();
-    let differing: Vec<String> = replaceable
-        .map(|replacement| (&replacement.host.name, &replacement.why))
-        .chain(situation.not_replaced.iter().map(|held| (&held.host, &held.reason)))
-        .map(|(host, why)| format!("{host} ({why})"))
-        .collect();
-    (!situation.replace && !differing.is_empty()).then(|| {
-        format!(
+/// Returns notes about hosts that differ from the file and are kept, because the operator did not
+/// ask to replace them. Hosts with the same differences share a note.
+fn later(situation: &HostsSituation<'_>) -> Vec<Note> {
+    let replaceable = situation
+        .difference
+        .replace
+        .iter()
+        .map(|replacement| (&replacement.host.name, &replacement.why));
+    let all = replaceable.chain(situation.not_replaced.iter().map(|held| (&held.host, &held.reason)));
+    let mut alike: IndexMap<String, (Vec<&str>, &Reason)> = IndexMap::new();
+    for (host, why) in all.filter(|_| !situation.replace) {
+        alike.entry(why.in_full()).or_insert((Vec::new(), why)).0.push(host);
+    }
+    let notes = alike.into_values().map(|(hosts, why)| Note {
+        message: format!(
             "hosts differ from the file and are not replaced: {}; use `--replace-hosts` to replace them one at a time",
-            differing.join(", ")
-        )
-    })
+            hosts.join(", ")
+        ),
+        path: None,
+        place: None,
+        differences: why.differences.clone(),
+    });
+    notes.collect()
 }
 
 /// Adds the hosts to create to the observation, and removes the hosts to delete. Services can then

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::difference::Reason;
 use crate::hosts::groups::HostDifference;
 use crate::hosts::{Host, ProviderKind};
 use hoist_engine::observation::ObservedVolume;
@@ -54,8 +55,16 @@ impl HostData {
 pub struct Held {
     pub host: String,
     /// Why the host should be removed: ``exceeds `count` of its group``.
-    pub reason: String,
+    pub reason: Reason,
     pub objection: String,
+}
+
+/// Returns why the file requires the removal of a host.
+pub fn why_removed(host: &Host) -> Reason {
+    match host.provider {
+        ProviderKind::Ssh => format!("is no longer in the file ({})", host.login.address).into(),
+        ProviderKind::Local | ProviderKind::Openstack => "exceeds `count` of its group".into(),
+    }
 }
 
 /// Keeps hosts with data: surplus hosts stay in the pool, and hosts that differ from the file are
@@ -76,7 +85,7 @@ pub fn keep_hosts_with_data(
     for host in stay {
         surplus.extend(objection(&host).map(|objection| Held {
             host: host.name.clone(),
-            reason: "exceeds `count` of its group".to_owned(),
+            reason: why_removed(&host),
             objection,
         }));
         // A host that does not run cannot be reached.

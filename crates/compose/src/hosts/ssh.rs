@@ -62,6 +62,7 @@ fn long_ssh(item: &Node, base: &Base<'_>, findings: &mut Findings) -> Option<Ssh
     Some(SshHost {
         host: host.to_owned(),
         number: 0,
+        has_number: item.get("number").is_some(),
         user: text(item, "user"),
         port: port(item, findings),
         identity_file: text(item, "identity_file").map(|path| base.absolute(&path)),
@@ -108,6 +109,7 @@ fn parse_ssh(line: &str) -> Result<SshHost, String> {
     Ok(SshHost {
         host: host.to_owned(),
         number: 0,
+        has_number: false,
         user,
         port,
         identity_file: None,

@@ -46,6 +46,8 @@ pub struct SshHost {
     pub host: String,
     /// The number in the host's name. By default, it is one more than that of the previous entry.
     pub number: u32,
+    /// Whether the file sets `number`. If not, a machine that has joined the pool keeps its name.
+    pub has_number: bool,
     /// `None`: the SSH configuration of the operator applies.
     pub user: Option<String>,
     /// `None`: the SSH configuration of the operator applies.

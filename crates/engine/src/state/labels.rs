@@ -50,6 +50,10 @@ pub const HOST_IMAGE_BASE: &str = "dev.hoist.base";
 pub const HOST_KEY: &str = "dev.hoist.host-key";
 /// On a node: the bootstrap digest. If it is unchanged, the host needs no bootstrap.
 pub const BOOTSTRAP: &str = "dev.hoist.bootstrap";
+/// On a node: the settings of its last bootstrap by attribute, as JSON.
+pub const SETTINGS: &str = "dev.hoist.settings";
+/// On the node of an `ssh` host: the address and login of its machine, as JSON.
+pub const MACHINE: &str = "dev.hoist.machine";
 /// On a node that is drained while its engine is updated. The next run makes the node active again.
 pub const UPDATING: &str = "dev.hoist.updating";
 /// On a node: `true` if the kernel has IPVS, which virtual IPs and the routing mesh need.

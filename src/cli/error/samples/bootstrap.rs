@@ -88,6 +88,16 @@ pub fn bootstraps() -> Vec<Sample> {
             action: "joining the cluster".into(),
             source: Box::new(engine::refused())
         },
+        MustRejoin {
+            host: "web-2".into(),
+            reason: "its cluster certificate has expired".into(),
+            alternative: None
+        },
+        NameTaken {
+            host: "web-2".into(),
+            address: "10.0.0.9".into(),
+            holder: "10.0.0.6".into()
+        },
         OtherName {
             host: "web-1".into(),
             address: "10.0.0.6".into(),

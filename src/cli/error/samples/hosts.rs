@@ -84,6 +84,11 @@ pub fn clouds() -> Vec<Sample> {
             message: "`flavor` is missing".into(),
             hint: "set `flavor` in the group or in `x-openstack`".into()
         },
+        Fixed {
+            key: "network.cidr",
+            old: "10.20.0.0/24".into(),
+            new: "10.30.0.0/24".into()
+        },
         Login {
             cloud: "lab".into(),
             reason: "The request you have made requires authentication.".into()
@@ -100,6 +105,16 @@ pub fn clouds() -> Vec<Sample> {
             action: "create security group `dev`".into(),
             status: 403,
             message: "Policy doesn't allow create_security_group to be performed.".into()
+        },
+        NotListening {
+            service: "Keystone",
+            url: "https://cloud.example.org:5000/v3".into()
+        },
+        Interrupted {
+            action: "list servers".into()
+        },
+        Quota {
+            shortages: lines(["instances: 3 needed, 1 of 10 free", "cores: 12 needed, 2 of 20 free"])
         },
         Answer {
             action: "list flavors".into(),

@@ -12,8 +12,8 @@ use crate::bootstrap::{self, BootstrapError, CertificateStore, Tunnel};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
-use crate::hosts::Host;
-use hoist_engine::cluster::SwarmState;
+use crate::hosts::{Host, HostDifference, Providers, difference};
+use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::Answer;
 use hoist_engine::{Engine, Engines, Quorum, gather};
@@ -26,11 +26,72 @@ const LOOK_LIMIT: Duration = Duration::from_secs(2);
 /// answer took longer than this, the others get the same time again.
 const SSH_GRACE: Duration = Duration::from_millis(1500);
 
+/// The hosts of a pool, and the answers of their engines.
+pub(super) struct Contact {
+    pub providers: Arc<Providers>,
+    pub existing: Vec<Host>,
+    pub difference: HostDifference,
+    pub certificate_store: Arc<CertificateStore>,
+    pub engines: Engines,
+    pub quorum: Quorum,
+    pub tunnels: Vec<Arc<Tunnel>>,
+}
+
+/// Lists the hosts, connects to their engines and asks them about their cluster.
+pub(super) async fn contact(
+    project: &Project,
+    operator: &Operator,
+    providers: Providers,
+    fetch: bool,
+) -> Result<Contact, DeployError> {
+    let existing = providers.list().await.map_err(DeployError::Provider)?;
+    let difference = difference(&project.hosts, &project.pool, &existing);
+    let settings = super::settings(project, operator);
+    let wanted = difference.make.iter().map(|request| request.name.clone());
+    let known = difference.keep.iter().map(|host| host.name.clone());
+    let certificate_store = Arc::new(CertificateStore::new(
+        &operator.state,
+        &project.pool.name,
+        wanted.chain(known),
+    ));
+    // Include hosts that will be removed: one of them may be the only manager, and they may hold
+    // data.
+    let there: Vec<&Host> = (difference.keep.iter())
+        .chain(difference.remove.iter().filter(|host| host.running))
+        .collect();
+    let (hosts, tunnels) = reach(&there, &settings, &certificate_store, operator, fetch).await?;
+    let all_run = existing.iter().all(|host| host.running);
+    let quorum = ask(&hosts, all_run, operator).await;
+    let engines = Engines::led_by(hosts, &quorum);
+    Ok(Contact {
+        providers: Arc::new(providers),
+        existing,
+        difference,
+        certificate_store,
+        engines,
+        quorum,
+        tunnels,
+    })
+}
+
+/// Returns the id of an engine's node; `None` if it has none or does not answer.
+pub(super) async fn node_id(engine: &Engine) -> Option<String> {
+    Some(
+        engine
+            .with_timeout(LOOK_LIMIT)
+            .swarm_state()
+            .await
+            .ok()?
+            .node_id()?
+            .to_owned(),
+    )
+}
+
 /// Returns the engines of these hosts by name, and the forwarded sockets that carry them.
 ///
 /// With `fetch`, a machine without a certificate of the pool gets it from the hosts over SSH, if
 /// its user may read it there.
-pub(super) async fn reach(
+async fn reach(
     hosts: &[&Host],
     settings: &bootstrap::Settings,
     certificate_store: &CertificateStore,
@@ -105,14 +166,12 @@ pub(super) async fn check_names(
             return Ok(());
         };
         // If an engine stops answering now, the check before its node is labelled remains.
-        let state = engine.with_timeout(LOOK_LIMIT).swarm_state().await.ok();
-        let id = state.as_ref().and_then(SwarmState::node_id);
-        match nodes.iter().find(|node| Some(node.id.as_str()) == id) {
+        let id = node_id(engine).await;
+        match nodes.iter().find(|node| Some(&node.id) == id.as_ref()) {
             Some(node) => bootstrap::check_name(host, node),
             None => Ok(()),
         }
     });
-    // Report the first one: its `number` also corrects the names of those after it.
     let checked = join_all(checked).await;
     checked
         .into_iter()

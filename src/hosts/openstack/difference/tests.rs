@@ -1,8 +1,10 @@
 use indexmap::IndexMap;
 
 use super::*;
-use crate::hosts::openstack::observed::{FixedIp, FloatingIp as ObservedFloatingIp};
-use hoist_compose::model::{Cidr, FloatingIp, GroupProvider, NamedBy, Openstack, ServerGroupPolicy};
+use crate::hosts::openstack::cloud_spec::{NetworkSpec, RouterSpec};
+use crate::hosts::openstack::lookup::network_of;
+use crate::hosts::openstack::observed::{FixedIp, FloatingIp as ObservedFloatingIp, Gateway, Network, Router, Subnet};
+use hoist_compose::model::{Cidr, CloudName, FloatingIp, GroupProvider, NamedBy, Openstack, ServerGroupPolicy};
 
 fn name(text: &str) -> CloudName {
     CloudName {
@@ -32,6 +34,8 @@ fn cloud_spec() -> CloudSpec {
         published: Vec::new(),
         docker_port: None,
         encrypt: false,
+        labels: IndexMap::new(),
+        user_data: IndexMap::new(),
         groups: IndexMap::from([("web".to_owned(), settings)]),
     }
 }
@@ -58,17 +62,24 @@ fn complete() -> Observed {
             id: "r1".into(),
             name: "app".into(),
             description: marked(),
+            gateway: Some(Gateway {
+                network_id: "e1".into(),
+            }),
             ..Router::default()
         }],
         ports: vec![Port {
             id: "p0".into(),
             network_id: "n1".into(),
             device_id: "r1".into(),
-            fixed_ips: vec![FixedIp { subnet_id: "s1".into() }],
+            fixed_ips: vec![FixedIp {
+                subnet_id: "s1".into(),
+                ip_address: "10.20.0.1".into(),
+            }],
             ..Port::default()
         }],
         security_groups: vec![SecurityGroup {
             id: "g1".into(),
+            name: "hoist-dev".into(),
             description: marked(),
             ..SecurityGroup::default()
         }],
@@ -90,6 +101,25 @@ fn network(id: &str, name: &str, description: Option<String>) -> Network {
         description,
         ..Network::default()
     }
+}
+
+fn shared(cloud_spec: &CloudSpec, there: &Observed) -> Result<Vec<CloudChange>, CloudError> {
+    Ok(compare(cloud_spec, there, &HostChanges::default(), None)?
+        .all()
+        .cloned()
+        .collect())
+}
+
+fn with_hosts(there: &Observed, hosts: &[&str], key: Option<&LoginKey>) -> Vec<CloudChange> {
+    let hosts = HostChanges {
+        make: hosts.iter().map(|host| request(host)).collect(),
+        ..HostChanges::default()
+    };
+    compare(&cloud_spec(), there, &hosts, key)
+        .unwrap()
+        .all()
+        .cloned()
+        .collect()
 }
 
 fn kinds(changes: &[CloudChange]) -> Vec<&'static str> {
@@ -159,12 +189,12 @@ fn nameservers_can_change_but_the_subnet_range_cannot() {
     existing.subnets[0].dns_nameservers = vec!["8.8.8.8".into()];
     let changes = shared(&cloud_spec(), &existing).unwrap();
     assert!(
-        matches!(&changes[0], CloudChange::ChangeNameservers { id, .. } if id == "s1"),
+        changes[0].why.text == "network.dns: [8.8.8.8] → [1.1.1.1, 9.9.9.9]",
         "{changes:?}"
     );
     existing.subnets[0].cidr = "10.9.0.0/24".into();
     let refused = shared(&cloud_spec(), &existing).unwrap_err().to_string();
-    assert!(refused.contains("has the range 10.9.0.0/24"), "{refused}");
+    assert!(refused.contains("10.9.0.0/24 → 10.20.0.0/24"), "{refused}");
 }
 
 #[test]
@@ -221,8 +251,11 @@ fn network_can_be_omitted_if_only_one_exists() {
 
 #[test]
 fn each_new_host_gets_its_own_port_and_floating_ip() {
-    let (first, second) = (request("web-1"), request("web-2"));
-    let changes = of_hosts(&cloud_spec(), &complete(), &[&first, &second], &[], Some("key")).unwrap();
+    let key = LoginKey {
+        name: "key".into(),
+        public: Some("ssh-ed25519 AAAA".into()),
+    };
+    let changes = with_hosts(&complete(), &["web-1", "web-2"], Some(&key));
     let expected = ["keypair", "server group", "port", "floating IP", "port", "floating IP"];
     assert_eq!(kinds(&changes), expected);
 }
@@ -233,15 +266,130 @@ fn incomplete_host_keeps_its_port_and_floating_ip() {
     existing.ports.push(Port {
         id: "p1".into(),
         name: "dev-web-1".into(),
+        network_id: "n1".into(),
+        security_groups: vec!["g1".into()],
         description: marked(),
         ..Port::default()
     });
-    let changes =
-        |existing: &Observed| kinds(&of_hosts(&cloud_spec(), existing, &[&request("web-1")], &[], None).unwrap());
+    let changes = |existing: &Observed| kinds(&with_hosts(existing, &["web-1"], None));
     assert_eq!(changes(&existing), ["server group", "floating IP"]);
     existing.floating_ips.push(ObservedFloatingIp {
         port_id: Some("p1".into()),
         ..ObservedFloatingIp::default()
     });
     assert_eq!(changes(&existing), ["server group"]);
+}
+
+#[test]
+fn only_free_addresses_of_own_groups_are_released() {
+    let address = |name: &str, description, port: Option<&str>| ObservedFloatingIp {
+        id: name.into(),
+        address: name.into(),
+        network_id: "e1".into(),
+        description: Some(description),
+        port_id: port.map(Into::into),
+        tags: Vec::new(),
+    };
+    let floating_ips = vec![
+        address("spare", mark::of_pool("dev"), None),
+        address("detached", mark::of_host("dev", "web-1"), None),
+        address("left over", mark::of_host("dev", "web-2"), None),
+        address("moved by hand", mark::of_host("dev", "web-3"), Some("foreign")),
+        address("other project", mark::of_host("dev", "db-1"), None),
+        address("other pool", mark::of_host("prod", "web-1"), None),
+    ];
+    let changes = with_hosts(
+        &Observed {
+            floating_ips,
+            ..complete()
+        },
+        &["web-1"],
+        None,
+    );
+    let changes = changes.iter().filter(|change| change.shown().kind == "floating IP");
+    let changes: Vec<String> = changes
+        .map(|change| format!("{}: {}", change.name, change.why))
+        .collect();
+    assert_eq!(
+        changes,
+        ["detached: not attached to `web-1`", "left over: no longer required"]
+    );
+}
+
+#[test]
+fn former_network_is_removed_unless_it_is_in_use() {
+    let mut there = complete();
+    there.networks.push(network("n2", "other", None));
+    there.ports[0].device_owner = "network:router_interface".into();
+    let on = |network| CloudSpec {
+        network: NetworkSpec::Existing {
+            network: Some(name(network)),
+            subnet: None,
+        },
+        ..cloud_spec()
+    };
+    assert_eq!(
+        kinds(&shared(&on("other"), &there).unwrap()),
+        ["router interface", "network", "router"]
+    );
+    assert!(kinds(&shared(&on("app"), &there).unwrap()).is_empty());
+    there.ports.push(Port {
+        id: "foreign".into(),
+        network_id: "n1".into(),
+        ..Port::default()
+    });
+    assert!(kinds(&shared(&on("other"), &there).unwrap()).is_empty());
+}
+
+/// A server that an older version has created: its metadata has few settings.
+fn older_server() -> Server {
+    let server = serde_json::json!({
+        "id": "s", "name": "dev-web-1", "status": "ACTIVE", "flavor": {"original_name": "small"},
+        "metadata": {"hoist-host": "web-1", "hoist-group": "web", "hoist-port": "22", "backup": "daily"},
+        "addresses": {"app": [{"addr": "10.20.0.5", "version": 4}, {"addr": "fd00::5", "version": 6}]},
+    });
+    serde_json::from_value(server).unwrap()
+}
+
+#[test]
+fn older_server_is_compared_once_its_settings_are_stored() {
+    let (mut cloud_spec, mut server) = (cloud_spec(), older_server());
+    cloud_spec.groups[0].metadata.insert("owner".into(), "ann".into());
+    assert!(server_settings::outdated(&cloud_spec, "web", &server).is_empty());
+    server
+        .metadata
+        .extend(server_settings::update(&cloud_spec, "web", &server, None).unwrap().set);
+
+    cloud_spec.groups[0].metadata.clear();
+    cloud_spec.groups[0].config_drive = Some(true);
+    let update = server_settings::update(&cloud_spec, "web", &server, None).unwrap();
+    assert_eq!(update.remove, ["owner", "hoist-keys-1"]);
+    assert!(update.set.is_empty(), "{update:?}");
+    assert!(
+        server_settings::outdated(&cloud_spec, "web", &server)
+            .keys()
+            .eq(["config_drive"])
+    );
+
+    cloud_spec.groups[0].ip_version = Some(hoist_compose::model::IpVersion::V6);
+    let error = server_settings::update(&cloud_spec, "web", &server, None).unwrap_err();
+    assert_eq!(
+        error.to_string(),
+        "`ip_version` cannot change on an existing pool: 4 → 6"
+    );
+}
+
+#[test]
+fn resized_server_is_outdated_until_the_file_agrees() {
+    let (mut cloud_spec, mut server) = (cloud_spec(), older_server());
+    server
+        .metadata
+        .extend(["hoist-flavor", mark::FLAVOR_NAME].map(|key| (key.to_owned(), "tiny".to_owned())));
+    cloud_spec.groups[0].flavor = Some(name("tiny"));
+    assert_eq!(
+        server_settings::outdated(&cloud_spec, "web", &server)["flavor"],
+        "small"
+    );
+    cloud_spec.groups[0].flavor = Some(name("small"));
+    assert!(server_settings::outdated(&cloud_spec, "web", &server).is_empty());
 }

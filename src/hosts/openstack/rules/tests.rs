@@ -28,12 +28,14 @@ fn cloud_spec() -> CloudSpec {
         }],
         docker_port: Some(2376),
         encrypt: false,
+        labels: IndexMap::new(),
+        user_data: IndexMap::new(),
         groups: IndexMap::from([("web".to_owned(), settings)]),
     }
 }
 
 fn shown(cloud_spec: &CloudSpec) -> Vec<String> {
-    wanted(cloud_spec).iter().map(ToString::to_string).collect()
+    wanted(cloud_spec, &[]).iter().map(ToString::to_string).collect()
 }
 
 /// Returns a security group with these rules, in the format that Neutron returns.
@@ -96,7 +98,7 @@ fn ipv4_and_ipv6_have_separate_rules() {
     let settings = &mut cloud_spec.groups[0];
     settings.publish_to = Cidr::any();
     settings.ip_version = Some(hoist_compose::model::IpVersion::V6);
-    let ipv6_rules: Vec<Rule> = wanted(&cloud_spec)
+    let ipv6_rules: Vec<Rule> = wanted(&cloud_spec, &[])
         .into_iter()
         .filter(|rule| rule.ether_type == "IPv6")
         .collect();
@@ -107,16 +109,16 @@ fn ipv4_and_ipv6_have_separate_rules() {
 #[test]
 fn complete_security_group_needs_no_changes() {
     let cloud_spec = cloud_spec();
-    let existing = group(&wanted(&cloud_spec), "dev");
-    assert_eq!(difference(&cloud_spec, &existing), RuleDifference::default());
+    let existing = group(&wanted(&cloud_spec, &[]), "dev");
+    assert_eq!(difference(&cloud_spec, &[], &existing), RuleDifference::default());
 }
 
 #[test]
 fn changed_published_port_replaces_its_rule() {
     let mut cloud_spec = cloud_spec();
-    let existing = group(&wanted(&cloud_spec), "dev");
+    let existing = group(&wanted(&cloud_spec, &[]), "dev");
     cloud_spec.published[0].port = 8080;
-    let found = difference(&cloud_spec, &existing);
+    let found = difference(&cloud_spec, &[], &existing);
     assert_eq!(found.open.len(), 1);
     assert_eq!(found.open[0].to_string(), "8080/tcp from 0.0.0.0/0");
     assert_eq!(found.close, [("6".to_owned(), "80/tcp from 0.0.0.0/0".to_owned())]);
@@ -124,7 +126,7 @@ fn changed_published_port_replaces_its_rule() {
 
 #[test]
 fn rules_of_other_projects_and_users_are_kept() {
-    let mut existing = group(&wanted(&cloud_spec()), "dev");
+    let mut existing = group(&wanted(&cloud_spec(), &[]), "dev");
     let other = |description: Option<String>| SecurityGroupRule {
         id: "x".into(),
         description,
@@ -137,7 +139,7 @@ fn rules_of_other_projects_and_users_are_kept() {
     };
     existing.rules.push(other(Some(mark::of_project("dev", "blog"))));
     existing.rules.push(other(None));
-    assert_eq!(difference(&cloud_spec(), &existing), RuleDifference::default());
+    assert_eq!(difference(&cloud_spec(), &[], &existing), RuleDifference::default());
     assert_eq!(
         of_project(&existing, "dev", "blog"),
         [("x".to_owned(), "9000/tcp from anywhere".to_owned())]

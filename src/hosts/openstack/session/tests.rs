@@ -72,7 +72,7 @@ impl Cloud {
             ("OS_USER_DOMAIN_NAME", "Default"),
             ("OS_PROJECT_DOMAIN_NAME", "Default"),
         ];
-        Session::open(&self.access(&login)).await.unwrap()
+        Session::open(&self.access(&login), Caller::default()).await.unwrap()
     }
 
     /// Returns the recorded API calls, without logins.
@@ -143,12 +143,15 @@ fn token(port: u16) -> Value {
         "id": "e", "interface": "public", "region": "R", "region_id": "R",
         "url": format!("http://127.0.0.1:{port}/network/"),
     });
+    let mut internal = endpoint.clone();
+    internal["interface"] = "internal".into();
+    internal["url"] = format!("http://127.0.0.1:{port}/internal/network").into();
     json!({"token": {
         "methods": ["password"], "expires_at": "2999-01-01T00:00:00.000000Z", "issued_at": "2026-01-01T00:00:00.000000Z",
         "user": {"id": "u", "name": "demo", "domain": {"id": "default", "name": "Default"}, "password_expires_at": null},
         "project": {"id": "p", "name": "demo", "domain": {"id": "default", "name": "Default"}},
         "roles": [{"id": "r", "name": "member"}], "is_domain": false, "audit_ids": ["a"],
-        "catalog": [{"id": "s", "type": "network", "name": "neutron", "endpoints": [endpoint]}],
+        "catalog": [{"id": "s", "type": "network", "name": "neutron", "endpoints": [endpoint, internal]}],
     }})
 }
 
@@ -291,10 +294,14 @@ async fn login_accepts_application_credentials_and_tokens() {
         ("OS_APPLICATION_CREDENTIAL_ID", "id"),
         ("OS_APPLICATION_CREDENTIAL_SECRET", "secret"),
     ];
-    Session::open(&cloud.access(&credential)).await.unwrap();
+    Session::open(&cloud.access(&credential), Caller::default())
+        .await
+        .unwrap();
     assert_eq!(cloud.logins(), ["login \"application_credential\""]);
     let cloud = Cloud::start([]).await;
-    Session::open(&cloud.access(&[("OS_TOKEN", "t")])).await.unwrap();
+    Session::open(&cloud.access(&[("OS_TOKEN", "t")]), Caller::default())
+        .await
+        .unwrap();
     assert_eq!(cloud.logins()[0], "login \"token\"");
 }
 
@@ -307,10 +314,28 @@ async fn rejected_login_fails_and_server_error_is_retried() {
         ("OS_USER_DOMAIN_NAME", "Default"),
     ];
     cloud.script.lock().unwrap().logins.push_back(401);
-    let error = Session::open(&cloud.access(&login)).await.unwrap_err();
+    let error = Session::open(&cloud.access(&login), Caller::default())
+        .await
+        .unwrap_err();
     assert!(matches!(error, CloudError::Login { .. }), "{error}");
     assert!(!error.to_string().contains("secret"));
     assert_eq!(cloud.logins().len(), 1);
     cloud.script.lock().unwrap().logins.push_back(503);
-    Session::open(&cloud.access(&login)).await.unwrap();
+    Session::open(&cloud.access(&login), Caller::default()).await.unwrap();
+}
+
+#[tokio::test]
+async fn endpoints_are_selected_by_interface_and_region() {
+    let cloud = Cloud::start([Answer::Json(401, json!({}))]).await;
+    let call = async |setting| {
+        let session = Session::open(&cloud.access(&[("OS_TOKEN", "t"), setting]), Caller::default()).await;
+        session.unwrap().call(&get()).await
+    };
+    call(("OS_INTERFACE", "internal")).await.unwrap();
+    assert_eq!(cloud.calls(), ["GET /internal/network/v2.0/networks"; 2]);
+    for setting in [("OS_INTERFACE", "admin"), ("OS_REGION_NAME", "Moon")] {
+        let error = call(setting).await.unwrap_err();
+        assert!(error.to_string().contains(setting.1), "{error}");
+        assert!(error.hint().unwrap().ends_with("`public` in `R`, `internal` in `R`"));
+    }
 }

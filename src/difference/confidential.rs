@@ -21,8 +21,8 @@ const WORDS: [&str; 14] = [
 ];
 
 /// Returns whether an attribute may have a secret value, by its name and its values.
-pub(super) fn is_confidential<'a>(path: &str, values: impl IntoIterator<Item = &'a Value>) -> bool {
-    has_secret_word(path) || values.into_iter().any(looks_secret)
+pub(crate) fn is_confidential<'a>(path: &str, values: impl IntoIterator<Item = &'a Value>) -> bool {
+    (has_secret_word(path) && path != "private_address") || values.into_iter().any(looks_secret)
 }
 
 fn looks_secret(value: &Value) -> bool {

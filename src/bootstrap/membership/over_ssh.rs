@@ -1,0 +1,38 @@
+//! Asks a host about its cluster over SSH, if its Docker API cannot be used: this machine has no
+//! certificate yet, or the engine's certificate lacks the host's new address.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::bootstrap::templates::CLUSTER_NODES;
+use crate::bootstrap::{BootstrapError, Session};
+use crate::hosts::Host;
+use hoist_engine::observation::ObservedNode;
+
+/// Returns the id of the host's node, empty if it has none, and the nodes that the host can list.
+/// They have only id, state, address and labels.
+///
+/// # Errors
+///
+/// The login fails, or the host does not answer within `timeout`.
+pub async fn nodes_over_ssh(
+    host: &Host,
+    runtime_directory: &Path,
+    timeout: Duration,
+) -> Result<(String, Vec<ObservedNode>), BootstrapError> {
+    let session = Session::connect(host, runtime_directory, timeout, &|_| ()).await?;
+    let output = session.run_as_root("identifying the machine", CLUSTER_NODES).await?;
+    let mut lines = output.stdout.lines();
+    let own = lines.next().unwrap_or_default().to_owned();
+    let nodes = lines.filter_map(|line| {
+        let mut words = line.splitn(4, ' ');
+        Some(ObservedNode {
+            id: words.next()?.to_owned(),
+            ready: words.next()? == "ready",
+            address: words.next()?.to_owned(),
+            labels: serde_json::from_str(words.next()?).ok()?,
+            ..ObservedNode::default()
+        })
+    });
+    Ok((own, nodes.collect()))
+}

@@ -1,0 +1,65 @@
+//! Updates and removes the resources that providers manage besides hosts, and reports each change.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::deploy::error::DeployError;
+use crate::deploy::event::Event;
+use crate::deploy::operator::Operator;
+use crate::hosts::{Change, HostChanges, Providers, ResourceChange};
+use hoist_compose::Project;
+
+/// The numbers of changed resources.
+pub(super) struct Updated {
+    /// As in the plan: also changes that follow with their hosts.
+    pub planned: usize,
+    pub done: usize,
+}
+
+/// Checks the changes of all providers, and makes those that need not wait for a host.
+pub(super) async fn update(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+    hosts: &HostChanges,
+) -> Result<Updated, DeployError> {
+    let (mut planned, done) = (0, AtomicUsize::new(0));
+    let report = |change| report(operator, &done, change);
+    for provider in providers.all() {
+        let changes = provider.update_resources(&project.pool.name, hosts, &report);
+        planned += changes.await.map_err(DeployError::Provider)?.len();
+    }
+    Ok(Updated {
+        planned,
+        done: done.into_inner(),
+    })
+}
+
+/// Removes the resources of a pool without hosts. Returns their number.
+pub(super) async fn remove(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+) -> Result<usize, DeployError> {
+    let done = AtomicUsize::new(0);
+    let report = |change| report(operator, &done, change);
+    for provider in providers.all() {
+        provider
+            .remove_shared(&project.pool.name, &report)
+            .await
+            .map_err(DeployError::Provider)?;
+    }
+    Ok(done.into_inner())
+}
+
+fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
+    count.fetch_add(1, Ordering::Relaxed);
+    let what = match done.change {
+        Change::Make => "created",
+        Change::Change => "changed",
+        Change::Remove => "removed",
+    };
+    operator.events.emit(Event::Note {
+        message: format!("{} `{}` {what}: {}", done.kind, done.name, done.why.in_full()),
+        place: None,
+    });
+}

@@ -1,0 +1,161 @@
+//! Compares the pool's network, subnet and router with the file.
+
+use serde_json::json;
+
+use super::{ChangedFields, Comparison, sorted};
+use crate::hosts::openstack::change::CloudAction;
+use crate::hosts::openstack::cloud_spec::{NetworkSpec, RouterSpec, floating_from};
+use crate::hosts::openstack::error::CloudError;
+use crate::hosts::openstack::lookup::{external_network, network_name, network_of, own_subnet, router_of};
+use crate::hosts::openstack::mark;
+use crate::hosts::openstack::observed::{Port, Router, Subnet};
+use crate::hosts::openstack::resource_creator::{NETWORK, ROUTER, SUBNET};
+
+impl<'a> Comparison<'a> {
+    /// Returns whether the network leaves its router.
+    pub(super) fn network(&mut self) -> Result<bool, CloudError> {
+        let network = network_of(self.cloud_spec, self.there)?;
+        let NetworkSpec::Made {
+            name,
+            cidr,
+            dns,
+            router,
+        } = &self.cloud_spec.network
+        else {
+            // The file may name the network that another project of the pool has created.
+            let id = network.map_or("", |network| &network.id);
+            let interfaces = self
+                .there
+                .ports
+                .iter()
+                .filter(|port| port.network_id == id && port.is_router_interface());
+            self.needed
+                .extend(interfaces.map(|port| port.device_id.as_str()).chain([id]));
+            return Ok(false);
+        };
+        match network {
+            None => self.add_shared(name, CloudAction::MakeNetwork, "missing"),
+            Some(network) => {
+                let mut changed = ChangedFields::of_name("network.name", &network.name, name);
+                changed.enable("admin_state_up", network.admin_state_up);
+                self.keep(NETWORK, &network.id, &network.name, changed);
+            }
+        }
+        let subnet = network.and_then(|network| own_subnet(self.cloud_spec, self.there, network));
+        match subnet {
+            None => {
+                let action = CloudAction::MakeSubnet {
+                    cidr: cidr.to_string(),
+                    dns: dns.clone(),
+                };
+                self.add_shared(name, action, format!("missing ({cidr})"));
+            }
+            Some(subnet) if subnet.cidr != cidr.to_string() => {
+                return Err(CloudError::fixed("network.cidr", &subnet.cidr, &cidr.to_string()));
+            }
+            Some(subnet) => {
+                let mut changed = ChangedFields::of_name("network.name", &subnet.name, name);
+                changed.compare(
+                    "network.dns",
+                    (&sorted(&subnet.dns_nameservers), &sorted(dns)),
+                    "dns_nameservers",
+                    dns.clone(),
+                );
+                changed.enable("enable_dhcp", subnet.enable_dhcp);
+                self.keep(SUBNET, &subnet.id, &subnet.name, changed);
+            }
+        }
+        let found = router_of(self.cloud_spec, self.there)?;
+        let name = self.router(router, found)?;
+        Ok(self.interfaces(name, found, subnet))
+    }
+
+    /// Returns the name that the router has after the changes; `None` if there is no router.
+    fn router(&mut self, wanted: &'a RouterSpec, found: Option<&'a Router>) -> Result<Option<&'a str>, CloudError> {
+        let gateway = found
+            .and_then(|router| router.gateway.as_ref())
+            .map_or("", |gateway| &gateway.network_id);
+        let RouterSpec::Made { name, external } = wanted else {
+            self.check_floating_ips(gateway)?;
+            self.needed.extend(found.map(|router| router.id.as_str()));
+            return Ok(found.map(|router| router.name.as_str()));
+        };
+        // If the file leaves the choice to Hoist, a further external network changes nothing.
+        let external = match external {
+            None if !gateway.is_empty() => gateway,
+            named => &external_network(self.there, named.as_ref())?.id,
+        };
+        self.check_floating_ips(external)?;
+        let names = (network_name(self.there, gateway), network_name(self.there, external));
+        match found {
+            None => {
+                let action = CloudAction::MakeRouter {
+                    external: external.to_owned(),
+                };
+                self.add_shared(name, action, format!("missing (external network `{}`)", names.1));
+            }
+            Some(router) => {
+                let mut changed = ChangedFields::of_name("network.router.name", &router.name, name);
+                changed.compare(
+                    "network.router.external",
+                    names,
+                    "external_gateway_info",
+                    json!({"network_id": external}),
+                );
+                changed.enable("admin_state_up", router.admin_state_up);
+                self.keep(ROUTER, &router.id, &router.name, changed);
+            }
+        }
+        Ok(Some(name))
+    }
+
+    /// Fails if floating IPs come from another network than that of the router's gateway.
+    fn check_floating_ips(&self, gateway: &str) -> Result<(), CloudError> {
+        for (group, settings) in &self.cloud_spec.groups {
+            if let Some(from) = floating_from(settings)
+                && external_network(self.there, Some(from))?.id != gateway
+            {
+                return Err(CloudError::Settings {
+                    group: group.clone(),
+                    message: format!("`floating_ip` needs a router whose external network is `{from}`"),
+                    hint: format!("set `router: {{external: {from}}}` under `network`, or change `floating_ip`"),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Connects the subnet to its router. Returns whether it has to leave another one first.
+    fn interfaces(&mut self, name: Option<&str>, router: Option<&Router>, subnet: Option<&Subnet>) -> bool {
+        let (pool, there) = (&self.cloud_spec.pool, self.there);
+        let on_subnet = |port: &&Port| {
+            port.fixed_ips
+                .iter()
+                .any(|address| subnet.is_some_and(|subnet| subnet.id == address.subnet_id))
+        };
+        let (mut connected, mut leaves) = (false, false);
+        for port in there.ports.iter().filter(on_subnet) {
+            let Some(other) = there.routers.iter().find(|other| other.id == port.device_id) else {
+                continue;
+            };
+            if Some(other) == router {
+                connected = true;
+            } else if port.is_router_interface() && (mark::is_of_pool(port, pool) || mark::is_of_pool(other, pool)) {
+                let action = CloudAction::DisconnectRouter {
+                    router: other.id.clone(),
+                    port: port.id.clone(),
+                };
+                self.add_shared(
+                    &other.name,
+                    action,
+                    format!("network.router: {} → {}", other.name, name.unwrap_or("false")),
+                );
+                leaves = true;
+            }
+        }
+        if let (Some(name), false) = (name, connected) {
+            self.add_shared(name, CloudAction::ConnectRouter, "missing");
+        }
+        leaves
+    }
+}
