@@ -7,7 +7,7 @@ use crate::deploy::wait::published::reached_at;
 use crate::hosts::Host;
 use crate::plan::ingress;
 use crate::plan::operations::in_service;
-use crate::plan::resources::volumes::mounted;
+use crate::plan::resources::volumes::{is_instance, mounted};
 use hoist_compose::Project;
 use hoist_engine::observation::{
     ObservedContainer, ObservedNode, ObservedService, ObservedTask, ObservedVolume, PublishedPort, TaskState,
@@ -76,7 +76,7 @@ pub struct VolumeStatus {
 /// Returns the volumes of a project, sorted by name and host.
 pub fn volumes(project: &Project, observed: &Observation) -> Vec<VolumeStatus> {
     let row = |found: &ObservedVolume| {
-        let is_it = |key: &&str| project.volumes.get(*key).is_some_and(|known| known.name == found.name);
+        let is_it = |key: &&str| is_instance(project, key, found);
         let mounting = project
             .services
             .values()

@@ -72,12 +72,13 @@ impl DownOptions {
     }
 
     /// Returns the names of the volumes that the file defines for the selected services.
-    fn volumes<'a>(&self, project: &'a Project) -> BTreeSet<&'a str> {
+    fn volumes<'a>(&self, project: &Project, observed: &'a Observation) -> BTreeSet<&'a str> {
         let own = project.volumes.iter().filter(|(key, volume)| {
             let mounts_it = |service: &Service| volumes::mounted(service).contains(&key.as_str());
             !volume.external && self.is_theirs(project, mounts_it)
         });
-        own.map(|(_, volume)| volume.name.as_str()).collect()
+        let found = own.flat_map(|(key, _)| volumes::instances(project, key, observed));
+        found.map(|volume| volume.name.as_str()).collect()
     }
 }
 
@@ -116,7 +117,7 @@ pub fn down(project: &Project, observed: &Observation, options: &DownOptions) ->
     let after = [workloads.clone(), settle_ingress(&mut plan, observed, &workloads)].concat();
     remove_objects(&mut plan, observed, &left, &after);
     if options.volumes {
-        let named = options.volumes(project);
+        let named = options.volumes(project, observed);
         for volume in &observed.volumes {
             if !options.takes_resource(project, &volume.name, &volume.labels, &named) {
                 continue;

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::ingress;
+use crate::plan::preflight::placeholders;
 use hoist_engine::observation::{ObservedContainer, ObservedNetwork, ObservedObject, ObservedService, ObservedVolume};
 use hoist_engine::{Observation, labels, models};
 
@@ -65,7 +66,8 @@ impl<'a> LeftRunning<'a> {
             let mounts = container_spec(service).and_then(|spec| spec.mounts.as_ref());
             let mut mounts = mounts.into_iter().flatten();
             mounts.any(|mount| {
-                mount.typ == Some(models::MountType::VOLUME) && mount.source.as_ref() == Some(&volume.name)
+                let source = mount.source.as_deref().unwrap_or_default();
+                mount.typ == Some(models::MountType::VOLUME) && placeholders::expands_to(source, &volume.name)
             })
         };
         let service = self.services.iter().find(mounts_it)?;

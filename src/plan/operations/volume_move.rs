@@ -153,7 +153,7 @@ pub fn volume_move(
     let found = project
         .volumes
         .iter()
-        .find(|(key, known)| *key == volume || known.name == volume);
+        .find(|(key, _)| *key == volume || names(project, observed, key).iter().any(|(_, name)| *name == volume));
     let Some((first, known)) = found else {
         return Err(VolumeMoveError::NoSuchVolume {
             volume: volume.to_owned(),
@@ -210,8 +210,7 @@ pub fn volume_move(
     }
     let mut stale_marks = Vec::new();
     let mut moving_volumes = Vec::new();
-    for key in keys {
-        let name = &project.volumes[key].name;
+    for (key, name) in keys.into_iter().flat_map(|key| names(project, observed, key)) {
         let holders: Vec<&ObservedVolume> = observed.volumes.iter().filter(|volume| volume.name == *name).collect();
         let own_marks = marks
             .iter()
@@ -245,6 +244,16 @@ pub fn volume_move(
             .collect(),
         stale_marks,
     })
+}
+
+/// Returns a key with each name that it has on the engines. There are several if each replica has a
+/// volume of its own.
+fn names<'a>(project: &'a Project, observed: &'a Observation, key: &'a str) -> BTreeSet<(&'a str, &'a String)> {
+    let found = volumes::instances(project, key, observed);
+    match found.is_empty() {
+        true => BTreeSet::from([(key, &project.volumes[key].name)]),
+        false => found.into_iter().map(|volume| (key, &volume.name)).collect(),
+    }
 }
 
 /// Returns the volumes that must move together because services mount them together, and these

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use super::PreflightError;
+use super::{PreflightError, placeholders};
 use crate::plan::plan_builder::PlanBuilder;
 use crate::plan::resources::volumes;
 use crate::plan::{ObjectKind, PlanError, placement};
@@ -85,7 +85,7 @@ fn missing_volumes(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Prefligh
     let missing = |name: &str| {
         let has_it = |host: &str| {
             let mut volumes = observed.volumes.iter();
-            volumes.any(|volume| volume.name == name && volume.host == host)
+            volumes.any(|volume| placeholders::expands_to(name, &volume.name) && volume.host == host)
         };
         let without = hosts.iter().filter(|host| is_known(host) && !has_it(host));
         without.map(|host| (*host).to_owned()).collect::<Vec<String>>()

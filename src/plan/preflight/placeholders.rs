@@ -24,6 +24,17 @@ pub(in crate::plan) fn first(text: &str) -> Option<&str> {
     None
 }
 
+/// Returns whether Swarm can make `name` of a text. Without placeholders, both must be equal.
+pub(in crate::plan) fn expands_to(text: &str, name: &str) -> bool {
+    let Some((before, after)) = first(text).and_then(|placeholder| text.split_once(placeholder)) else {
+        return text == name;
+    };
+    name.strip_prefix(before).is_some_and(|rest| {
+        let mut ends = (1..=rest.len()).filter_map(|length| rest.get(length..));
+        ends.any(|end| expands_to(after, end))
+    })
+}
+
 pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
     for (path, text) in literal_texts(service, as_containers) {
         if let Some(placeholder) = first(text) {

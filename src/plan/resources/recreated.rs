@@ -12,11 +12,12 @@ use crate::plan::comparison;
 use crate::plan::containers::container_changes;
 use crate::plan::operations::orphans;
 use crate::plan::plan_builder::{PlanBuilder, StoppedService};
+use crate::plan::preflight::placeholders;
 use crate::plan::running_service::RunningService;
 use crate::plan::{Action, VolumePlan, engine_types};
-use hoist_compose::model::Service;
+use hoist_compose::model::{Service, Volume};
 use hoist_engine::labels;
-use hoist_engine::observation::{ObservedContainer, ObservedNetwork};
+use hoist_engine::observation::{ObservedContainer, ObservedNetwork, ObservedVolume};
 
 /// Plans the removal of the networks that differ from the file. Returns the removal steps by network
 /// key.
@@ -110,12 +111,12 @@ pub(in crate::plan) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>, sc
 /// former one.
 pub(in crate::plan) fn note_renamed_volumes(builder: &mut PlanBuilder<'_>) {
     let (project, observed) = (builder.project, builder.situation.observed);
-    let has = |name: &str| observed.volumes.iter().any(|volume| volume.name == name);
     for found in &observed.volumes {
         let is_own = found.labels.get(labels::PROJECT) == Some(&project.name);
         let key = found.labels.get(labels::VOLUME).filter(|_| is_own);
         let renamed = key.and_then(|key| Some((key, project.volumes.get(key)?)));
-        let Some((key, volume)) = renamed.filter(|(_, volume)| volume.name != found.name && !has(&volume.name)) else {
+        let Some((key, volume)) = renamed.filter(|(key, _)| volumes::instances(project, key, observed).is_empty())
+        else {
             continue;
         };
         let message = format!(
@@ -164,12 +165,11 @@ pub(in crate::plan) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &
         .iter()
         .filter(|(key, volume)| !volume.external && is_used(key))
     {
-        let own = observed
-            .volumes
-            .iter()
-            .filter(|found| found.name == volume.name && found.labels.get(labels::PROJECT) == Some(&project.name));
+        let own = volumes::instances(project, key, observed)
+            .into_iter()
+            .filter(|found| found.labels.get(labels::PROJECT) == Some(&project.name));
         for found in own {
-            let differences = comparison::volume::differences(found, volume);
+            let differences = comparison::volume::differences(found, &as_expanded(volume, found));
             if differences.is_empty() {
                 continue;
             }
@@ -185,13 +185,18 @@ pub(in crate::plan) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &
             }
             let removed = stop_users(builder, key, &volume.name);
             let action = Action::RemoveVolume {
-                name: volume.name.clone(),
+                name: found.name.clone(),
                 host: found.host.clone(),
             };
             let removed = builder.push(action, removed, differences);
+            if has_placeholders(volume) {
+                // Only Swarm knows the values. It creates the volume when the replica starts.
+                builder.objects.push(removed);
+                continue;
+            }
             let request = engine_types::volume_request(project, key, volume);
             let volume = Box::new(VolumePlan {
-                name: volume.name.clone(),
+                name: found.name.clone(),
                 host: found.host.clone(),
                 request,
             });
@@ -199,6 +204,29 @@ pub(in crate::plan) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &
             builder.objects.push(created);
         }
     }
+}
+
+fn has_placeholders(volume: &Volume) -> bool {
+    let mut texts = (volume.driver_opts.values())
+        .chain(volume.labels.values())
+        .chain([&volume.name]);
+    texts.any(|text| placeholders::first(text).is_some())
+}
+
+/// Returns the definition of a volume with the values that Swarm made of its placeholders.
+fn as_expanded(volume: &Volume, found: &ObservedVolume) -> Volume {
+    let mut expanded = volume.clone();
+    for (wanted, has) in [
+        (&mut expanded.driver_opts, &found.options),
+        (&mut expanded.labels, &found.labels),
+    ] {
+        for (key, text) in wanted {
+            if let Some(value) = has.get(key).filter(|value| placeholders::expands_to(text, value)) {
+                text.clone_from(value);
+            }
+        }
+    }
+    expanded
 }
 
 /// Plans the removal of everything that mounts a volume, and returns the steps.

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use crate::plan::error::PlanError;
 use crate::plan::placement;
+use crate::plan::preflight::placeholders;
 use hoist_compose::model::{DeployMode, MountKind, Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedVolume};
 use hoist_engine::{Observation, labels};
@@ -24,6 +25,27 @@ pub fn mounted(service: &Service) -> Vec<&str> {
 pub fn local_volumes<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a str> {
     let local = |key: &&str| project.volumes.get(*key).is_some_and(|volume| volume.is_local());
     mounted(service).into_iter().filter(local).collect()
+}
+
+/// Returns whether a volume of an engine is the one with this key in the file. A name with a
+/// placeholder such as `{{.Task.Slot}}` stands for several volumes.
+pub fn is_instance(project: &Project, key: &str, found: &ObservedVolume) -> bool {
+    let has = |label: &str, value: &str| found.labels.get(label).is_some_and(|own| own == value);
+    project.volumes.get(key).is_some_and(|volume| {
+        // Other volumes may have similar names.
+        let may_be = volume.external || has(labels::PROJECT, &project.name) && has(labels::VOLUME, key);
+        volume.name == found.name || may_be && placeholders::expands_to(&volume.name, &found.name)
+    })
+}
+
+/// Returns the volumes of the engines that have this key in the file.
+pub(in crate::plan) fn instances<'a>(
+    project: &Project,
+    key: &str,
+    observed: &'a Observation,
+) -> Vec<&'a ObservedVolume> {
+    let all = observed.volumes.iter();
+    all.filter(|found| is_instance(project, key, found)).collect()
 }
 
 /// Returns the host that the service is pinned to. `None` for a service without local volumes, and
@@ -58,8 +80,7 @@ pub fn pinned_host(
             found.push(((*key).to_owned(), host.clone()));
             continue;
         }
-        let name = &project.volumes[*key].name;
-        let holders: Vec<_> = observed.volumes.iter().filter(|volume| volume.name == *name).collect();
+        let holders = instances(project, key, observed);
         let remembered = running.and_then(|running| running.labels.get(labels::PINNED_TO));
         if let Some((from, to)) = halfway(&holders, observed, remembered) {
             return Err(PlanError::VolumeHalfway {
@@ -78,6 +99,16 @@ pub fn pinned_host(
             (Some(volume), _) => found.push(((*key).to_owned(), volume.host.clone())),
             (None, Some(host)) => found.push(((*key).to_owned(), host.clone())),
             (None, None) => {}
+        }
+        // Swarm cannot pin single replicas, so one whose volume is elsewhere would get an empty one.
+        if let (Some(holder), None) = (holder, remembered) {
+            let is_there = |name: &str| {
+                holders
+                    .iter()
+                    .any(|other| other.name == name && other.host == holder.host)
+            };
+            let elsewhere = holders.iter().filter(|other| !is_there(&other.name));
+            found.extend(elsewhere.map(|other| (other.name.clone(), other.host.clone())));
         }
     }
     let host = match found.split_first() {
@@ -142,7 +173,9 @@ fn halfway(holders: &[&ObservedVolume], observed: &Observation, bound_to: Option
 /// the source host since.
 pub(in crate::plan) fn is_copy(one: &ObservedVolume, of: &ObservedVolume) -> bool {
     let label = |name| one.labels.get(name);
-    label(labels::COPIED_FROM) == Some(&of.host) && label(labels::COPIED_FROM_CREATED) == Some(&of.created)
+    one.name == of.name
+        && label(labels::COPIED_FROM) == Some(&of.host)
+        && label(labels::COPIED_FROM_CREATED) == Some(&of.created)
 }
 
 /// The hosts chosen so far while the plan is built.
