@@ -20,7 +20,7 @@ use hoist_engine::error::unless_missing;
 /// Maximum number of concurrent steps. More would only queue at the engines.
 const CONCURRENT: usize = 24;
 
-/// Reports the notes of the plan and executes its steps. Returns the number of completed steps.
+/// Reports the notes of the plan and executes its steps. Returns the number of changes.
 ///
 /// # Errors
 ///
@@ -123,7 +123,7 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
         unfinished.dedup();
         return Err(DeployError::Interrupted { unfinished });
     }
-    Ok(done.len())
+    Ok(plan.changes())
 }
 
 /// Executes one step.

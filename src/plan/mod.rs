@@ -21,7 +21,7 @@ pub mod resources;
 mod running_service;
 pub mod swarm;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hoist_compose::Place;
 use hoist_engine::{ImageName, labels, models};
@@ -54,6 +54,18 @@ impl Plan {
     /// Returns whether the plan has no steps.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()
+    }
+
+    /// Returns the images that the plan builds or provides.
+    pub fn images(&self) -> BTreeSet<&ImageName> {
+        self.steps.iter().filter_map(|step| step.action.image()).collect()
+    }
+
+    /// Returns the number of changes. Each image and each container counts once, whatever the
+    /// number of steps is.
+    pub fn changes(&self) -> usize {
+        let others = self.steps.iter().filter(|step| step.action.image().is_none());
+        self.images().len() + others.map(|step| step.action.containers().len().max(1)).sum::<usize>()
     }
 }
 
@@ -223,6 +235,14 @@ pub enum Action {
 }
 
 impl Action {
+    /// Returns the image that the action builds or provides.
+    fn image(&self) -> Option<&ImageName> {
+        match self {
+            Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => Some(image),
+            _ => None,
+        }
+    }
+
     /// Returns the containers that the action creates.
     pub fn containers(&self) -> Vec<&ContainerPlan> {
         match self {

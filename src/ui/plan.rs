@@ -12,7 +12,7 @@ use hoist_compose::Place;
 
 /// Renders the plan as text: the changes by kind, the notes, and a summary in the last line.
 pub fn render(plan: &Plan) -> String {
-    let lines: Vec<Line> = plan.steps.iter().flat_map(lines).collect();
+    let lines = all_lines(plan);
     let mut rendered = String::new();
     for group in Group::ALL {
         let lines: Vec<&Line> = lines.iter().filter(|line| line.group == group).collect();
@@ -147,7 +147,7 @@ struct Count {
 impl Count {
     fn of(plan: &Plan) -> Self {
         let mut count = Count::default();
-        for line in plan.steps.iter().flat_map(lines) {
+        for line in all_lines(plan) {
             match line.effect {
                 Effect::Create => count.create += 1,
                 Effect::Change => count.change += 1,
@@ -173,6 +173,23 @@ struct Line {
     /// Further information that precedes the hosts, such as the number of replicas.
     about: Option<String>,
     reason: Reason,
+}
+
+/// Returns the lines of a plan. All steps for the same image share one line.
+fn all_lines(plan: &Plan) -> Vec<Line> {
+    let mut all: Vec<Line> = Vec::new();
+    for line in plan.steps.iter().flat_map(lines) {
+        let is_same = |other: &&mut Line| [line.group, other.group] == [Group::Images; 2] && other.name == line.name;
+        match all.iter_mut().find(is_same) {
+            Some(first) => {
+                first.hosts.extend(line.hosts);
+                first.hosts.sort();
+                first.hosts.dedup();
+            }
+            None => all.push(line),
+        }
+    }
+    all
 }
 
 /// Returns the lines of containers that are replaced.

@@ -105,7 +105,7 @@ async fn change(
     if let Err(DeployError::UpgradeStopped { .. }) = upgraded {
         session.tell_what_still_answers().await;
     }
-    let changes = built + upgraded?;
+    let changes = built.len() + upgraded?;
     if changes > 0 {
         observed = session.observe().await?;
         let taken = |service: &Service| service.name == request.upgrade.new;

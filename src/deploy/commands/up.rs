@@ -138,7 +138,7 @@ pub(in crate::deploy) async fn change(
                 }
                 observed = session.observe().await?;
             }
-            services(&session, observed, intent, built, named.words).await
+            services(&session, observed, intent, &built, named.words).await
         }
         Err(error) => Err(error),
     };
@@ -210,14 +210,16 @@ async fn services(
     session: &DeploymentSession<'_>,
     mut observed: Observation,
     intent: &Intent,
-    built: usize,
+    built: &[ImageName],
     words: &str,
 ) -> Result<usize, DeployError> {
-    let brought = session.apply(&observed, intent).await;
+    let plan = session.plan(&observed, intent)?;
+    let brought = execute::execute(&plan, &session.deployment()).await;
     if let Err(DeployError::Steps { .. }) = brought {
         session.tell_what_still_answers().await;
     }
-    let changes = built + brought?;
+    let counted = plan.images();
+    let changes = brought? + built.iter().filter(|image| !counted.contains(image)).count();
     if changes > 0 {
         observed = session.observe().await?;
         session.tell_altered_attributes(&observed, intent);
@@ -328,13 +330,13 @@ pub(in crate::deploy) fn check_named<'a>(
 }
 
 /// Builds images before planning, because only then the plan can tell which services run an older
-/// image. Returns the number of built images.
+/// image. Returns the built images.
 pub(in crate::deploy) async fn build(
     project: &Arc<Project>,
     operator: &Operator,
     builder: Option<&Engine>,
     intent: &Intent,
-) -> Result<usize, DeployError> {
+) -> Result<Vec<ImageName>, DeployError> {
     let mut observed = Observation::default();
     if let Some(builder) = builder {
         observed
@@ -356,7 +358,7 @@ pub(in crate::deploy) async fn build(
         })
         .collect();
     let Some(Action::BuildImage { image, .. }) = steps.first().map(|step| &step.action) else {
-        return Ok(0);
+        return Ok(Vec::new());
     };
     let Some(builder) = builder else {
         let source = match operator.local_engine() {
@@ -382,12 +384,10 @@ pub(in crate::deploy) async fn build(
     };
     let contents = Arc::new(Contents::default());
     let deployment = Deployment::new(Arc::clone(project), operator, engines, Some(builder.clone()), contents);
-    execute::execute(
-        &Plan {
-            steps,
-            ..Plan::default()
-        },
-        &deployment,
-    )
-    .await
+    let plan = Plan {
+        steps,
+        ..Plan::default()
+    };
+    execute::execute(&plan, &deployment).await?;
+    Ok(plan.images().into_iter().cloned().collect())
 }

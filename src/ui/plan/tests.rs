@@ -246,8 +246,7 @@ fn plan_lists_every_kind_of_step() {
       - lab-3  count is 2
 
     images
-      + shop-web  build context changed (build)
-      + shop-web  missing (on lab-1, lab-2)
+      + shop-web  build context changed (build, on lab-1, lab-2)
 
     networks, volumes, secrets, configs
       + network shop_default   new
@@ -270,7 +269,7 @@ fn plan_lists_every_kind_of_step() {
     note: compose.yaml:4:17: runs as containers: Swarm services cannot be privileged
     note: the hosts have no IPVS: ports are published on the hosts that run them
 
-    8 to create, 4 to change, 7 to remove, 1 service up to date
+    7 to create, 4 to change, 7 to remove, 1 service up to date
     ");
 }
 
@@ -318,9 +317,10 @@ fn plan_json_contains_steps_summary_and_notes() {
         .map(|step| step["action"].as_str().unwrap())
         .collect();
     assert_eq!(actions.len(), plan.steps.len());
+    assert_eq!(plan.changes(), 7 + 4 + 7);
     insta::assert_snapshot!(value["steps"][8], @r#"{"action":"create_service","change":"create","kind":"service","name":"web","image":"nginx:1.27","replicas":2,"reason":"new","after":[5,7]}"#);
     insta::assert_snapshot!(value["steps"][4], @r#"{"action":"provide_image","change":"create","kind":"image","name":"shop-web","hosts":["lab-1","lab-2"],"reason":"missing","after":[]}"#);
-    insta::assert_snapshot!(value["summary"], @r#"{"create":8,"change":4,"remove":7}"#);
+    insta::assert_snapshot!(value["summary"], @r#"{"create":7,"change":4,"remove":7}"#);
     insta::assert_snapshot!(value["notes"][0], @r#"{"message":"runs as containers: Swarm services cannot be privileged","path":"services.gpu.privileged","place":"compose.yaml:4:17"}"#);
     insta::assert_snapshot!(value["notes"][1], @r#"{"message":"the hosts have no IPVS: ports are published on the hosts that run them","path":null,"place":null}"#);
 }
