@@ -53,6 +53,7 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
         managers: None,
         encrypt: false,
         docker: DockerSettings::default(),
+        networks: None,
         host_updates: Default::default(),
     };
     difference(&[("lab".to_owned(), group)].into(), &pool, existing)

@@ -349,6 +349,7 @@ mod tests {
             &[],
             super::super::AbsentHosts::default(),
             None,
+            None,
             &|_, _| (),
         ));
         require_send(crate::bootstrap::reach(host, settings, certificate_store, folder));

@@ -84,6 +84,7 @@ impl CliError {
                 DeployError::VolumeMove(VolumeMoveError::NoSuchVolume { .. } | VolumeMoveError::NoSuchHost { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::Taken { .. } | VolumeMoveError::Several { .. }) => 15,
                 DeployError::VolumeMove(VolumeMoveError::Differs { .. }) => 36,
+                DeployError::Plan(errors) if errors.first().is_some_and(|first| first.error.is_port_in_use()) => 33,
                 DeployError::VolumeMove(_)
                 | DeployError::Plan(_)
                 | DeployError::Upgrade(_)
@@ -323,7 +324,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } => 32,
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } => 34,
-        StepError::NoHost { .. } => 38,
+        StepError::NoHost { .. } | StepError::NoAddress { .. } => 38,
         StepError::TimedOut { .. } => 39,
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,
         StepError::BeforeLost { .. } => 12,

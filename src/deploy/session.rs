@@ -14,6 +14,7 @@ use super::event::Event;
 use super::execute;
 use super::hosts::pool::Pool;
 use super::operator::Operator;
+use super::preflight::Preflight;
 use super::state::contents::Contents;
 use super::state::digest_key;
 use super::wait::address_probe::{self, Outcome};
@@ -136,7 +137,20 @@ impl<'a> DeploymentSession<'a> {
             .map_err(|errors| LocatedError::all(self.project, errors))
     }
 
-    /// Plans and executes the changes. Returns the number of completed steps.
+    /// Plans the changes, and checks that the hosts have what they newly need.
+    pub(super) async fn checked_plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
+        let preflight = Preflight {
+            operator: self.operator,
+            engines: &self.pool.engines,
+            hosts: &self.pool.hosts,
+            builder: self.builder,
+        };
+        preflight
+            .check(self.project, observed, self.plan(observed, intent)?)
+            .await
+    }
+
+    /// Plans and executes the changes. Returns their number.
     pub(super) async fn apply(&self, observed: &Observation, intent: &Intent) -> Result<usize, DeployError> {
         let plan = self.plan(observed, intent)?;
         execute::execute(&plan, &self.deployment()).await

@@ -220,6 +220,7 @@ mod tests {
             managers: None,
             encrypt: false,
             docker: DockerSettings::default(),
+            networks: None,
             host_updates: Default::default(),
         }
     }

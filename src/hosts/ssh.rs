@@ -179,6 +179,7 @@ mod tests {
             managers: None,
             encrypt: false,
             docker: DockerSettings::default(),
+            networks: None,
             host_updates: Default::default(),
         };
         SshProvider::new(&[("db".to_owned(), group)].into(), &pool, unknown)

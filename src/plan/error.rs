@@ -107,6 +107,11 @@ impl From<PreflightError> for PlanError {
 }
 
 impl PlanError {
+    /// Returns whether a program or container outside the project uses a published port.
+    pub fn is_port_in_use(&self) -> bool {
+        matches!(self, PlanError::Preflight(error) if matches!(**error, PreflightError::PortInUse { .. }))
+    }
+
     /// Returns the attribute path that the error is about. If the file does not contain that
     /// attribute, its nearest parent is meant.
     pub fn path(&self) -> Option<String> {

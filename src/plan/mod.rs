@@ -46,6 +46,8 @@ pub struct Plan {
     pub unchanged: Vec<String>,
     /// Host paths that must exist before the first step runs.
     pub host_paths: Vec<host_paths::HostPath>,
+    /// What the plan newly needs from the hosts, and only they can confirm.
+    pub requirements: preflight::requirements::Requirements,
     /// Notes for the operator, such as a reason for a deviation from the Compose file.
     pub notes: Vec<Note>,
 }

@@ -124,7 +124,7 @@ impl PlanBuilder<'_> {
             return Some("requested".to_owned());
         }
         let service = self.project.services.get(service)?;
-        let partner = shared_host::partners(service).find(|partner| self.replaced.contains(*partner));
+        let partner = shared_host::partners(service).find(|partner| shared_host::gets_new_container(self, partner));
         if let Some(partner) = partner {
             return Some(format!("shares namespaces or volumes with `{partner}`"));
         }

@@ -7,10 +7,14 @@
 pub mod engine_versions;
 mod error;
 pub mod external;
+pub mod hosts;
 mod names;
 mod networks;
 pub(in crate::plan) mod placeholders;
 mod ports;
+mod replicas;
+pub mod requirements;
+mod subnets;
 
 pub use error::PreflightError;
 
@@ -24,14 +28,19 @@ use hoist_engine::labels;
 /// effect.
 pub(in crate::plan) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec<PlanError> {
     let mut errors: Vec<PlanError> = Vec::new();
+    let mut workloads = Vec::new();
     for service in services {
         // Services without a cluster always run as containers.
-        let as_containers = match (&builder.situation.observed.cluster, runtime::of(service)) {
+        let as_containers = match (
+            &builder.situation.observed.cluster,
+            runtime::of(builder.project, service),
+        ) {
             (None, _) | (Some(_), Ok(Runtime::Container { .. })) => true,
             (Some(_), Ok(Runtime::Service)) => false,
             // The planner has reported the error.
             (Some(_), Err(_)) => continue,
         };
+        workloads.extend(replicas::Workload::of(builder, service, as_containers));
         if !as_containers && keeps_definition(builder, service) {
             continue;
         }
@@ -51,6 +60,12 @@ pub(in crate::plan) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service
             }
         }
     }
+    builder.plan.requirements = requirements::of(builder, &workloads);
+    let of_project = [
+        replicas::check(builder, &workloads),
+        subnets::check(builder, &workloads),
+    ];
+    errors.extend(of_project.into_iter().flatten().map(PlanError::from));
     errors
 }
 

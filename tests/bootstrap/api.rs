@@ -165,7 +165,7 @@ async fn api_is_reachable_over_ssh() {
     let again = pool.bootstrap(&hosts[0], &settings).await.unwrap();
     println!("a second run over SSH: {:.2?}", began.elapsed());
     assert!(!again.changed);
-    let cluster = join(&pool.name, &[again], AbsentHosts::default(), None, &|_, _| ())
+    let cluster = join(&pool.name, &[again], AbsentHosts::default(), None, None, &|_, _| ())
         .await
         .unwrap();
     assert_eq!(cluster.nodes.len(), 1);

@@ -21,7 +21,7 @@ async fn three_bare_hosts_join_one_cluster() {
     let began = Instant::now();
     let ready = pool.bootstrap_all(&hosts, &settings).await;
     let bare_to_ready = began.elapsed();
-    let cluster = join(&pool.name, &ready, AbsentHosts::default(), None, &|_, _| ())
+    let cluster = join(&pool.name, &ready, AbsentHosts::default(), None, None, &|_, _| ())
         .await
         .unwrap();
     println!(
@@ -62,7 +62,7 @@ async fn three_bare_hosts_join_one_cluster() {
     let began = Instant::now();
     let again = pool.bootstrap_all(&hosts, &settings).await;
     let second = began.elapsed();
-    let rejoined = join(&pool.name, &again, AbsentHosts::default(), None, &|_, _| ())
+    let rejoined = join(&pool.name, &again, AbsentHosts::default(), None, None, &|_, _| ())
         .await
         .unwrap();
     println!(
@@ -98,7 +98,7 @@ async fn three_bare_hosts_join_one_cluster() {
     assert_eq!(left, "inactive");
     assert_eq!(inside(&hosts[0].id, "docker node ls --quiet").lines().count(), 2);
     // The removed host joins the same cluster again.
-    let back = join(&pool.name, &again, AbsentHosts::default(), None, &|_, _| ())
+    let back = join(&pool.name, &again, AbsentHosts::default(), None, None, &|_, _| ())
         .await
         .unwrap();
     assert_eq!(back.id, cluster.id);
@@ -115,10 +115,10 @@ async fn interrupted_join_is_completed_in_same_cluster() {
     let settings = pool.settings();
     let ready = pool.bootstrap_all(&hosts, &settings).await;
     for milliseconds in [30, 200, 500, 900] {
-        let joining = join(&pool.name, &ready, AbsentHosts::default(), Some(2), &|_, _| ());
+        let joining = join(&pool.name, &ready, AbsentHosts::default(), Some(2), None, &|_, _| ());
         let _ = tokio::time::timeout(Duration::from_millis(milliseconds), joining).await;
     }
-    let cluster = join(&pool.name, &ready, AbsentHosts::default(), Some(2), &|_, _| ())
+    let cluster = join(&pool.name, &ready, AbsentHosts::default(), Some(2), None, &|_, _| ())
         .await
         .unwrap();
     let ids: Vec<String> = hosts
@@ -128,7 +128,7 @@ async fn interrupted_join_is_completed_in_same_cluster() {
     assert!(ids.iter().all(|id| *id == cluster.id), "{ids:?}");
 
     // Hosts of a cluster cannot join another pool.
-    let error = join("other-pool", &ready, AbsentHosts::default(), None, &|_, _| ())
+    let error = join("other-pool", &ready, AbsentHosts::default(), None, None, &|_, _| ())
         .await
         .unwrap_err();
     assert!(error.to_string().contains(&pool.name), "{error}");

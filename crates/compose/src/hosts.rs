@@ -13,8 +13,8 @@ use indexmap::IndexMap;
 
 use super::findings::Findings;
 use super::model::{
-    DockerApi, DockerInstall, DockerSettings, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts, Openstack,
-    Pool,
+    Cidr, DockerApi, DockerInstall, DockerSettings, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts,
+    Openstack, Pool,
 };
 use super::names;
 use super::paths::Base;
@@ -225,6 +225,7 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
         name: text(node, "name").unwrap_or_else(|| project_name.to_owned()),
         managers: managers(node, findings),
         encrypt: node.get("encrypt").is_some_and(Node::is_true),
+        networks: address_range(node, findings),
         docker: DockerSettings {
             install: match text(docker, "install").as_deref() {
                 Some("distro") => DockerInstall::Distro,
@@ -242,6 +243,24 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
         },
         host_updates: host_updates(node, findings),
     }
+}
+
+/// Returns `networks`. Each network takes 256 addresses, and the cluster needs one for itself.
+fn address_range(pool: &Node, findings: &mut Findings) -> Option<Cidr> {
+    let node = pool.get("networks")?;
+    let text = node.as_text()?;
+    let is_valid =
+        |range: &Cidr| range.address.is_ipv4() && range.network() == range.address && (8..=22).contains(&range.prefix);
+    let range = Cidr::parse(text).filter(is_valid);
+    if range.is_none() {
+        let hint = "use an IPv4 network with a prefix length from 8 to 22, such as `10.128.0.0/16`";
+        findings.error_hint(
+            format!("invalid address range `{text}`"),
+            &node.place,
+            Some(hint.to_owned()),
+        );
+    }
+    range
 }
 
 fn host_updates(pool: &Node, findings: &mut Findings) -> HostUpdates {

@@ -201,7 +201,9 @@ impl Walk {
                 for (name, entry) in mapping.iter().filter(|(name, _)| (names.fits)(name)) {
                     let at = at.key(name, "*");
                     if at.attribute == "services.*" {
-                        self.containers = !self.on_pool || is_placed(&entry.value);
+                        self.containers = !self.on_pool
+                            || is_placed(&entry.value)
+                            || mapping.values().any(|other| shares_with(&other.value, name));
                     }
                     self.node(&entry.value, shape, at, inherited);
                 }
@@ -264,6 +266,16 @@ fn is_written(entry: &Entry) -> bool {
 fn is_placed(service: &Node) -> bool {
     let by_word = service.get("x-runtime").and_then(Node::as_text);
     by_word == Some("container") || asks_for_placing(service, &Shape::Object(&SERVICE))
+}
+
+/// Returns whether a service uses the namespaces or volumes of the service `name`, which then runs
+/// as containers too.
+fn shares_with(service: &Node, name: &str) -> bool {
+    let modes = ["network_mode", "pid", "ipc"].into_iter();
+    let modes = modes.filter_map(|key| service.get(key)?.as_text()?.strip_prefix("service:"));
+    let sources = service.get("volumes_from").and_then(Node::as_list).unwrap_or_default();
+    let sources = sources.iter().filter_map(|source| source.as_text()?.split(':').next());
+    modes.chain(sources).any(|other| other == name)
 }
 
 /// Returns whether a value contains an attribute that only containers support, at any depth.

@@ -55,6 +55,8 @@ pub(super) enum Source<'a> {
     ReadyHosts {
         ready: &'a [ReadyHost],
         absent: AbsentHosts<'a>,
+        /// The address range for the overlay networks of a new cluster.
+        networks: Option<&'a str>,
     },
     /// The members of the cluster with this id: no host joins.
     Cluster(String),
@@ -294,9 +296,13 @@ impl MembershipChange<'_> {
         state.joined.insert(name.to_owned());
         let addresses = self.hosts.iter().map(|host| host.address);
         let listen = listen(host.address);
-        let made = host
-            .engine
-            .init_cluster(host.address, &listen, overlay_addresses(addresses));
+        let networks = match self.source {
+            Source::ReadyHosts {
+                networks: Some(range), ..
+            } => Some(range),
+            _ => overlay_addresses(addresses),
+        };
+        let made = host.engine.init_cluster(host.address, &listen, networks);
         made.await?;
         Ok(())
     }

@@ -74,7 +74,8 @@ pub fn usual_managers(hosts: usize) -> usize {
 /// Joins the hosts to the pool's cluster, and creates the cluster if there is none.
 ///
 /// `managers` is the number of managers; `None` means 1, 3 or 5, depending on the number of hosts.
-/// `absent` lists hosts of the pool that cannot be queried.
+/// `absent` lists hosts of the pool that cannot be queried. `networks` is the address range for the
+/// overlay networks of a new cluster, in CIDR notation.
 ///
 /// # Errors
 ///
@@ -85,12 +86,17 @@ pub async fn join(
     ready: &[ReadyHost],
     absent: AbsentHosts<'_>,
     managers: Option<usize>,
+    networks: Option<&str>,
     progress: OnHostProgress<'_>,
 ) -> Result<JoinedCluster, BootstrapError> {
     let change = MembershipChange {
         pool,
         hosts: ready.iter().map(Participant::from).collect(),
-        source: Source::ReadyHosts { ready, absent },
+        source: Source::ReadyHosts {
+            ready,
+            absent,
+            networks,
+        },
         leaving: BTreeSet::new(),
         progress,
     };

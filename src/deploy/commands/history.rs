@@ -183,10 +183,13 @@ pub(in crate::deploy) async fn last_applied(project: &Project, operator: &Operat
 /// contents of the revision. This works only for those that no container uses, because containers
 /// get their contents from files.
 fn recall_contents(former: &mut Project, revision: &Revision, in_cluster: bool) {
+    let is_placed = |service: &&Service| !matches!(runtime::of(former, service), Ok(Runtime::Service));
+    let placed = former.services.values().filter(is_placed);
+    let placed: Vec<String> = placed.map(|service| service.name.clone()).collect();
     let in_containers = |references: fn(&Service) -> &Vec<FileReference>, services: &[&Service], key: &str| {
         let uses = |service: &&&Service| references(service).iter().any(|reference| reference.source == key);
         let mut users = services.iter().filter(uses);
-        users.any(|service| !matches!(runtime::of(service), Ok(Runtime::Service)))
+        users.any(|service| placed.contains(&service.name))
     };
     if !in_cluster {
         return;

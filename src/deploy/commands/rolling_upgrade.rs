@@ -161,7 +161,7 @@ impl Upgrade<'_> {
         if now.next(begun.last, upgrade.batch).is_some() {
             // Check that all replicas fit on the hosts before anything changes.
             let all = self.replace(replacement, begun.last, Vec::new());
-            self.session.plan(observed, &all)?;
+            self.session.checked_plan(observed, &all).await?;
             self.tell(now);
         }
         if !begun.new_exists {

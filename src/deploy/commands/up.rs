@@ -15,6 +15,7 @@ use crate::deploy::execute;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
 use crate::deploy::hosts::pool::{self, Survey};
 use crate::deploy::operator::Operator;
+use crate::deploy::preflight::Preflight;
 use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock, Taken};
@@ -213,7 +214,7 @@ async fn services(
     built: &[ImageName],
     words: &str,
 ) -> Result<usize, DeployError> {
-    let plan = session.plan(&observed, intent)?;
+    let plan = session.checked_plan(&observed, intent).await?;
     let brought = execute::execute(&plan, &session.deployment()).await;
     if let Err(DeployError::Steps { .. }) = brought {
         session.tell_what_still_answers().await;
@@ -271,7 +272,14 @@ pub async fn plan(project: &Project, operator: &Operator, intent: &Intent) -> Re
         let pool = pool::reached(project, operator).await?;
         let observed = observe_project(&pool.engines, project, &images, builder.as_ref()).await?;
         let situation = situation(&observed, builder.as_ref(), &contents);
-        return plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors));
+        let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
+        let preflight = Preflight {
+            operator,
+            engines: &pool.engines,
+            hosts: &[],
+            builder: builder.as_ref(),
+        };
+        return preflight.check(project, &observed, plan).await;
     }
     let survey = pool::survey(project, operator).await?;
     if survey.engines.manager.is_none() && survey.may_have_a_cluster() {
@@ -299,7 +307,14 @@ pub async fn plan(project: &Project, operator: &Operator, intent: &Intent) -> Re
     let turns = plan::operations::host_updates::notes(&restarting, &observed, pace, at_once);
     plan::operations::hosts::apply_host_changes(&mut observed, &survey.difference);
     let situation = situation(&observed, builder.as_ref(), &contents);
-    let mut plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
+    let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
+    let preflight = Preflight {
+        operator,
+        engines: &engines,
+        hosts: &survey.difference.keep,
+        builder: builder.as_ref(),
+    };
+    let mut plan = preflight.check(project, &observed, plan).await?;
     plan.put_first(hosts);
     plan.notes.extend(notes);
     plan.notes.extend(turns);

@@ -50,6 +50,9 @@ pub enum StepError {
     /// No host fits. `reason` is the cluster's own message.
     #[error("service `{service}` cannot be scheduled: {reason}")]
     NoHost { service: String, reason: String },
+    /// The cluster cannot connect a replica to one of its networks.
+    #[error("service `{service}` cannot be scheduled: one of its networks has no address left")]
+    NoAddress { service: String },
     /// No host, registry or local engine provides the image.
     #[error("the image `{image}`{} cannot be pulled: {reason}", of(service.as_deref()))]
     ImageMissing {
@@ -150,6 +153,7 @@ impl StepError {
             StepError::ServiceFailed { reason, .. } | StepError::Unhealthy { reason, .. } => reason.clone(),
             StepError::NotCompleted { reason, .. } => format!("did not complete: {reason}"),
             StepError::PortTaken { host, .. } => format!("a published port is already in use{}", on(host.as_deref())),
+            StepError::NoAddress { .. } => "no address left".to_owned(),
             StepError::NoHost { .. } => "no suitable host".to_owned(),
             StepError::ImageMissing { .. } | StepError::Engine(EngineError::Image { .. }) => {
                 "the image cannot be pulled".to_owned()
@@ -189,6 +193,7 @@ impl StepError {
             StepError::NotCompleted { service, .. } => format!("see `hoist logs {service}`, fix the service, and run `hoist up` to run it again"),
             StepError::PortTaken { .. } => "stop the program that uses the port, or publish another port under `ports`".into(),
             StepError::Unhealthy { service, .. } => format!("see `hoist logs {service}` and the `healthcheck` of the service"),
+            StepError::NoAddress { .. } => "run fewer replicas, or give the network a larger `subnet` in `ipam.config`".into(),
             StepError::NoHost { .. } => "check `hoist hosts ls`, and `deploy.placement` and `deploy.resources` of the service".into(),
             StepError::ImageMissing { image, .. } if ImageName::parse(image).is_id() => {
                 "load the image on this machine with `docker load`, or run `hoist history` to choose another revision".into()

@@ -145,7 +145,15 @@ impl HostContext<'_> {
             hosts: &absent,
             may_know_cluster: known_cluster::had_cluster(certificate_store.folder()),
         };
-        let joining = bootstrap::join(&settings.pool, &ready, absent, Some(self.managers), &on_progress);
+        let networks = self.project.pool.networks.map(|range| range.to_string());
+        let joining = bootstrap::join(
+            &settings.pool,
+            &ready,
+            absent,
+            Some(self.managers),
+            networks.as_deref(),
+            &on_progress,
+        );
         let cluster = tokio::select! {
             () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the cluster".into()] }),
             joined = joining => joined.map_err(DeployError::Cluster)?,

@@ -309,7 +309,11 @@ async fn first_container(deployment: &Deployment, engine: &Engine, service: &str
     let found = engine
         .containers(&[&project, &format!("{}={service}", labels::SERVICE)])
         .await?;
-    let found = found.into_iter().min_by_key(|found| found.name.clone());
+    // A replica of the former Swarm service may still be stopping.
+    let placed = found
+        .into_iter()
+        .filter(|found| !found.labels.contains_key(labels::TASK));
+    let found = placed.min_by_key(|found| found.name.clone());
     found.map(|found| found.id).ok_or_else(|| StepError::ServiceFailed {
         service: service.to_owned(),
         reason: "another service uses its namespaces or volumes, but it has no container on this host".to_owned(),

@@ -109,7 +109,7 @@ fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {
     let mut services = project.services.values();
     deployment.engines.manager.is_some()
         && services.any(|service| {
-            images::name(project, service) == *image && matches!(runtime::of(service), Ok(Runtime::Service))
+            images::name(project, service) == *image && matches!(runtime::of(project, service), Ok(Runtime::Service))
         })
 }
 

@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 
 use super::condition::{INTERVAL, is_alive};
 use super::failure_reason::{UNHEALTHY, replica_ended, why_it_ended, why_replica_failed};
-use super::swarm_update;
+use super::{blocked, swarm_update};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::ServiceProgress;
@@ -139,6 +139,7 @@ pub(in crate::deploy) async fn converge(
     let checked = has_healthcheck(planned);
     let mut up_since: Option<Instant> = None;
     let mut no_host_since: Option<Instant> = None;
+    let mut watch = blocked::Watch::default();
     let mut told = (u64::MAX, None);
     loop {
         let tasks = deployment
@@ -187,6 +188,7 @@ pub(in crate::deploy) async fn converge(
         if let Some(task) = now.given_up.as_ref().or_else(again_and_again) {
             return Err(failure(deployment, planned, task).await);
         }
+        check_blocked(deployment, planned, id, &tasks, &now.ended, &mut watch).await?;
         // Keep waiting while an old replica is stopping.
         let all_go_on = now.old as u64 == now.kept && now.running + now.kept >= desired;
         let enough = now.running == 0 || all_go_on;
@@ -234,6 +236,30 @@ pub(in crate::deploy) async fn converge(
             told = state;
         }
         deployment.pause(if up { SETTLE / 2 } else { INTERVAL }).await?;
+    }
+}
+
+/// Fails if a replica cannot start for a reason that remains.
+async fn check_blocked(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    id: &str,
+    tasks: &[ObservedTask],
+    ended: &[ObservedTask],
+    watch: &mut blocked::Watch,
+) -> Result<(), StepError> {
+    if watch.gets_no_address(tasks, id, Instant::now()) {
+        let service = planned.service.clone();
+        return Err(StepError::NoAddress { service });
+    }
+    let Some(task) = watch.delayed(tasks, ended, Instant::now()) else {
+        return Ok(());
+    };
+    let error = failure(deployment, planned, task).await;
+    let wrong_platform = error.log().iter().any(|line| line.contains(blocked::WRONG_PLATFORM));
+    match wrong_platform || task.error.as_deref().is_some_and(blocked::is_permanent) {
+        true => Err(error),
+        false => Ok(()),
     }
 }
 
@@ -309,7 +335,6 @@ async fn is_updating(deployment: &Deployment, id: &str) -> Result<bool, StepErro
 async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &ObservedTask) -> StepError {
     let service = planned.service.clone();
     let reason = why_replica_failed(deployment, task).await;
-    let lower = reason.to_lowercase();
     let host = super::failure_log::host_of(deployment, task).await;
     if let Some(taken) = super::published::port_conflict(&reason) {
         return StepError::PortTaken {
@@ -318,7 +343,10 @@ async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &Observed
             reason: taken.to_owned(),
         };
     }
-    if lower.contains("no such image") || lower.contains("pull access denied") {
+    if blocked::lacks_address(&reason) {
+        return StepError::NoAddress { service };
+    }
+    if blocked::lacks_image(&reason) {
         return StepError::ImageMissing {
             image: planned.image.to_string(),
             service: Some(service),

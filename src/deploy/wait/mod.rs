@@ -1,6 +1,7 @@
 //! Waits until changes have taken effect, and finds out why they have not.
 
 pub(in crate::deploy) mod address_probe;
+mod blocked;
 pub(in crate::deploy) mod condition;
 pub(in crate::deploy) mod converge;
 pub(in crate::deploy) mod failure_log;

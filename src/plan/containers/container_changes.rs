@@ -16,7 +16,7 @@ use crate::plan::plan_builder::{PlanBuilder, readiness};
 use crate::plan::resources::{anonymous_volumes, volumes};
 use crate::plan::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement};
 use hoist_compose::model::{DeployMode, Service};
-use hoist_engine::observation::{Cluster, ObservedContainer};
+use hoist_engine::observation::{Cluster, ObservedContainer, ObservedNode};
 use hoist_engine::{Observation, labels};
 
 /// Returns the engine's name, for a project without a cluster.
@@ -229,15 +229,18 @@ fn hosts(
     };
     let observed = builder.situation.observed;
     let mut fitting = placement::fitting(service, &cluster.nodes)?;
+    let shared = shared_host::host(builder, service, replicas, &cluster.nodes);
+    // New volumes are created on the shared host.
+    let shared_node = (shared.as_ref()).and_then(|host| ObservedNode::of_host(&cluster.nodes, host));
     let pinned = volumes::pinned_host(
         builder.project,
         service,
         observed,
         None,
-        &cluster.nodes,
+        shared_node.map_or(&cluster.nodes[..], std::slice::from_ref),
         &mut builder.pins,
     )?;
-    let only = pinned.or_else(|| shared_host::host(builder, service));
+    let only = pinned.or(shared);
     if let Some(host) = &only {
         fitting.retain(|node| node.host_name() == host);
     }

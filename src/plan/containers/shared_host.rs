@@ -4,13 +4,43 @@
 //! Considers running and already planned containers. Dependencies are planned first.
 
 use crate::plan::plan_builder::PlanBuilder;
-use hoist_compose::model::{Service, VolumesSource};
-use hoist_engine::labels;
+use crate::plan::resources::volumes;
+use crate::plan::running_service::RunningService;
+use crate::plan::swarm::service_changes::is_global;
+use crate::plan::{Action, placement};
+use hoist_compose::model::{Project, Service, VolumesSource};
+use hoist_engine::observation::ObservedNode;
 
-/// Returns the host of the first service that this one shares something with. `None` if it shares
-/// nothing, or the other service has no containers.
-pub(in crate::plan) fn host(builder: &PlanBuilder<'_>, service: &Service) -> Option<String> {
-    partners(service).find_map(|name| host_of_containers(builder, name))
+/// Returns the host that a service must run on because it shares something with other services.
+/// `None` if any of its hosts suits them.
+pub(in crate::plan) fn host(
+    builder: &PlanBuilder<'_>,
+    service: &Service,
+    replicas: u64,
+    nodes: &[ObservedNode],
+) -> Option<String> {
+    let (project, observed) = (builder.project, builder.situation.observed);
+    if let Some(host) = partners(service).find_map(|name| host_of_containers(builder, name)) {
+        return Some(host);
+    }
+    if replicas > 1 || is_global(service) {
+        return None;
+    }
+    let others = group(project, service).split_off(1);
+    let planned = |other: &&Service| builder.container_hosts.get(&other.name)?.first().cloned();
+    let fits = |service: &Service, node: &ObservedNode| placement::broken(&service.deploy.constraints, node).is_none();
+    let own = placement::fitting(service, nodes).ok()?;
+    let common = own.iter().filter(|node| others.iter().all(|other| fits(other, node)));
+    let mut common: Vec<&str> = common.map(|node| node.host_name()).collect();
+    for key in others.iter().flat_map(|other| volumes::local_volumes(project, other)) {
+        let holders = volumes::instances(project, key, observed);
+        common.retain(|host| holders.is_empty() || holders.iter().any(|volume| volume.host == *host));
+    }
+    others.iter().find_map(planned).or_else(|| {
+        let current = host_of_containers(builder, &service.name).filter(|host| common.contains(&host.as_str()));
+        let chosen = current.or_else(|| common.first().map(|host| (*host).to_owned()));
+        chosen.filter(|_| common.len() < own.len())
+    })
 }
 
 /// Returns the services whose containers share a network, namespace or volumes with those of this
@@ -27,16 +57,43 @@ pub(in crate::plan) fn partners(service: &Service) -> impl Iterator<Item = &str>
     name_spaces.chain(volumes)
 }
 
+/// Returns the services that have this one among their [`partners`].
+pub(in crate::plan) fn users<'a>(project: &'a Project, service: &'a Service) -> impl Iterator<Item = &'a Service> {
+    let all = project.services.values();
+    all.filter(|other| partners(other).any(|name| name == service.name))
+}
+
+/// Returns whether the plan replaces or creates the container that other services refer to.
+pub(in crate::plan) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bool {
+    let is_first = |action: &Action| match action {
+        Action::CreateContainer { container } => container.service == service && container.number == 1,
+        _ => false,
+    };
+    builder.replaced.contains(service) || builder.plan.steps.iter().any(|step| is_first(&step.action))
+}
+
+/// Returns a service, followed by all that share something with it, also through others.
+fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
+    let mut group = vec![service];
+    let mut next = 0;
+    while let Some(member) = group.get(next).copied() {
+        let used = partners(member).filter_map(|name| project.services.get(name));
+        for other in used.chain(users(project, member)) {
+            if !group.iter().any(|known| known.name == other.name) {
+                group.push(other);
+            }
+        }
+        next += 1;
+    }
+    group
+}
+
 /// Returns the host of a service's first container, planned or running.
 fn host_of_containers(builder: &PlanBuilder<'_>, service: &str) -> Option<String> {
-    let mut planned = builder.plan.steps.iter().flat_map(|step| step.action.containers());
-    let planned = planned
-        .find(|container| container.service == service)
-        .map(|container| container.host.clone());
-    planned.or_else(|| {
-        let mut found = builder.situation.observed.containers.iter();
-        found
-            .find(|found| found.labels.get(labels::SERVICE).map(String::as_str) == Some(service))
-            .map(|found| found.host.clone())
-    })
+    if let Some(planned) = builder.container_hosts.get(service) {
+        return planned.first().cloned();
+    }
+    let running = RunningService::of(builder.situation.observed, service).containers;
+    let first = running.into_iter().min_by_key(|found| &found.name);
+    first.map(|found| found.host.clone())
 }

@@ -45,7 +45,7 @@ pub(in crate::plan) fn find(project: &Project, observed: &Observation, intent: &
     };
     for taker in chosen() {
         for giver in chosen().filter(|giver| giver.name != taker.name) {
-            let Some(what) = given_up(observed, giver, taker) else {
+            let Some(what) = given_up(project, observed, giver, taker) else {
                 continue;
             };
             if waits_for(project, &found.before, &giver.name, &taker.name) {
@@ -64,9 +64,9 @@ pub(in crate::plan) fn find(project: &Project, observed: &Observation, intent: &
 }
 
 /// Returns what a running service has, no longer wants, and the other one needs.
-fn given_up(observed: &Observation, giver: &Service, taker: &Service) -> Option<String> {
+fn given_up(project: &Project, observed: &Observation, giver: &Service, taker: &Service) -> Option<String> {
     let running = RunningService::of(observed, &giver.name);
-    let port = rolling::shared_port(taker, observed, &running).map(|shared| shared.port);
+    let port = rolling::shared_port(project, taker, observed, &running).map(|shared| shared.port);
     let keeps_port = |port: u16| giver.ports.iter().any(|own| own.published == Some(port));
     if let Some(port) = port.filter(|port| !keeps_port(*port)) {
         return Some(format!("port {port}"));

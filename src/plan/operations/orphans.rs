@@ -73,7 +73,7 @@ pub(in crate::plan) fn remove_blocking_orphans(builder: &mut PlanBuilder<'_>, ch
 fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &Service) -> Option<String> {
     let observed = builder.situation.observed;
     let found = RunningService::of(observed, name);
-    if let Some(SharedPort { port, hosts }) = rolling::shared_port(service, observed, &found) {
+    if let Some(SharedPort { port, hosts }) = rolling::shared_port(builder.project, service, observed, &found) {
         let replicas = builder.replicas(service, None).saturating_add(found.replicas());
         let on_every_host = is_global(service) || orphan.services.iter().any(|running| running.replicas.is_none());
         if on_every_host || hosts.is_none_or(|hosts| replicas > hosts as u64) {

@@ -212,7 +212,7 @@ pub fn begin(
         old_exists: old.exists(),
         new_exists: new.exists(),
     };
-    ports::check(service, observed, upgrade, &old, &rolling)?;
+    ports::check(project, service, observed, upgrade, &old, &rolling)?;
     Ok(rolling)
 }
 

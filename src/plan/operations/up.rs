@@ -6,9 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{former_runtime, handover, orphans, rolling};
+use crate::plan::containers::shared_host;
 use crate::plan::ingress::{self, IngressError};
 use crate::plan::placement::{Placer, Reservation};
 use crate::plan::plan_builder::{PlanBuilder, Situation};
+use crate::plan::preflight::PreflightError;
 use crate::plan::resources::objects::{self, Objects};
 use crate::plan::resources::volumes::Pins;
 use crate::plan::resources::{images, networks, recreated};
@@ -139,9 +141,8 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         planned_services.push(service);
         handovers.wait(&mut builder, service);
         let planned = match cluster {
-            Some(cluster) => {
-                runtime::of(service).and_then(|runtime| on_cluster(&mut builder, cluster, service, runtime, &objects))
-            }
+            Some(cluster) => runtime::of(project, service)
+                .and_then(|runtime| on_cluster(&mut builder, cluster, service, runtime, &objects)),
             None if !service.ingress.is_empty() => {
                 let service = service.name.clone();
                 Err(PlanError::Ingress(IngressError::NoPool { service }))
@@ -179,11 +180,16 @@ fn on_cluster(
     objects: &Objects,
 ) -> Result<(), PlanError> {
     let former = former_runtime::find(builder, service, &runtime);
+    let user = shared_host::users(builder.project, service).next();
+    let user = user.filter(|_| service.runtime.is_none()).map(|user| user.name.clone());
     match runtime {
         Runtime::Service => crate::plan::swarm::service_changes::plan(builder, cluster, service, objects)?,
         Runtime::Container { because } if !service.ingress.is_empty() => {
             let service = service.name.clone();
-            return Err(PlanError::Ingress(IngressError::Containers { service, because }));
+            return Err(match (because, user) {
+                (None, Some(user)) => PreflightError::SharedWithIngress { service, user }.into(),
+                (because, _) => PlanError::Ingress(IngressError::Containers { service, because }),
+            });
         }
         Runtime::Container { because } => {
             if let Some(attribute) = because {
@@ -192,6 +198,12 @@ fn on_cluster(
                     service.name
                 );
                 builder.note(message, Some(format!("services.{}.{attribute}", service.name)));
+            } else if let Some(user) = user {
+                let message = format!(
+                    "service `{}` runs as containers that Hoist places, because `{user}` shares its namespaces or volumes",
+                    service.name
+                );
+                builder.note(message, Some(format!("services.{}", service.name)));
             }
             crate::plan::containers::container_changes::plan(builder, Some(cluster), service)?;
         }

@@ -89,22 +89,97 @@ pub enum PreflightError {
         /// Name in the cluster.
         by: String,
     },
+    /// Ingress routes lead only to Swarm services.
+    #[error(
+        "service `{service}` cannot have `x-ingress`: it runs as containers, because `{user}` shares its namespaces or volumes"
+    )]
+    SharedWithIngress { service: String, user: String },
+    /// A volume or a constraint keeps two services apart that must run on one host.
+    #[error("service `{service}` shares namespaces or volumes with `{partner}`, which has no container on {host}")]
+    PartnerElsewhere {
+        service: String,
+        partner: String,
+        host: String,
+    },
+    /// The operator scales a service with a `container_name`.
+    #[error("service `{service}`: `container_name` allows only one replica, not {replicas}")]
+    NamedReplicas { service: String, replicas: usize },
+    /// Swarm cannot change the address range of a cluster.
+    #[error("`x-pool.networks` is {wanted}, but the cluster was created with {has} and cannot change it")]
+    RangeChanged { has: String, wanted: String },
+    /// The addresses of a new network are in use.
+    #[error("network `{key}`: its subnet {subnet} overlaps {other}")]
+    SubnetOverlaps {
+        key: String,
+        path: String,
+        subnet: String,
+        other: String,
+    },
+    /// Some replicas would get no address.
+    #[error("network `{key}` needs {needed} addresses ({}), but has only {available}", uses.join(", "))]
+    SubnetTooSmall {
+        key: String,
+        available: usize,
+        needed: usize,
+        uses: Vec<String>,
+    },
+    /// Programs or containers outside the project listen on the port.
+    #[error("service `{service}`: port {port}/{protocol} is already in use by {}", holders.join(", "))]
+    PortInUse {
+        service: String,
+        path: String,
+        port: u16,
+        protocol: &'static str,
+        holders: Vec<String>,
+    },
+    /// The hosts cannot run the programs of the image.
+    #[error("service `{service}`: its image `{image}` is for {}, but {}", platforms.join(", "), hosts.join(", "))]
+    Platform {
+        service: String,
+        image: String,
+        platforms: Vec<String>,
+        hosts: Vec<String>,
+    },
+    /// The image does not fit on the disks.
+    #[error(
+        "service `{service}`: disk space is low for its image `{image}`{}: {}",
+        mebibytes.map(|size| format!(" ({size} MiB)")).unwrap_or_default(),
+        hosts.join(", ")
+    )]
+    DiskSpace {
+        service: String,
+        image: String,
+        mebibytes: Option<u64>,
+        hosts: Vec<String>,
+    },
 }
 
 impl PreflightError {
     /// Returns the path of the attribute that the error is about.
     pub fn path(&self) -> String {
         match self {
-            PreflightError::EngineTooOld { path, .. } | PreflightError::Placeholder { path, .. } => path.clone(),
+            PreflightError::EngineTooOld { path, .. }
+            | PreflightError::Placeholder { path, .. }
+            | PreflightError::SubnetOverlaps { path, .. }
+            | PreflightError::PortInUse { path, .. } => path.clone(),
             PreflightError::VolumeMissing { key, .. } => format!("volumes.{key}"),
             PreflightError::ObjectForContainers { service, kind, .. } => format!("services.{service}.{kind}s"),
-            PreflightError::ServiceName { service, .. } => format!("services.{service}"),
+            PreflightError::ServiceName { service, .. } | PreflightError::PartnerElsewhere { service, .. } => {
+                format!("services.{service}")
+            }
             PreflightError::NetworkName { key, .. } => format!("networks.{key}.name"),
             PreflightError::HostnameTooLong { service, .. } => format!("services.{service}.hostname"),
             PreflightError::NetworkDriver { key, .. } => format!("networks.{key}.driver"),
             PreflightError::ClusterNeedsIpv4 { key } => format!("networks.{key}.enable_ipv4"),
             PreflightError::LocalNetwork { service, key, .. } => format!("services.{service}.networks.{key}"),
             PreflightError::PortPublished { service, index, .. } => format!("services.{service}.ports.{index}"),
+            PreflightError::SharedWithIngress { service, .. } => format!("services.{service}.x-ingress"),
+            PreflightError::NamedReplicas { service, .. } => format!("services.{service}.container_name"),
+            PreflightError::RangeChanged { .. } => "x-pool.networks".into(),
+            PreflightError::SubnetTooSmall { key, .. } => format!("networks.{key}.ipam.config.0.subnet"),
+            PreflightError::Platform { service, .. } | PreflightError::DiskSpace { service, .. } => {
+                format!("services.{service}.image")
+            }
         }
     }
 
@@ -142,6 +217,25 @@ impl PreflightError {
                 "write the value itself: only Swarm services replace placeholders".into()
             }
             PreflightError::PortPublished { .. } => "publish another port, or remove the other service".into(),
+            PreflightError::SharedWithIngress { .. } => {
+                "publish the service with `ports`, or connect both services with a network or a named volume".into()
+            }
+            PreflightError::PartnerElsewhere { .. } => {
+                "run both on one host: change their constraints or replicas, or use `hoist volumes move`".into()
+            }
+            PreflightError::NamedReplicas { .. } => "remove `container_name`".into(),
+            PreflightError::RangeChanged { has, .. } => {
+                format!("set it to {has} and give single networks a `subnet` in `ipam.config`, or deploy to a new pool")
+            }
+            PreflightError::SubnetOverlaps { .. } => "choose another `subnet`, or remove it to get a free one".into(),
+            PreflightError::SubnetTooSmall { .. } => {
+                "run fewer replicas, or give the network a larger `subnet` and `ip_range` in `ipam.config`".into()
+            }
+            PreflightError::PortInUse { .. } => "stop the program that uses the port, or publish another port".into(),
+            PreflightError::Platform { .. } => {
+                "use an image for the hosts' platform, or exclude them with a constraint on `node.platform.arch`".into()
+            }
+            PreflightError::DiskSpace { .. } => "free disk space there, for example with `docker image prune`".into(),
         }
     }
 }

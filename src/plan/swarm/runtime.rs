@@ -3,14 +3,16 @@
 //! Lists the attributes that Swarm services do not support. Without a cluster every service runs as
 //! containers.
 
+use crate::plan::containers::shared_host;
 use crate::plan::error::PlanError;
-use hoist_compose::model::{BlockIo, Mount, MountKind, Port, RuntimeChoice, Service};
+use hoist_compose::model::{BlockIo, Mount, MountKind, Port, Project, RuntimeChoice, Service};
 
 /// The runtime of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Runtime {
     Service,
-    /// `because`: the attribute that requires containers. `None` if the operator chose them.
+    /// `because`: the attribute that requires containers. `None` if the operator chose them, or
+    /// another service shares their namespaces or volumes.
     Container {
         because: Option<String>,
     },
@@ -22,7 +24,7 @@ pub enum Runtime {
 ///
 /// [`PlanError::RuntimeImpossible`] if the file has `x-runtime: service` and an attribute that
 /// Swarm services do not support.
-pub fn of(service: &Service) -> Result<Runtime, PlanError> {
+pub fn of(project: &Project, service: &Service) -> Result<Runtime, PlanError> {
     match (service.runtime, beyond_swarm(service)) {
         (Some(RuntimeChoice::Container), _) => Ok(Runtime::Container { because: None }),
         (Some(RuntimeChoice::Service), Some(attribute)) => Err(PlanError::RuntimeImpossible {
@@ -32,7 +34,15 @@ pub fn of(service: &Service) -> Result<Runtime, PlanError> {
         (None, Some(attribute)) => Ok(Runtime::Container {
             because: Some(attribute.to_owned()),
         }),
-        (_, None) => Ok(Runtime::Service),
+        // Swarm may replace or move a replica at any time, and other containers would not follow.
+        (choice, None) => match (choice, shared_host::users(project, service).next()) {
+            (_, None) => Ok(Runtime::Service),
+            (None, Some(_)) => Ok(Runtime::Container { because: None }),
+            (Some(_), Some(user)) => Err(PlanError::RuntimeImpossible {
+                service: service.name.clone(),
+                reason: format!("`{}` shares its namespaces or volumes", user.name),
+            }),
+        },
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::openstack::Openstack;
+use super::openstack::{Cidr, Openstack};
 
 /// An entry of `x-hosts`: a group of hosts with the same provider and labels.
 #[derive(Debug, Clone, PartialEq)]
@@ -67,6 +67,8 @@ pub struct Pool {
     pub managers: Option<u32>,
     /// Whether to encrypt overlay networks between hosts.
     pub encrypt: bool,
+    /// The address range from which overlay networks get their subnets. `None`: Hoist chooses it.
+    pub networks: Option<Cidr>,
     /// How Hoist installs and reaches the engines.
     pub docker: DockerSettings,
     /// How Hoist updates hosts whose engine has to restart.

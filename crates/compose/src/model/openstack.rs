@@ -307,6 +307,12 @@ impl Cidr {
         }
     }
 
+    /// Returns whether two networks have an address in common.
+    pub fn overlaps(self, other: Cidr) -> bool {
+        let prefix = self.prefix.min(other.prefix);
+        Cidr { prefix, ..self }.network() == Cidr { prefix, ..other }.network()
+    }
+
     /// Returns whether the network contains all addresses.
     pub fn is_everybody(self) -> bool {
         self.prefix == 0

@@ -32,6 +32,8 @@ pub struct Volume {
     pub driver_opts: IndexMap<String, String>,
     /// Labels of the volume.
     pub labels: IndexMap<String, String>,
+    /// `x-shared`: whether several replicas are meant to write to the volume.
+    pub shared: bool,
 }
 
 impl Volume {

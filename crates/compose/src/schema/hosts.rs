@@ -34,6 +34,7 @@ const POOL: Object = closed(&[
     key("name", TEXT),
     key("managers", INTEGER),
     key("encrypt", BOOLEAN),
+    key("networks", TEXT),
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),
 ]);

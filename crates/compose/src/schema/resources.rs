@@ -82,6 +82,7 @@ const VOLUME: Object = object(&[
     key("driver_opts", DRIVER_OPTIONS),
     key("external", EXTERNAL),
     key("labels", DISTINCT_OR_MAP),
+    extension("x-shared", BOOLEAN).by(By::Loader),
 ]);
 
 const SECRET: Object = object(&[

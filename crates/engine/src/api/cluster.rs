@@ -15,7 +15,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Prefix length of overlay networks if the cluster has its own address range. It is the engine's
 /// default.
-const SUBNET_SIZE: u32 = 24;
+pub const SUBNET_SIZE: u32 = 24;
 
 /// An engine's membership in a cluster (Engine API: *SwarmInfo*).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -214,6 +214,15 @@ impl Engine {
     /// Returns the id of the engine's cluster. The engine must be a manager.
     pub async fn cluster_id(&self) -> Result<String, EngineError> {
         Ok(self.inspect_cluster().await?.id.unwrap_or_default())
+    }
+
+    /// Returns the id of the engine's cluster, and the address ranges of its overlay networks.
+    pub(crate) async fn cluster_id_and_ranges(&self) -> Result<(String, Vec<String>), EngineError> {
+        let cluster = self.inspect_cluster().await?;
+        Ok((
+            cluster.id.unwrap_or_default(),
+            cluster.default_addr_pool.unwrap_or_default(),
+        ))
     }
 
     /// Changes the settings that differ, and returns whether there were any. Repeats the change if

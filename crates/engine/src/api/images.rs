@@ -1,6 +1,6 @@
 //! Lists, pulls, imports, tags and removes the images of one engine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bollard::query_parameters::{CreateImageOptions, ListImagesOptions, RemoveImageOptions, TagImageOptions};
@@ -30,7 +30,67 @@ pub struct PullProgress {
     pub total: Option<u64>,
 }
 
+/// What an image needs from a host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImageProperties {
+    /// Such as `linux/amd64`, without variants. Empty if they are unknown.
+    pub platforms: BTreeSet<String>,
+    /// In bytes; `None` for an image in a registry.
+    pub size: Option<u64>,
+}
+
+/// Returns `OS/ARCHITECTURE`. Attestations in an image index have the platform `unknown/unknown`.
+fn platform(os: Option<String>, architecture: Option<String>) -> Option<String> {
+    let known = |part: Option<String>| part.filter(|part| !part.is_empty() && part != "unknown");
+    Some(format!("{}/{}", known(os)?, known(architecture)?))
+}
+
 impl Engine {
+    /// Returns the platform and size of one of the engine's images.
+    pub async fn image_properties(&self, name: &ImageName) -> Result<ImageProperties, EngineError> {
+        let found = self.inspect_image(name.as_str()).await?;
+        // The containerd image store describes only one of the platforms of an index.
+        let media_type = found.descriptor.and_then(|descriptor| descriptor.media_type);
+        let is_index = media_type.is_some_and(|name| name.contains(".index.") || name.contains(".list."));
+        Ok(ImageProperties {
+            platforms: platform(found.os, found.architecture)
+                .filter(|_| !is_index)
+                .into_iter()
+                .collect(),
+            size: found.size.and_then(|size| u64::try_from(size).ok()),
+        })
+    }
+
+    /// Returns the platforms of an image in its registry. Pulls nothing.
+    pub async fn registry_properties(
+        &self,
+        name: &ImageName,
+        credentials: &Credentials,
+    ) -> Result<ImageProperties, EngineError> {
+        let found = self
+            .docker
+            .inspect_registry_image(name.as_str(), credentials.for_image(name));
+        let listed = found.await.map_err(self.failed("query the registry"))?.platforms;
+        Ok(ImageProperties {
+            platforms: listed
+                .into_iter()
+                .filter_map(|one| platform(one.os, one.architecture))
+                .collect(),
+            size: None,
+        })
+    }
+
+    /// Returns the size of the engine's largest image in bytes, or 0 if it has none.
+    pub async fn largest_image(&self) -> Result<u64, EngineError> {
+        let listed = self.docker.list_images(None::<ListImagesOptions>).await;
+        let listed = listed.map_err(self.failed("list images"))?;
+        Ok(listed
+            .iter()
+            .filter_map(|image| u64::try_from(image.size).ok())
+            .max()
+            .unwrap_or(0))
+    }
+
     /// Returns the image with this name or id; `None` if the engine does not have it. Accepts
     /// shortened ids.
     pub async fn image(&self, name: &str) -> Result<Option<ObservedImage>, EngineError> {

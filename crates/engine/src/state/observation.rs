@@ -19,6 +19,8 @@ pub struct Observation {
     pub engine_version: Option<EngineVersion>,
     /// The cluster of the engines; `None` without one.
     pub cluster: Option<Cluster>,
+    /// The ranges from which the cluster's networks get their subnets, in CIDR notation.
+    pub address_ranges: Vec<String>,
     /// Swarm services of the project.
     pub services: Vec<ObservedService>,
     /// Tasks of [`Self::services`], newest first, including ended ones.

@@ -142,6 +142,7 @@ async fn look(
         observation.configs = found.configs;
         observation.secrets = found.secrets;
         observation.revisions = found.revisions;
+        observation.address_ranges = found.address_ranges;
         observation.ingress = found.ingress;
         observation.cluster = Some(found.cluster);
     }
@@ -176,6 +177,7 @@ async fn look(
 
 struct ClusterSide {
     cluster: Cluster,
+    address_ranges: Vec<String>,
     services: Vec<ObservedService>,
     tasks: Vec<ObservedTask>,
     networks: Vec<ObservedNetwork>,
@@ -192,8 +194,8 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide,
     let revision_filter = [revision.as_str()];
     let system = format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS);
     let system_filter = [system.as_str()];
-    let (id, nodes, services, tasks, configs, secrets, revisions, all, system_tasks) = tokio::try_join!(
-        manager.cluster_id(),
+    let ((id, address_ranges), nodes, services, tasks, configs, secrets, revisions, all, system_tasks) = tokio::try_join!(
+        manager.cluster_id_and_ranges(),
         manager.nodes(),
         manager.services(&filter),
         manager.tasks(&filter),
@@ -211,6 +213,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide,
     let (all_services, networks) = all;
     Ok(ClusterSide {
         cluster: Cluster { id, nodes },
+        address_ranges,
         services,
         tasks,
         networks,

@@ -159,6 +159,54 @@ pub fn preflight() -> Vec<Sample> {
             protocol: "tcp",
             by: "blog_site".into()
         },
+        SharedWithIngress {
+            service: "web".into(),
+            user: "log".into()
+        },
+        PartnerElsewhere {
+            service: "log".into(),
+            partner: "web".into(),
+            host: "lab-2".into()
+        },
+        NamedReplicas {
+            service: "web".into(),
+            replicas: 2
+        },
+        RangeChanged {
+            has: "10.0.0.0/8".into(),
+            wanted: "10.128.0.0/16".into()
+        },
+        SubnetOverlaps {
+            key: "front".into(),
+            path: "networks.front".into(),
+            subnet: "172.17.5.0/24".into(),
+            other: "network `bridge` on lab-1 (172.17.0.0/16)".into()
+        },
+        SubnetTooSmall {
+            key: "front".into(),
+            available: 5,
+            needed: 6,
+            uses: lines(["4 for replicas", "2 for the load balancers of hosts"])
+        },
+        PortInUse {
+            service: "web".into(),
+            path: "services.web.ports.0".into(),
+            port: 80,
+            protocol: "tcp",
+            holders: lines(["program `nginx` on lab-1"])
+        },
+        Platform {
+            service: "web".into(),
+            image: "shop-web".into(),
+            platforms: lines(["linux/arm64"]),
+            hosts: lines(["lab-1 is linux/amd64"])
+        },
+        DiskSpace {
+            service: "web".into(),
+            image: "shop-web".into(),
+            mebibytes: Some(900),
+            hosts: lines(["lab-1 has 120 MiB free"])
+        },
     )
 }
 

@@ -41,6 +41,7 @@ pub fn steps() -> Vec<Sample> {
             reason: "its healthcheck fails".into(),
             log: lines(["healthcheck: exit code 2: no response"])
         },
+        NoAddress { service: "web".into() },
         NoHost {
             service: "web".into(),
             reason: "no suitable node (insufficient resources on 2 nodes)".into()

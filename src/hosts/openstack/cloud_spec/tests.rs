@@ -26,6 +26,7 @@ fn asked(groups: &[(&str, u32, Openstack)]) -> Result<Option<CloudSpec>, CloudEr
         managers: None,
         encrypt: false,
         docker: DockerSettings::default(),
+        networks: None,
         host_updates: Default::default(),
     };
     read(Asked {
@@ -57,6 +58,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         managers: None,
         encrypt: false,
         docker: DockerSettings::default(),
+        networks: None,
         host_updates: Default::default(),
     };
     let asked = Asked {

@@ -202,7 +202,10 @@ fn attributes_are_converted_to_engine_request_fields() {
 
 #[test]
 fn attributes_without_swarm_support_require_containers() {
-    let runtime = |attributes: &str| runtime::of(&project(attributes).services["web"]).unwrap();
+    let runtime = |attributes: &str| {
+        let project = project(attributes);
+        runtime::of(&project, &project.services["web"]).unwrap()
+    };
     for (attributes, ..) in beyond_swarm() {
         let Runtime::Container {
             because: Some(attribute),
@@ -237,7 +240,7 @@ fn hooks_become_exec_requests_and_change_the_config_hash() {
     for (attributes, expected) in cases {
         let project = project(attributes);
         let service = &project.services["web"];
-        let Ok(Runtime::Container { because: Some(_) }) = runtime::of(service) else {
+        let Ok(Runtime::Container { because: Some(_) }) = runtime::of(&project, service) else {
             panic!("{attributes} runs as a Swarm service");
         };
         let calls: Vec<_> = service

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::plan::containers::shared_host;
 use crate::plan::operations::in_service;
 use crate::plan::placement::{Placer, Port, Reservation};
 use crate::plan::resources::{anonymous_volumes, volumes};
@@ -110,10 +111,8 @@ fn of_cluster(
 }
 
 fn of_containers(project: &Project, service: &Service, observed: &Observation) -> Option<Running> {
-    let shares = |mode: &Option<String>| mode.as_deref().is_some_and(|mode| mode.starts_with("service:"));
-    let shared = [&service.network_mode, &service.pid, &service.ipc]
-        .into_iter()
-        .any(shares);
+    let shared =
+        shared_host::partners(service).next().is_some() || shared_host::users(project, service).next().is_some();
     if service.deploy.mode != DeployMode::Replicated
         || shared
         || !service.volumes_from.is_empty()

@@ -6,7 +6,7 @@ use crate::plan::placement;
 use crate::plan::running_service::RunningService;
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::swarm::service_spec;
-use hoist_compose::model::{PortMode, Service};
+use hoist_compose::model::{PortMode, Project, Service};
 use hoist_engine::observation::TaskState;
 use hoist_engine::{Observation, labels};
 
@@ -21,6 +21,7 @@ pub(in crate::plan) struct SharedPort {
 
 /// Returns the first port that both services publish.
 pub(in crate::plan) fn shared_port(
+    project: &Project,
     service: &Service,
     observed: &Observation,
     running: &RunningService<'_>,
@@ -34,7 +35,7 @@ pub(in crate::plan) fn shared_port(
     let cluster = observed.cluster.as_ref();
     let nodes = cluster.map(|cluster| cluster.nodes.as_slice()).unwrap_or_default();
     let ipvs = placement::every_kernel_has(nodes, labels::IPVS);
-    let as_service = cluster.is_some() && matches!(runtime::of(service), Ok(Runtime::Service));
+    let as_service = cluster.is_some() && matches!(runtime::of(project, service), Ok(Runtime::Service));
     let of_cluster = as_service && service_spec::port_mode(service, port, ipvs) == PortMode::Ingress;
     let hosts = || match cluster {
         Some(cluster) => placement::fitting(service, &cluster.nodes).map_or(0, |fitting| fitting.len()),
@@ -48,13 +49,14 @@ pub(in crate::plan) fn shared_port(
 
 /// Returns an error if both services would need a port at the same time during the upgrade.
 pub(super) fn check(
+    project: &Project,
     service: &Service,
     observed: &Observation,
     upgrade: &UpgradeRequest,
     old: &RunningService<'_>,
     rolling: &Rolling,
 ) -> Result<(), UpgradeError> {
-    let Some(SharedPort { port, hosts }) = shared_port(service, observed, old) else {
+    let Some(SharedPort { port, hosts }) = shared_port(project, service, observed, old) else {
         return Ok(());
     };
     let Some(hosts) = hosts else {

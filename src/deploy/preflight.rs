@@ -1,0 +1,111 @@
+//! Queries hosts and registries for what a plan newly needs, before its first step.
+//!
+//! `plan::preflight::hosts` judges the answers. A query that fails or takes too long only skips its
+//! check: the steps report the problem if there is one.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::error::{DeployError, LocatedError};
+use super::operator::Operator;
+use crate::bootstrap::Session;
+use crate::hosts::Host;
+use crate::plan::Plan;
+use crate::plan::preflight::hosts::{self, HostReport, Reports};
+use crate::plan::preflight::requirements::{RequiredImage, Requirements};
+use hoist_compose::Project;
+use hoist_engine::images::ImageProperties;
+use hoist_engine::{Engine, Engines, Observation};
+
+const USAGE: &str = include_str!("../../provision/usage.sh");
+/// Time limit for each query.
+const ANSWER_LIMIT: Duration = Duration::from_secs(5);
+
+/// The machines that the checks query.
+pub struct Preflight<'a> {
+    pub operator: &'a Operator,
+    pub engines: &'a Engines,
+    /// The hosts of the pool. Empty without one.
+    pub hosts: &'a [Host],
+    /// The operator's own engine, if it answers.
+    pub builder: Option<&'a Engine>,
+}
+
+impl Preflight<'_> {
+    /// Checks the requirements of a plan, and returns it with notes about those that may not be met.
+    ///
+    /// # Errors
+    ///
+    /// [`DeployError::Plan`] with the requirements that are certainly not met.
+    pub async fn check(&self, project: &Project, observed: &Observation, mut plan: Plan) -> Result<Plan, DeployError> {
+        let reports = tokio::select! {
+            // The executor reports the interruption.
+            () = self.operator.interrupt.cancelled() => Reports::default(),
+            reports = Box::pin(self.query(&plan.requirements)) => reports,
+        };
+        let notes = hosts::check(project, observed, &plan.requirements, &reports);
+        plan.notes
+            .extend(notes.map_err(|errors| LocatedError::all(project, errors))?);
+        Ok(plan)
+    }
+
+    async fn query(&self, required: &Requirements) -> Reports {
+        let hosts = required.hosts().into_iter();
+        let hosts = hosts.map(|host| async move { Some((host.clone(), self.host(host, required).await?)) });
+        let images: BTreeMap<_, _> = required.images.iter().map(|one| (&one.image, one)).collect();
+        let images = images
+            .into_values()
+            .map(|one| async move { Some((one.image.clone(), self.image(one).await?)) });
+        let (hosts, images) = tokio::join!(join_all(hosts), join_all(images));
+        Reports {
+            hosts: hosts.into_iter().flatten().collect(),
+            images: images.into_iter().flatten().collect(),
+        }
+    }
+
+    async fn host(&self, name: &str, required: &Requirements) -> Option<HostReport> {
+        let engine = self.engines.hosts.get(name)?;
+        let mut report = HostReport::parse(&self.usage(name, engine).await.unwrap_or_default());
+        if !required.ports.is_empty() {
+            report.containers = answer(engine.containers(&[])).await.unwrap_or_default();
+        }
+        if report.free_disk.is_some() && required.images.iter().any(|image| image.copied) {
+            report.largest_image = answer(engine.largest_image()).await;
+        }
+        Some(report)
+    }
+
+    /// Runs the script that prints what the Engine API does not report.
+    async fn usage(&self, name: &str, engine: &Engine) -> Option<String> {
+        let host = self.hosts.iter().find(|host| host.name == name)?;
+        let connecting = Session::connect(host, &self.operator.runtime, ANSWER_LIMIT, &|_| ());
+        let (session, info) = tokio::join!(answer(connecting), answer(engine.info()));
+        let root = info.and_then(|info| info.docker_root_dir).unwrap_or_default();
+        let script = format!("root={}\n{USAGE}", shlex::try_quote(&root).ok()?);
+        let output = answer(session?.run_as_root("listing ports, routes and disk space", &script)).await?;
+        Some(output.stdout)
+    }
+
+    async fn image(&self, required: &RequiredImage) -> Option<ImageProperties> {
+        if required.copied {
+            return answer(self.builder?.image_properties(&required.image)).await;
+        }
+        let manager = self.engines.manager.as_ref()?;
+        let credentials = self.operator.credentials.for_image(&required.image).await;
+        answer(manager.registry_properties(&required.image, &credentials)).await
+    }
+}
+
+/// Returns the result of a query if it succeeds in time.
+async fn answer<T>(query: impl Future<Output = Result<T, impl Display>>) -> Option<T> {
+    let reason = match tokio::time::timeout(ANSWER_LIMIT, query).await {
+        Ok(Ok(answer)) => return Some(answer),
+        Ok(Err(error)) => error.to_string(),
+        Err(elapsed) => elapsed.to_string(),
+    };
+    tracing::debug!(reason, "skipped a preflight check");
+    None
+}
