@@ -164,6 +164,9 @@ fn port_in_use_is_reported_without_internal_ids() {
     assert!(!result.error().contains("endpoint"), "{}", result.stderr);
     drop(listener);
     project.run(&["up"]).succeeds();
+    let other = format!("{}-other", project.name);
+    let holder = format!("already in use by container `{}-web-1`", project.name);
+    project.run(&["-p", &other, "plan"]).fails(33, &[&holder]);
     assert_eq!(containers(&project.name), "web running");
 }
 

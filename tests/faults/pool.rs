@@ -14,7 +14,7 @@ fn compose_on(local: &str, project: &mut Project, name: &str, services: &str) {
     let pool = project.name.clone();
     project.set("COMPOSE_PROJECT_NAME", &format!("{pool}-{name}"));
     project.compose(&format!(
-        "x-pool: {{name: {pool}}}\nx-hosts:\n  lab:\n    count: 2\n    local: {local}\nservices:\n{services}"
+        "x-pool: {{name: {pool}, networks: 10.64.0.0/16}}\nx-hosts:\n  lab:\n    count: 2\n    local: {local}\nservices:\n{services}"
     ));
 }
 
@@ -134,8 +134,8 @@ fn service_faults_are_reported_and_fixed_by_next_up() {
         &format!("  web: {{{RUNS}, ports: ['22:80'], {QUICK}}}\n"),
         33,
         &[
-            "error: service `web`: a published port is already in use on `lab-",
-            ":22: bind: address already in use",
+            "error: service `web`: port 22/tcp is already in use by program `",
+            " on lab-2",
             "hint: stop the program that uses the port",
         ],
         &format!("  web: {{{RUNS}, ports: ['2222:80']}}\n"),
@@ -161,6 +161,8 @@ fn service_faults_are_reported_and_fixed_by_next_up() {
     );
 
     // The plan rejects services that no host can run, before Hoist creates anything.
+    let subnet =
+        |subnet: &str| format!("  web: {{{RUNS}}}\nnetworks: {{default: {{ipam: {{config: [subnet: {subnet}]}}}}}}\n");
     let pool = project.name.clone();
     for (services, words) in [
         (
@@ -189,6 +191,7 @@ fn service_faults_are_reported_and_fixed_by_next_up() {
                 "hint: create it first",
             ],
         ),
+        (subnet("10.64.0.0/20"), &["overlaps network `ingress` (10.64.0.0/24)"]),
     ] {
         compose(&mut project, "plan", &services);
         let words: Vec<String> = words.iter().map(|text| text.replace("{pool}", &pool)).collect();
@@ -196,6 +199,11 @@ fn service_faults_are_reported_and_fixed_by_next_up() {
         project.run(&["up"]).fails(12, &words);
         assert_eq!(replicas(&project, "plan"), "");
     }
+
+    inside(&host(&project, 2), "ip route add 10.99.0.0/16 dev lo");
+    compose(&mut project, "plan", &subnet("10.99.1.0/24"));
+    let plan = project.hoist(&["plan"]);
+    assert!(plan.contains("overlaps the route to 10.99.0.0/16 on lab-2"), "{plan}");
 
     let secret = format!("  web: {{{RUNS}, secrets: [token]}}\nsecrets:\n  token: {{environment: HOIST_TEST_TOKEN}}\n");
     compose(&mut project, "secret", &secret);

@@ -5,12 +5,15 @@ mod changes;
 mod containers;
 mod down;
 mod handover;
+mod host_checks;
 mod jobs;
 mod orphans;
 mod placement;
 mod preflight;
 mod recreation;
 mod sequences;
+mod sharing;
+mod subnets;
 mod swarm_services;
 
 use std::collections::BTreeMap;

@@ -30,7 +30,7 @@ fn engine_of(version: &str, api_version: &str) -> Observation {
 
 /// Returns the errors of a plan, each after the line and column that it refers to.
 #[track_caller]
-fn errors(text: &str, observed: &Observation) -> Vec<String> {
+pub(super) fn errors(text: &str, observed: &Observation) -> Vec<String> {
     let project = project(text);
     let errors = try_up(&project, observed, &UpOptions::default()).expect_err("the plan has errors");
     let place = |error: &PlanError| {
@@ -44,7 +44,7 @@ fn errors(text: &str, observed: &Observation) -> Vec<String> {
     described.collect()
 }
 
-fn notes(plan: &Plan) -> Vec<&str> {
+pub(super) fn notes(plan: &Plan) -> Vec<&str> {
     plan.notes.iter().map(|note| note.message.as_str()).collect()
 }
 
