@@ -1,4 +1,3 @@
-# shellcheck shell=sh
 # Prints the ports, routes and disk space in use, and whether the kernel emulates other processors.
 # Changes nothing. Runs as root. The variable `root` is the engine's data folder.
 PATH=$PATH:/usr/sbin:/sbin
