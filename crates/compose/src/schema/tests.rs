@@ -109,7 +109,7 @@ x-hosts:
   s: {count: 2, ssh: [a, 'b:x', {hots: x}]}
   o: {openstack: {flavour: x, floating_ip: true}}
   unk: {locl: {}}
-x-pool: {managers: 9, docker: {install: appt, port: 0}, host_updates: {parallelism: 0}}
+x-pool: {managers: 9, docker: {install: appt, port: 0}, host_updates: {parallelism: 0}, networks: 10.9.0.0/24}
 x-openstack: {network: {names: x}}
 x-other: {any: thing}
 ";
@@ -129,6 +129,7 @@ x-other: {any: thing}
         "10:41 `install` cannot be `appt` [use one of `auto`, `distro`, `docker-ce`, `never`]",
         "10:53 `port` must be from 1 to 65535, not 0",
         "10:85 `parallelism` must be from 1 to 100, not 0",
+        "10:99 invalid address range `10.9.0.0/24` [use an IPv4 network with a prefix length from 8 to 22, such as `10.128.0.0/16`]",
         "11:25 unknown key `names` [did you mean `name`?]",
     ];
     assert_eq!(errors(text), expected);

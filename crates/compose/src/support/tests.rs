@@ -122,6 +122,8 @@ fn anonymous_volume_of_swarm_service_causes_warning() {
     let services = "services:
   db: {image: x, volumes: [/data, 'named:/more', {type: volume, target: /long}, {type: tmpfs, target: /run}]}
   placed: {image: x, x-runtime: container, volumes: [/data]}
+  shared: {image: x, volumes: [/data]}
+  copy: {image: x, volumes_from: ['shared:ro']}
 volumes: {named: {}}
 ";
     assert_eq!(warnings(services), Vec::<String>::new());
