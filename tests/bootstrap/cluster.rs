@@ -114,29 +114,15 @@ async fn interrupted_join_is_completed_in_same_cluster() {
         .await;
     let settings = pool.settings();
     let ready = pool.bootstrap_all(&hosts, &settings).await;
+    let options = JoinOptions {
+        managers: Some(2),
+        ..JoinOptions::default()
+    };
     for milliseconds in [30, 200, 500, 900] {
-        let joining = join(
-            &pool.name,
-            &ready,
-            JoinOptions {
-                managers: Some(2),
-                ..JoinOptions::default()
-            },
-            &|_, _| (),
-        );
+        let joining = join(&pool.name, &ready, options, &|_, _| ());
         let _ = tokio::time::timeout(Duration::from_millis(milliseconds), joining).await;
     }
-    let cluster = join(
-        &pool.name,
-        &ready,
-        JoinOptions {
-            managers: Some(2),
-            ..JoinOptions::default()
-        },
-        &|_, _| (),
-    )
-    .await
-    .unwrap();
+    let cluster = join(&pool.name, &ready, options, &|_, _| ()).await.unwrap();
     let ids: Vec<String> = hosts
         .iter()
         .map(|host| inside(&host.id, "docker info --format '{{.Swarm.Cluster.ID}}'"))

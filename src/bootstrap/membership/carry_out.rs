@@ -56,6 +56,8 @@ pub(super) enum Source<'a> {
         ready: &'a [ReadyHost],
         absent: AbsentHosts<'a>,
         rejoin: bool,
+        /// The address range for the overlay networks of a new cluster.
+        networks: Option<&'a str>,
     },
     /// The members of the cluster with this id: no host joins.
     Cluster(String),
@@ -300,9 +302,13 @@ impl MembershipChange<'_> {
         state.joined.insert(name.to_owned());
         let addresses = self.hosts.iter().map(|host| host.address);
         let listen = listen(host.address);
-        let made = host
-            .engine
-            .init_cluster(host.address, &listen, overlay_addresses(addresses));
+        let networks = match self.source {
+            Source::ReadyHosts {
+                networks: Some(range), ..
+            } => Some(range),
+            _ => overlay_addresses(addresses),
+        };
+        let made = host.engine.init_cluster(host.address, &listen, networks);
         made.await?;
         Ok(())
     }

@@ -81,6 +81,8 @@ pub struct JoinOptions<'a> {
     pub managers: Option<usize>,
     /// Whether hosts that cannot return to the cluster leave it and join it again.
     pub rejoin: bool,
+    /// The address range for the overlay networks of a new cluster, in CIDR notation.
+    pub networks: Option<&'a str>,
 }
 
 /// Joins the hosts to the pool's cluster, and creates the cluster if there is none.
@@ -102,6 +104,7 @@ pub async fn join(
             ready,
             absent: options.absent,
             rejoin: options.rejoin,
+            networks: options.networks,
         },
         leaving: BTreeSet::new(),
         progress,

@@ -15,6 +15,7 @@ use crate::deploy::execute;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
 use crate::deploy::hosts::pool::{self, Survey};
 use crate::deploy::operator::Operator;
+use crate::deploy::preflight::Preflight;
 use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock, Taken};
@@ -138,7 +139,7 @@ pub(in crate::deploy) async fn change(
                 }
                 observed = session.observe().await?;
             }
-            services(&session, observed, intent, built, named.words).await
+            services(&session, observed, intent, &built, named.words).await
         }
         Err(error) => Err(error),
     };
@@ -211,14 +212,16 @@ async fn services(
     session: &DeploymentSession<'_>,
     mut observed: Observation,
     intent: &Intent,
-    built: usize,
+    built: &[ImageName],
     words: &str,
 ) -> Result<usize, DeployError> {
-    let brought = session.apply(&observed, intent).await;
+    let plan = session.checked_plan(&observed, intent).await?;
+    let brought = execute::execute(&plan, &session.deployment()).await;
     if let Err(DeployError::Steps { .. }) = brought {
         session.tell_what_still_answers().await;
     }
-    let changes = built + brought?;
+    let counted = plan.images();
+    let changes = brought? + built.iter().filter(|image| !counted.contains(image)).count();
     if changes > 0 {
         observed = session.observe().await?;
         session.tell_altered_attributes(&observed, intent);
@@ -277,7 +280,14 @@ pub async fn plan(
         let pool = pool::reached(project, operator).await?;
         let observed = observe_project(&pool.engines, project, &images, builder.as_ref()).await?;
         let situation = situation(&observed, builder.as_ref(), &contents);
-        return plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors));
+        let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
+        let preflight = Preflight {
+            operator,
+            engines: &pool.engines,
+            hosts: &[],
+            builder: builder.as_ref(),
+        };
+        return preflight.check(project, &observed, plan).await;
     }
     let survey = pool::survey(project, operator).await?;
     let (hosts, notes) = survey.plan(&project.pool.name, replaces_hosts(intent)).await?;
@@ -320,7 +330,14 @@ pub async fn plan(
     let turns = plan::operations::host_updates::notes(&restarting, &observed, pace, at_once);
     plan::operations::hosts::apply_host_changes(&mut observed, &survey.difference);
     let situation = situation(&observed, builder.as_ref(), &contents);
-    let mut plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
+    let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
+    let preflight = Preflight {
+        operator,
+        engines: &engines,
+        hosts: &survey.difference.keep,
+        builder: builder.as_ref(),
+    };
+    let mut plan = preflight.check(project, &observed, plan).await?;
     plan.put_first(hosts);
     plan.notes.extend(notes);
     plan.notes.extend(turns);
@@ -351,13 +368,13 @@ pub(in crate::deploy) fn check_named<'a>(
 }
 
 /// Builds images before planning, because only then the plan can tell which services run an older
-/// image. Returns the number of built images.
+/// image. Returns the built images.
 pub(in crate::deploy) async fn build(
     project: &Arc<Project>,
     operator: &Operator,
     builder: Option<&Engine>,
     intent: &Intent,
-) -> Result<usize, DeployError> {
+) -> Result<Vec<ImageName>, DeployError> {
     let mut observed = Observation::default();
     if let Some(builder) = builder {
         observed
@@ -379,7 +396,7 @@ pub(in crate::deploy) async fn build(
         })
         .collect();
     let Some(Action::BuildImage { image, .. }) = steps.first().map(|step| &step.action) else {
-        return Ok(0);
+        return Ok(Vec::new());
     };
     let Some(builder) = builder else {
         let source = match operator.local_engine() {
@@ -405,12 +422,10 @@ pub(in crate::deploy) async fn build(
     };
     let contents = Arc::new(Contents::default());
     let deployment = Deployment::new(Arc::clone(project), operator, engines, Some(builder.clone()), contents);
-    execute::execute(
-        &Plan {
-            steps,
-            ..Plan::default()
-        },
-        &deployment,
-    )
-    .await
+    let plan = Plan {
+        steps,
+        ..Plan::default()
+    };
+    execute::execute(&plan, &deployment).await?;
+    Ok(plan.images().into_iter().cloned().collect())
 }

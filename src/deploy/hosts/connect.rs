@@ -143,10 +143,12 @@ impl HostContext<'_> {
             hosts: &absent,
             may_know_cluster: known_cluster::had_cluster(certificate_store.folder()),
         };
+        let networks = project.pool.networks.map(|range| range.to_string());
         let options = bootstrap::JoinOptions {
             absent,
             managers: Some(self.managers),
             rejoin: self.rejoin,
+            networks: networks.as_deref(),
         };
         let joining = bootstrap::join(&settings.pool, &ready, options, &on_progress);
         let cluster = tokio::select! {
