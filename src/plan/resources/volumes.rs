@@ -205,11 +205,11 @@ impl Pins {
         *self.load.entry(host.to_owned()).or_default() += 1;
     }
 
-    /// Returns the host with the fewest pinned services, the first in the pool's order if there are
-    /// several.
+    /// Returns the host with the fewest pinned services, the first by name if there are several.
+    /// The order of the nodes would differ between `plan` and `up` on a new pool.
     fn least(&self, candidates: &[&ObservedNode]) -> Option<String> {
         let names = candidates.iter().map(|node| node.host_name());
-        let least = names.min_by_key(|host| self.load.get(*host).copied().unwrap_or(0));
+        let least = names.min_by_key(|host| (self.load.get(*host).copied().unwrap_or(0), *host));
         least.map(str::to_owned)
     }
 }
