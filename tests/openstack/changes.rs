@@ -277,7 +277,11 @@ impl Pool {
                 .find(|rule| rule["Port Range"] == "2376:2376");
             commands = commands.replace("RULE", rule.unwrap()["ID"].as_str().unwrap());
         }
-        cloud.typed(&format!("{commands}\n"));
+        // Only an administrator may delete a port that a server uses.
+        match commands.starts_with("port delete") {
+            true => cloud.administrate(&commands.split(' ').collect::<Vec<_>>()),
+            false => cloud.typed(&format!("{commands}\n")),
+        };
         // Nova stops servers and detaches ports in the background.
         wait_for(&commands, Duration::from_secs(60), || {
             let plan = self.lab.hoist(&["plan"]);

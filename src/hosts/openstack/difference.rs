@@ -33,6 +33,7 @@ pub struct CloudDifference {
     /// Floating IPs that leave their ports. Neutron refuses to change a router that they use.
     pub detached: Vec<CloudChange>,
     pub shared: Vec<CloudChange>,
+    /// New rules.
     pub rules: Vec<CloudChange>,
     /// By host name.
     pub hosts: BTreeMap<String, Vec<CloudChange>>,
@@ -108,11 +109,12 @@ pub fn compare(
     comparison.security_group();
     comparison.keypair(key)?;
     comparison.server_groups(&new_servers(cloud_spec, there, hosts))?;
-    for host in planned_hosts(cloud_spec, there, hosts) {
-        let port = comparison.port(&host)?;
-        comparison.floating_ip(&host, port, router_changes)?;
+    let planned = planned_hosts(cloud_spec, there, hosts);
+    for host in &planned {
+        let port = comparison.port(host)?;
+        comparison.floating_ip(host, &planned, port, router_changes)?;
         if !hosts.replace.iter().any(|request| request.name == host.name) {
-            comparison.metadata(&host, port)?;
+            comparison.metadata(host, port)?;
         }
     }
     comparison.unused(hosts);
@@ -180,7 +182,10 @@ impl<'a> Comparison<'a> {
                 ChangedFields::of_name("name", &group.name, &name),
             ),
         }
-        self.found.rules = self.rules(&self.there.servers.iter().collect::<Vec<_>>());
+        // New rules come first, so that a port stays open while its rule is exchanged.
+        let rules = self.rules(&self.there.servers.iter().collect::<Vec<_>>()).into_iter();
+        (self.found.rules, self.found.unused) =
+            rules.partition(|change| matches!(change.action, CloudAction::OpenPort(_)));
     }
 
     /// Returns the changes of rules for a pool with these servers, which keep their SSH ports.

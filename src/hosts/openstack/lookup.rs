@@ -100,6 +100,15 @@ pub fn host_of_address<'a>(there: &'a Observed, pool: &str, address: &'a Floatin
     mark::host_of(address, pool).or_else(by_port)
 }
 
+/// Returns whether someone has attached a floating IP to a port outside the pool.
+pub fn is_used_elsewhere(there: &Observed, pool: &str, address: &FloatingIp) -> bool {
+    let mut own = there.ports.iter().filter(|port| mark::is_of_pool(*port, pool));
+    address
+        .port_id
+        .as_ref()
+        .is_some_and(|id| !own.any(|port| port.id == *id))
+}
+
 /// Returns the network of the hosts; `None` if it is the pool's own network and does not exist yet.
 /// An existing network is the one that the file names, directly or by its subnet, or else the
 /// project's only one.

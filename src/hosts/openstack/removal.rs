@@ -11,7 +11,7 @@ use super::apply::{References, in_order};
 use super::change::{CloudAction, CloudChange};
 use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
-use super::lookup::{host_of_address, ports_of};
+use super::lookup::{host_of_address, is_used_elsewhere, ports_of};
 use super::observed::{FloatingIp, Observed, Tagged};
 use super::request::{Request, Service};
 use super::resource_creator::{
@@ -35,11 +35,8 @@ pub async fn host(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Resu
     let there = survey::resources(&creator.session, Vec::new()).await?;
     let ports = ports_of(&there, &creator.pool, &host.name);
     let is_own = |address: &&FloatingIp| {
-        let is_free = address
-            .port_id
-            .as_ref()
-            .is_none_or(|id| ports.iter().any(|port| port.id == *id));
-        is_free && host_of_address(&there, &creator.pool, address) == Some(&host.name)
+        !is_used_elsewhere(&there, &creator.pool, address)
+            && host_of_address(&there, &creator.pool, address) == Some(&host.name)
     };
     let addresses: Vec<&FloatingIp> = there.floating_ips.iter().filter(is_own).collect();
     for address in addresses {

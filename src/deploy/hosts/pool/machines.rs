@@ -77,6 +77,9 @@ pub(super) async fn contact(
         .collect();
     let (ids, mut nodes) = node_ids(&in_file, &found, &stored, operator).await;
     nodes.retain(|node| node.labels.get(labels::POOL) == Some(&project.pool.name));
+    // The provider of a group may have changed.
+    let others = found.existing.iter().filter(|host| host.provider != ProviderKind::Ssh);
+    nodes.retain(|node| !others.clone().any(|host| host.name == node.host_name()));
     if nodes.is_empty() {
         return Ok(found);
     }
@@ -126,7 +129,7 @@ async fn node_ids(
                 engines::node_id(found.engines.hosts.get(&host.name)?).await?,
                 Vec::new(),
             )),
-            Some(Answer::Outside) => None,
+            Some(Answer::Outside) => Some(Default::default()),
             // Read-only commands do not wait a second time for a host that is off.
             _ if is_recorded && operator.read_only => None,
             _ => bootstrap::nodes_over_ssh(host, &operator.runtime, LOGIN_LIMIT)
@@ -171,7 +174,12 @@ fn identify(
         let before = stored
             .iter()
             .find(|before| (&before.group, before.number) == (&machine.group, machine.number));
-        if let Some(current) = host.and_then(|host| KnownMachine::of_host(host)) {
+        // Older versions recorded no address, so a silent machine keeps the name of its place.
+        let is_unrecorded = before.is_none() && !node.labels.contains_key(labels::MACHINE);
+        let by_place = hosts
+            .iter()
+            .find(|host| is_unrecorded && host.name == node.host_name() && !ids.contains_key(&host.name));
+        if let Some(current) = host.or(by_place).and_then(|host| KnownMachine::of_host(host)) {
             machine = KnownMachine {
                 number: machine.number,
                 ..current

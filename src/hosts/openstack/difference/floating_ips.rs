@@ -7,18 +7,20 @@ use serde_json::json;
 
 use super::{Comparison, PlannedHost};
 use crate::difference::{Consequence, Difference, Reason};
+use crate::hosts::groups::number_in;
 use crate::hosts::openstack::change::{CloudAction, CloudChange, HostAction};
 use crate::hosts::openstack::cloud_spec::floating_from;
 use crate::hosts::openstack::error::CloudError;
-use crate::hosts::openstack::lookup::{external_network, host_of_address, network_name};
+use crate::hosts::openstack::lookup::{external_network, host_of_address, is_used_elsewhere, network_name};
 use crate::hosts::openstack::mark;
-use crate::hosts::openstack::observed::{FloatingIp, Port};
+use crate::hosts::openstack::observed::{FloatingIp, Port, Server};
 use crate::hosts::openstack::resource_creator::FLOATING_IP;
 
 impl Comparison<'_> {
     pub(super) fn floating_ip(
         &mut self,
         host: &PlannedHost<'_>,
+        planned: &[PlannedHost<'_>],
         port: Option<&Port>,
         router_changes: bool,
     ) -> Result<(), CloudError> {
@@ -28,16 +30,24 @@ impl Comparison<'_> {
         let is_on_port = |address: &&FloatingIp| port.is_some_and(|port| address.port_id.as_ref() == Some(&port.id));
         let attached = there.floating_ips.iter().find(is_on_port);
 
+        // A host whose server was deleted may return with a lower number.
+        let is_predecessor = |owner: &str| {
+            number_in(host.group, owner).is_some()
+                && Server::of_host(&there.servers, owner).is_none()
+                && !planned.iter().any(|other| other.name == owner)
+        };
         let usable = there.floating_ips.iter().filter(|address| {
             let is_free = match host_of_address(there, pool, address) {
-                Some(owner) => owner == host.name,
+                Some(owner) => {
+                    owner == host.name || (is_predecessor(owner) && !is_used_elsewhere(there, pool, address))
+                }
                 None => mark::is_of_pool(*address, pool) && address.port_id.is_none(),
             };
             is_free
                 && !self.needed.contains(address.id.as_str())
                 && network.is_some_and(|network| network.id == address.network_id)
         });
-        let own = usable.max_by_key(|address| (is_on_port(address), mark::host_of(*address, pool).is_some()));
+        let own = usable.max_by_key(|address| (is_on_port(address), mark::host_of(*address, pool) == Some(host.name)));
         self.needed.extend(own.map(|address| address.id.as_str()));
 
         let old = attached.map_or("", |address| network_name(there, &address.network_id));

@@ -298,21 +298,24 @@ fn only_free_addresses_of_own_groups_are_released() {
         address("other project", mark::of_host("dev", "db-1"), None),
         address("other pool", mark::of_host("prod", "web-1"), None),
     ];
-    let changes = with_hosts(
-        &Observed {
-            floating_ips,
-            ..complete()
-        },
-        &["web-1"],
-        None,
-    );
-    let changes = changes.iter().filter(|change| change.shown().kind == "floating IP");
-    let changes: Vec<String> = changes
-        .map(|change| format!("{}: {}", change.name, change.why))
-        .collect();
+    let there = Observed {
+        floating_ips,
+        ..complete()
+    };
+    let changes = |hosts| -> Vec<String> {
+        let changes = with_hosts(&there, hosts, None);
+        let changes = changes.iter().filter(|change| change.shown().kind == "floating IP");
+        changes
+            .map(|change| format!("{}: {}", change.name, change.why))
+            .collect()
+    };
     assert_eq!(
-        changes,
+        changes(&["web-1"]),
         ["detached: not attached to `web-1`", "left over: no longer required"]
+    );
+    assert_eq!(
+        changes(&["web-1", "web-4"])[1..],
+        ["left over: not attached to `web-4`"]
     );
 }
 

@@ -7,7 +7,7 @@
 use super::Comparison;
 use crate::hosts::HostChanges;
 use crate::hosts::openstack::change::{CloudAction, CloudChange};
-use crate::hosts::openstack::lookup::{host_of_address, host_of_port};
+use crate::hosts::openstack::lookup::{host_of_address, host_of_port, is_used_elsewhere};
 use crate::hosts::openstack::mark;
 use crate::hosts::openstack::observed::{Port, Server, Tagged};
 use crate::hosts::openstack::resource_creator::{FLOATING_IP, NETWORK, PORT, ROUTER};
@@ -41,15 +41,9 @@ impl Comparison<'_> {
     /// Adds floating IPs and ports.
     fn unused_of_hosts(&mut self, hosts: &HostChanges) {
         let (pool, there) = (&self.cloud_spec.pool, self.there);
-        let is_own_port = |id: &String| {
-            there
-                .ports
-                .iter()
-                .any(|port| port.id == *id && mark::is_of_pool(port, pool))
-        };
         let mut found = Vec::new();
         for address in there.floating_ips.iter().filter(|address| self.is_unneeded(*address)) {
-            let is_free = address.port_id.as_ref().is_none_or(is_own_port);
+            let is_free = !is_used_elsewhere(there, pool, address);
             let host = host_of_address(there, pool, address).filter(|_| is_free);
             found.extend(host.map(|host| (host, FLOATING_IP, &address.id, address.address.as_str())));
         }
