@@ -343,7 +343,7 @@ pub struct ContainerPlan {
     /// Networks after the first. The container joins them before it starts.
     pub networks: Vec<(String, models::EndpointSettings)>,
     /// Configs and secrets. They are copied into the container before it starts.
-    pub files: Vec<hoist_compose::model::FileReference>,
+    pub files: Vec<(ObjectKind, hoist_compose::model::FileReference)>,
     pub must_be: Readiness,
     /// Start this container and wait until it is healthy before the old one stops.
     pub starts_first: bool,

@@ -8,7 +8,7 @@ use super::{carried_volumes, endpoints, hooks};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ServiceProgress};
-use crate::plan::{ContainerPlan, ContainerReplacement, ObjectKind, Readiness};
+use crate::plan::{ContainerPlan, ContainerReplacement, Readiness};
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -289,10 +289,8 @@ fn files(deployment: &Deployment, planned: &ContainerPlan) -> Vec<UploadedFile> 
     planned
         .files
         .iter()
-        .filter_map(|reference| {
-            let content = contents
-                .get(ObjectKind::Config, &reference.source)
-                .or_else(|| contents.get(ObjectKind::Secret, &reference.source))?;
+        .filter_map(|(kind, reference)| {
+            let content = contents.get(*kind, &reference.source)?;
             Some(UploadedFile {
                 path: reference.target.trim_start_matches('/').to_owned(),
                 content: content.to_vec(),

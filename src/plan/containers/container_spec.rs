@@ -18,7 +18,7 @@ use crate::plan::comparison;
 use crate::plan::engine_types::{self, some_if_any, some_if_any_map};
 use crate::plan::operations::revision::Digests;
 use crate::plan::resources::images;
-use crate::plan::{ContainerPlan, Readiness, UpdatePace, replacement};
+use crate::plan::{ContainerPlan, ObjectKind, Readiness, UpdatePace, replacement};
 use hoist_compose::model::{Project, Restart, Service, VolumesFrom, VolumesSource};
 use hoist_engine::{labels, models};
 
@@ -104,7 +104,9 @@ pub(in crate::plan) fn container(
     }
     all.extend(standing.clone());
     body.labels = Some(all);
-    let files = service.configs.iter().chain(&service.secrets).cloned().collect();
+    let configs = service.configs.iter().map(|file| (ObjectKind::Config, file.clone()));
+    let secrets = service.secrets.iter().map(|file| (ObjectKind::Secret, file.clone()));
+    let files = configs.chain(secrets).collect();
     ContainerPlan {
         service: service.name.clone(),
         number,
