@@ -7,6 +7,7 @@
 pub mod engine_versions;
 mod error;
 pub mod external;
+mod files;
 mod names;
 mod networks;
 pub(in crate::plan) mod placeholders;
@@ -37,6 +38,7 @@ pub(in crate::plan) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service
         }
         let mut found: Vec<PlanError> = external::check(builder, service, as_containers);
         let others = [
+            files::check(service, as_containers),
             names::check(builder, service, as_containers),
             networks::check(builder, service, as_containers),
             placeholders::check(builder, service, as_containers),

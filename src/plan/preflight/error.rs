@@ -37,6 +37,13 @@ pub enum PreflightError {
         kind: &'static str,
         name: String,
     },
+    /// Engines do not copy files into a container with a read-only root file system.
+    #[error("service `{service}` runs as containers, which cannot get `{attribute}` together with `read_only`")]
+    ReadOnlyContainers {
+        service: String,
+        /// `configs` or `secrets`.
+        attribute: &'static str,
+    },
     /// The name of the service in the cluster is invalid.
     #[error("the cluster does not accept the service name `{name}`: {reason}")]
     ServiceName {
@@ -98,6 +105,7 @@ impl PreflightError {
             PreflightError::EngineTooOld { path, .. } | PreflightError::Placeholder { path, .. } => path.clone(),
             PreflightError::VolumeMissing { key, .. } => format!("volumes.{key}"),
             PreflightError::ObjectForContainers { service, kind, .. } => format!("services.{service}.{kind}s"),
+            PreflightError::ReadOnlyContainers { service, .. } => format!("services.{service}.read_only"),
             PreflightError::ServiceName { service, .. } => format!("services.{service}"),
             PreflightError::NetworkName { key, .. } => format!("networks.{key}.name"),
             PreflightError::HostnameTooLong { service, .. } => format!("services.{service}.hostname"),
@@ -127,6 +135,9 @@ impl PreflightError {
             }
             PreflightError::ObjectForContainers { kind, .. } => {
                 format!("define the {kind} with `file` or `environment` instead of `external`")
+            }
+            PreflightError::ReadOnlyContainers { attribute, .. } => {
+                format!("remove `read_only`, or mount the files with `volumes` instead of `{attribute}`")
             }
             PreflightError::ServiceName { .. } => {
                 "rename the service, or set `x-runtime: container` to run it as containers".into()

@@ -122,6 +122,10 @@ pub fn preflight() -> Vec<Sample> {
             kind: "secret",
             name: "token".into()
         },
+        ReadOnlyContainers {
+            service: "web".into(),
+            attribute: "secrets"
+        },
         ServiceName {
             service: "web.1".into(),
             name: "shop_web.1".into(),
