@@ -83,7 +83,7 @@ impl CliError {
                 | DeployError::NoRecovery(NoRecovery::NoState { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::NoSuchVolume { .. } | VolumeMoveError::NoSuchHost { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::Taken { .. } | VolumeMoveError::Several { .. }) => 15,
-                DeployError::VolumeMove(VolumeMoveError::Differs { .. }) => 36,
+                DeployError::VolumeMove(VolumeMoveError::Differs { .. }) | DeployError::NotApplied { .. } => 36,
                 DeployError::VolumeMove(_)
                 | DeployError::Plan(_)
                 | DeployError::Upgrade(_)
@@ -221,6 +221,9 @@ fn hint_of(error: &DeployError) -> Option<String> {
         }
         DeployError::HostsHoldData { .. } => {
             "save the data that you need, then use `--force` to remove the hosts with their data".into()
+        }
+        DeployError::NotApplied { .. } => {
+            "the services run without these values; remove them from the file, or use hosts that support them".into()
         }
         DeployError::NoGroups { .. } => "add hosts under `x-hosts`".into(),
         DeployError::WholePool { .. } => "run `hoist hosts down` to remove the whole pool".into(),

@@ -44,6 +44,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
         services: arguments.services,
         images,
         replace_hosts: arguments.replace_hosts,
+        strict: settings.strict,
         ..UpOptions::default()
     };
     let operator = settings.read_only_operator(output);

@@ -95,7 +95,7 @@ pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) ->
         return in_service::decide(project, decision, &arguments.services, waiting, settings, output).await;
     }
     let project = project::load_to_deploy(settings, output)?;
-    let options = arguments.options();
+    let options = arguments.options(settings);
     if arguments.dry_run {
         return plan::show(&project, options, settings, output).await;
     }
@@ -128,7 +128,7 @@ impl UpArguments {
         })
     }
 
-    fn options(&self) -> UpOptions {
+    fn options(&self, settings: &Settings) -> UpOptions {
         UpOptions {
             images: ImageOptions {
                 build: self.build,
@@ -144,6 +144,8 @@ impl UpArguments {
             replace_hosts: self.replace_hosts,
             all_at_once: self.all_at_once,
             in_service: self.in_service(),
+            strict: settings.strict,
+            read_back: false,
         }
     }
 }

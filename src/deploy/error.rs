@@ -124,6 +124,9 @@ pub enum DeployError {
         failed: Vec<StepFailure>,
         skipped: Vec<String>,
     },
+    /// With `--strict`: the changes are complete, but engines dropped or altered attributes.
+    #[error("{}", attributes.join("; "))]
+    NotApplied { attributes: Vec<String> },
     /// An engine does not answer, or a call outside any step failed.
     #[error(transparent)]
     Engine(#[from] EngineError),

@@ -70,6 +70,11 @@ pub struct UpOptions {
     pub all_at_once: bool,
     /// Options of an upgrade in place, which the operator confirms or rolls back later.
     pub in_service: Option<InService>,
+    /// `--strict`: an attribute that an engine ignores or alters is an error, not a warning.
+    pub strict: bool,
+    /// Also show the attributes that an engine did not apply when it created a container. Such a
+    /// plan is not executed, because a new container would have the same differences.
+    pub read_back: bool,
 }
 
 impl From<&UpOptions> for Intent {
@@ -120,6 +125,11 @@ impl Intent {
             next += 1;
         }
         wanted.contains(&service.name.as_str())
+    }
+
+    /// Returns whether an attribute that an engine ignores or alters is an error.
+    pub fn is_strict(&self) -> bool {
+        self.up().is_some_and(|options| options.strict)
     }
 
     /// Returns the number of replicas that the operator asks for.

@@ -72,6 +72,28 @@ fn attribute_is_refused_if_any_suitable_host_is_too_old() {
 }
 
 #[test]
+fn ignored_tuning_attribute_is_an_error_with_strict() {
+    let project = project("services: {web: {image: web, oom_score_adj: 5}}");
+    let strict = UpOptions {
+        strict: true,
+        ..UpOptions::default()
+    };
+    let errors = try_up(&project, &cluster_of(&["26.1.5"]), &strict).unwrap_err();
+    assert_eq!(errors[0].path().as_deref(), Some("services.web.oom_score_adj"));
+    try_up(&project, &cluster_of(&["27.0.0"]), &strict).unwrap();
+}
+
+#[test]
+fn read_only_containers_cannot_get_secrets() {
+    let text = "services: {web: {image: web, read_only: true, secrets: [key]}}\nsecrets: {key: {file: key}}";
+    assert_eq!(
+        errors(text, &one_engine()),
+        ["1:41 service `web` runs as containers, which cannot get `secrets` together with `read_only`"]
+    );
+    up(&project(&text.replace("true", "false")), &one_engine());
+}
+
+#[test]
 fn managers_must_know_attributes_of_swarm_services() {
     let constraints = "[node.hostname != lab-1, node.hostname != lab-3]";
     let deploy = format!("image: web\n    deploy: {{placement: {{constraints: {constraints}}}}}");

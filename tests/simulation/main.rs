@@ -4,6 +4,7 @@ mod attributes;
 mod changes;
 mod deploy;
 mod handover;
+mod read_back;
 
 use std::time::Duration;
 
@@ -75,6 +76,18 @@ async fn project_runs_on_a_cluster() {
     assert_eq!(names(&objects, "/cluster/secrets").len(), 1);
     let second = plan(&simulation, SHOP).await;
     assert!(second.is_empty(), "{second:#?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn config_and_secret_with_the_same_key_keep_their_contents() {
+    let simulation = Simulation::one_engine("engine").await;
+    let file = "
+services: {web: {image: web, configs: [app], secrets: [app]}}
+configs: {app: {content: text}}
+secrets: {app: {environment: KEY}}";
+    up(&simulation, file).await.unwrap();
+    let files = &simulation.objects()["engine"]["containers"]["shop-web-1"]["Files"];
+    assert_ne!(files["/run/secrets/app"].as_str().unwrap(), files["/app"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -85,6 +85,8 @@ struct Host {
     held_networks: BTreeSet<String>,
     /// Whether the kernel has the real-time scheduler for control groups.
     real_time: bool,
+    /// Fields of `HostConfig` that the kernel does not support.
+    discarded: Vec<String>,
     /// Existing paths on the host.
     paths: BTreeSet<String>,
     /// Commands in containers, with their exit codes.
@@ -115,6 +117,7 @@ impl State {
                 resources: BTreeMap::new(),
                 held_networks: BTreeSet::new(),
                 real_time: false,
+                discarded: Vec::new(),
                 paths: USUAL_PATHS.map(str::to_owned).into(),
                 commands: BTreeMap::new(),
             };
@@ -192,6 +195,13 @@ impl State {
     pub fn hold_network(&mut self, host: &str, network: &str) {
         if let Some(host) = self.hosts.get_mut(host) {
             host.held_networks.insert(network.to_owned());
+        }
+    }
+
+    /// Lets a host discard a field of `HostConfig`, as engines do if their kernel lacks a limit.
+    pub fn discard_setting(&mut self, host: &str, field: &str) {
+        if let Some(host) = self.hosts.get_mut(host) {
+            host.discarded.push(field.to_owned());
         }
     }
 

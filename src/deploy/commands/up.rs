@@ -220,8 +220,12 @@ async fn services(
     let changes = built + brought?;
     if changes > 0 {
         observed = session.observe().await?;
-        session.tell_altered_attributes(&observed, intent);
     }
+    // A repeated `up --strict` must fail again, although it changes nothing.
+    let read_back = match changes > 0 || intent.is_strict() {
+        true => session.read_back(&observed, intent),
+        false => Ok(()),
+    };
     let taken = |service: &Service| {
         !intent.keeps_definitions()
             && intent.selects(session.project, service)
@@ -235,7 +239,7 @@ async fn services(
         tell_what_waits(session, &observed);
     }
     session.tell_addresses(&observed).await;
-    Ok(changes)
+    read_back.map(|()| changes)
 }
 
 /// Reports the services that wait for `hoist confirm` or `hoist rollback`.

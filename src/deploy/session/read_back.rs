@@ -1,6 +1,7 @@
 //! Compares what engines report after a change with what was asked for.
 
 use super::DeploymentSession;
+use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::execute::subject;
 use crate::plan::{Intent, UpOptions};
@@ -9,31 +10,45 @@ use hoist_engine::Observation;
 impl DeploymentSession<'_> {
     /// Warns about attributes that an engine dropped or altered: those that differ from the file right
     /// after the change. `observed` is the state after it.
-    pub(in crate::deploy) fn tell_altered_attributes(&self, observed: &Observation, intent: &Intent) {
+    ///
+    /// # Errors
+    ///
+    /// With `--strict`, these attributes are an error instead.
+    pub(in crate::deploy) fn read_back(&self, observed: &Observation, intent: &Intent) -> Result<(), DeployError> {
+        let attributes = self.altered_attributes(observed, intent);
+        if intent.is_strict() && !attributes.is_empty() {
+            return Err(DeployError::NotApplied { attributes });
+        }
+        for message in attributes {
+            let hint = Some("remove the attribute, or use a host whose engine and kernel support it".to_owned());
+            self.operator.events.emit(Event::Warning { message, hint });
+        }
+        Ok(())
+    }
+
+    /// Returns a message for each attribute that differs from the file.
+    fn altered_attributes(&self, observed: &Observation, intent: &Intent) -> Vec<String> {
         // Only `up` applies the whole definition, and an unconfirmed upgrade has settings of its own.
         let Some(options) = intent.up().filter(|options| options.in_service.is_none()) else {
-            return;
+            return Vec::new();
         };
         let again = UpOptions {
             services: options.services.clone(),
             no_deps: options.no_deps,
             scale: options.scale.clone(),
+            read_back: true,
             ..UpOptions::default()
         };
         // The same plan has succeeded just now.
         let Ok(left) = self.plan(observed, &Intent::from(&again)) else {
-            return;
+            return Vec::new();
         };
-        for step in &left.steps {
-            for difference in &step.reason.differences {
-                self.operator.events.emit(Event::Warning {
-                    message: format!(
-                        "{}: its engine did not take over an attribute: {difference}",
-                        subject(&step.action)
-                    ),
-                    hint: Some("the engine may not support the value; `hoist plan` compares them again".to_owned()),
-                });
-            }
-        }
+        let messages = left.steps.iter().flat_map(|step| {
+            let subject = subject(&step.action);
+            let differences = step.reason.differences.iter();
+            differences
+                .map(move |difference| format!("{subject}: its engine did not take over an attribute: {difference}"))
+        });
+        messages.collect()
     }
 }

@@ -213,12 +213,14 @@ fn port(binding: &Value) -> String {
 /// Returns the differences between a container and the planned one. Does not compare images.
 ///
 /// If the container was created from the same definition, only settings can differ that someone
-/// changed since. `None`: the engine did not report the container's settings.
+/// changed since. With `read_back`, all requested settings are compared instead. `None`: the engine
+/// did not report the container's settings.
 pub(in crate::plan) fn differences(
     project: &Project,
     observed: &Observation,
     found: &ObservedContainer,
     planned: &ContainerPlan,
+    read_back: bool,
 ) -> Option<Vec<Difference>> {
     let definition = found.definition.as_deref()?;
     let read = |object: Value| Attributes::of(&object, RULES, Consequence::ReplicasReplaced);
@@ -245,9 +247,16 @@ pub(in crate::plan) fn differences(
         .labels
         .as_ref()
         .and_then(|own| own.get(labels::CONFIG_HASH));
-    if found.labels.get(labels::CONFIG_HASH) == hash {
-        // Containers of earlier versions of Hoist do not have the label.
-        let reported = found.labels.contains_key(labels::DEFINITION);
+    // Containers of earlier versions of Hoist do not have the label.
+    let reported = found.labels.contains_key(labels::DEFINITION);
+    if read_back && reported {
+        // An engine may add settings of its own, such as its `default-ulimits`.
+        old.retain(|path| new.value(path).is_some());
+        // A stopped container has no MAC address.
+        if found.state != "running" {
+            new.retain(|path| !path.ends_with(".mac_address"));
+        }
+    } else if found.labels.get(labels::CONFIG_HASH) == hash {
         let from_label = |path: &str| reported && UNREPORTED.iter().any(|prefix| path.starts_with(prefix));
         let changeable = |path: &str| from_label(path) || CHANGEABLE.iter().any(|prefix| path.starts_with(prefix));
         // A network that someone connected does no harm.

@@ -53,8 +53,10 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
                 otherwise: attribute.otherwise,
             };
             match attribute.consequence {
-                Consequence::Refused => errors.push(error),
-                Consequence::Warned => super::note(builder, service, error.to_string(), path),
+                Consequence::Warned if !builder.intent.is_strict() => {
+                    super::note(builder, service, error.to_string(), path)
+                }
+                Consequence::Warned | Consequence::Refused => errors.push(error),
             }
         }
     }

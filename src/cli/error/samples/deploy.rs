@@ -176,6 +176,11 @@ pub fn deployments() -> Vec<Sample> {
                 )
             ])
         },
+        NotApplied {
+            attributes: lines([
+                "service `web`: its engine did not take over an attribute: blkio_config.weight: (not set) → 200"
+            ])
+        },
         NoGroups { project: "shop".into() },
         WholePool { pool: "dev".into() },
         LabelNotFree {

@@ -163,7 +163,9 @@ fn differences(
 ) -> Option<Vec<Difference>> {
     let image = image_difference(builder, planned, found);
     let observed = builder.situation.observed;
-    let Some(mut differences) = comparison::container::differences(builder.project, observed, found, planned) else {
+    let read_back = builder.intent.up().is_some_and(|options| options.read_back);
+    let compared = comparison::container::differences(builder.project, observed, found, planned, read_back);
+    let Some(mut differences) = compared else {
         return image.map(|image| vec![image]);
     };
     // A new name says more than the ids of the images.

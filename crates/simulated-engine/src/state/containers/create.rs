@@ -59,6 +59,9 @@ impl State {
         settings::check_modes(&config, &host_config)?;
         settings::check_config(&config)?;
         self.check_host_config(host, &host_config)?;
+        for field in &self.hosts[host].discarded {
+            host_config[field] = Value::Null;
+        }
         let warnings = settings::adjust_resources(&mut host_config)?;
         if has_host_config && host_config.lacks("Runtime") {
             host_config["Runtime"] = json!("runc");
