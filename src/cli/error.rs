@@ -326,6 +326,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } => 32,
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } => 34,
+        StepError::NetworkKept { .. } | StepError::NetworkNotAllocated { .. } => 36,
         StepError::NoHost { .. } => 38,
         StepError::TimedOut { .. } => 39,
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,

@@ -13,9 +13,8 @@ use super::deployment::Deployment;
 use super::error::{DeployError, StepError, StepFailure};
 use super::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
 use super::steps::remove_resource::{self, remove_when_unused};
-use super::steps::{containers, host_paths, images, ingress, replace_containers, services};
+use super::steps::{containers, host_paths, images, ingress, networks, replace_containers, services};
 use crate::plan::{Action, ObjectKind, Plan};
-use hoist_engine::error::unless_missing;
 
 /// Maximum number of concurrent steps. More would only queue at the engines.
 const CONCURRENT: usize = 24;
@@ -148,15 +147,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
         Action::ProvideImage { image, service, hosts } => images::provide(deployment, &image, &service, &hosts).await,
         Action::CreateNetwork { network } => {
             resource(ResourceKind::Network, &network.name, ResourceProgress::Creating);
-            let engine = match &network.host {
-                Some(host) => deployment.engine(host)?,
-                None => deployment.manager()?,
-            };
-            match engine.create_network(network.request.clone()).await {
-                // Another process created it in the meantime, which is fine.
-                Err(error) if error.is_conflict() => {}
-                other => drop(other?),
-            }
+            networks::create(deployment, &network).await?;
             resource(ResourceKind::Network, &network.name, ResourceProgress::Created);
             Ok(())
         }
@@ -261,8 +252,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             disconnect,
         } => {
             for (host, container) in &disconnect {
-                let gone = deployment.engine(host)?.disconnect_network(&id, container, true).await;
-                unless_missing(gone)?;
+                networks::disconnect(deployment.engine(host)?, &id, container).await?;
             }
             remove_resource::network(deployment, host.as_deref(), &name, &id).await
         }

@@ -254,6 +254,8 @@ pub struct NetworkPlan {
     /// The engine to create it on. `None`: a network of the whole cluster.
     pub host: Option<String>,
     pub request: models::NetworkCreateRequest,
+    /// The id of the network with this name that an earlier step removes.
+    pub replaces: Option<String>,
 }
 
 /// A volume to create on one host.

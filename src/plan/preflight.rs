@@ -63,6 +63,15 @@ fn note(builder: &mut PlanBuilder<'_>, service: &Service, message: String, path:
     }
 }
 
+/// Adds a note about an attribute that engines ignore. With `--strict`, returns the error instead.
+fn warn(builder: &mut PlanBuilder<'_>, service: &Service, error: PreflightError) -> Option<PreflightError> {
+    if builder.intent.is_strict() {
+        return Some(error);
+    }
+    note(builder, service, error.to_string(), error.path());
+    None
+}
+
 /// Returns whether a Swarm service runs and keeps its definition, whatever the file says.
 fn keeps_definition(builder: &PlanBuilder<'_>, service: &Service) -> bool {
     let mut running = builder.situation.observed.services.iter();

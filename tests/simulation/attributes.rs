@@ -1,6 +1,15 @@
 //! Two values for each attribute of the Compose file, and what the plan says if only it changes.
 
-use crate::changes::Runtime;
+/// Where and how the service runs whose attribute changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Runtime {
+    /// As a Swarm service.
+    Service,
+    /// As a container on a host of a cluster.
+    Container,
+    /// As a container on a single engine.
+    OneEngine,
+}
 
 /// One attribute with two values.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +23,14 @@ pub struct Case {
     pub shown: &'static str,
     /// The runtimes whose objects contain the attribute.
     pub runtimes: &'static [Runtime],
+}
+
+impl Case {
+    /// Returns the paths that the plan shows.
+    pub fn shown_paths(&self) -> impl Iterator<Item = &'static str> {
+        let own = self.attribute.splitn(3, '.').nth(2).unwrap_or_default();
+        if self.shown.is_empty() { own } else { self.shown }.split(' ')
+    }
 }
 
 const BOTH: &[Runtime] = &[Runtime::Service, Runtime::Container, Runtime::OneEngine];
@@ -225,7 +242,7 @@ pub const CASES: &[Case] = &[
     case("networks.*.ipam.config[].subnet", "ipam: {config: [{subnet: 10.9.0.0/24}]}", "ipam: {config: [{subnet: 10.9.1.0/24}]}", "ipam.config[0].subnet", BOTH),
     case("networks.*.ipam.config[].gateway", "ipam: {config: [{subnet: 10.9.0.0/24, gateway: 10.9.0.3}]}", "ipam: {config: [{subnet: 10.9.0.0/24, gateway: 10.9.0.4}]}", "ipam.config[0].gateway", BOTH),
     case("networks.*.ipam.config[].ip_range", "ipam: {config: [{subnet: 10.9.0.0/24, ip_range: 10.9.0.64/28}]}", "ipam: {config: [{subnet: 10.9.0.0/24, ip_range: 10.9.0.128/28}]}", "ipam.config[0].ip_range", BOTH),
-    case("networks.*.ipam.config[].aux_addresses.*", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.7}}]}", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.8}}]}", "ipam.config[0].aux_addresses.a", BOTH),
+    case("networks.*.ipam.config[].aux_addresses.*", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.7}}]}", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.8}}]}", "ipam.config[0].aux_addresses.a", &[Runtime::OneEngine]),
     case("networks.*.internal", "", "internal: true", "", BOTH),
     case("networks.*.attachable", "", "attachable: true", "", &[Runtime::OneEngine]),
     case("networks.*.labels.*", "labels: {a: '1'}", "labels: {a: '2'}", "labels.a", BOTH),

@@ -9,22 +9,11 @@ use hoist::plan::{Plan, UpOptions};
 use hoist_simulated_engine::Simulation;
 use serde_json::Value;
 
-use crate::attributes::{CASES, Case, NOT_IN_OBJECTS};
+use crate::attributes::{CASES, Case, NOT_IN_OBJECTS, Runtime};
 use crate::deploy::{plan, up, up_with};
 
 /// Number of attributes that are tested at the same time. Most of the time, a deployment waits.
 const AT_ONCE: usize = 12;
-
-/// Where and how the service runs whose attribute changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Runtime {
-    /// As a Swarm service.
-    Service,
-    /// As a container on a host of a cluster.
-    Container,
-    /// As a container on a single engine.
-    OneEngine,
-}
 
 async fn simulation(runtime: Runtime) -> Simulation {
     let host = "lab-1";
@@ -121,9 +110,7 @@ async fn change(case: &Case, runtime: Runtime) -> Result<(), String> {
     };
     let planned = up_with(&running, &after, &options).await;
     let planned = planned.map_err(|error| failed("change", error.to_string()))?;
-    let own = case.attribute.splitn(3, '.').nth(2).unwrap_or_default();
-    let expected = if case.shown.is_empty() { own } else { case.shown };
-    let expected: BTreeSet<String> = expected.split(' ').map(str::to_owned).collect();
+    let expected: BTreeSet<String> = case.shown_paths().map(str::to_owned).collect();
     if shown(&planned) != expected {
         let reasons = reasons(&planned);
         return Err(format!(

@@ -57,11 +57,29 @@ pub async fn up(simulation: &Simulation, compose: &str) -> Result<Plan, Failure>
 
 /// Deploys the project like `hoist up` with these options.
 pub async fn up_with(simulation: &Simulation, compose: &str, options: &UpOptions) -> Result<Plan, Failure> {
+    up_as(simulation, compose, options, &operator()).await
+}
+
+/// Deploys the project with this time limit for each step.
+pub async fn up_within(simulation: &Simulation, compose: &str, service_timeout: Duration) -> Result<Plan, Failure> {
+    let operator = Operator {
+        service_timeout,
+        ..operator()
+    };
+    up_as(simulation, compose, &UpOptions::default(), &operator).await
+}
+
+async fn up_as(
+    simulation: &Simulation,
+    compose: &str,
+    options: &UpOptions,
+    operator: &Operator,
+) -> Result<Plan, Failure> {
     let project = Arc::new(load(compose));
     let contents = Arc::new(contents_of(&project));
     let plan = try_plan(simulation, &project, &contents, options).await?;
     let builder = builder(simulation);
-    let deployment = Deployment::new(project, &operator(), simulation.engines(), builder, contents);
+    let deployment = Deployment::new(project, operator, simulation.engines(), builder, contents);
     execute(&plan, &deployment).await.map_err(Failure::Execute)?;
     Ok(plan)
 }

@@ -2,6 +2,7 @@
 
 mod attributes;
 mod changes;
+mod cluster_networks;
 mod deploy;
 mod handover;
 mod read_back;

@@ -14,6 +14,7 @@ async fn dropped_attribute_is_a_warning_and_with_strict_an_error() {
     assert!(project.stderr_of(0, &["up"]).contains(dropped));
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
     project.run(&["--strict", "up"]).fails(36, &[dropped]);
-    project.compose("services: {web: {image: web, cpu_shares: 10}}");
+    // The engine adds `label=disable` to these options.
+    project.compose("services: {web: {image: web, pid: host, security_opt: [no-new-privileges]}}");
     project.hoist(&["--strict", "up"]);
 }

@@ -5,6 +5,7 @@
 
 mod cluster;
 mod containers;
+mod faults;
 mod identity;
 mod images;
 mod networks;
@@ -87,6 +88,7 @@ struct Host {
     real_time: bool,
     /// Fields of `HostConfig` that the kernel does not support.
     discarded: Vec<String>,
+    faults: Vec<faults::Fault>,
     /// Existing paths on the host.
     paths: BTreeSet<String>,
     /// Commands in containers, with their exit codes.
@@ -118,6 +120,7 @@ impl State {
                 held_networks: BTreeSet::new(),
                 real_time: false,
                 discarded: Vec::new(),
+                faults: Vec::new(),
                 paths: USUAL_PATHS.map(str::to_owned).into(),
                 commands: BTreeMap::new(),
             };

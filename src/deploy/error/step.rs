@@ -93,6 +93,12 @@ pub enum StepError {
         #[source]
         unreadable: Option<serde_json::Error>,
     },
+    /// A host does not remove the network that a new one replaces.
+    #[error("network `{network}` cannot be created again: {host} still has the former one")]
+    NetworkKept { network: String, host: String },
+    /// The cluster accepted a network, but cannot set it up.
+    #[error("network `{network}`: the cluster does not assign its subnets")]
+    NetworkNotAllocated { network: String },
     /// The ingress routes of several projects conflict.
     #[error(transparent)]
     Ingress(#[from] IngressError),
@@ -162,7 +168,10 @@ impl StepError {
             StepError::Cancelled { .. } => "its upgrade was cancelled".to_owned(),
             StepError::BeforeLost { unreadable: None, .. } => "the previous version is no longer stored".to_owned(),
             StepError::BeforeLost { .. } => "the previous version cannot be read".to_owned(),
-            StepError::Ingress(_) | StepError::Interrupted => self.to_string(),
+            StepError::NetworkKept { .. }
+            | StepError::NetworkNotAllocated { .. }
+            | StepError::Ingress(_)
+            | StepError::Interrupted => self.to_string(),
         }
     }
 
@@ -202,6 +211,12 @@ impl StepError {
             } => format!("run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version"),
             StepError::UpdateStopped { .. } | StepError::RolledBack { .. } => {
                 "fix the service and run `hoist up` again".into()
+            }
+            StepError::NetworkKept { network, host } => {
+                format!("run `docker network inspect {network}` on {host}, and remove what uses it or restart the engine")
+            }
+            StepError::NetworkNotAllocated { .. } => {
+                "check `ipam` of the network: its subnets must be free, and some engines take only IPv4 subnets".into()
             }
             StepError::Cancelled { service } => {
                 format!("run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version")

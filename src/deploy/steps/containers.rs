@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{carried_volumes, endpoints, hooks};
+use super::{carried_volumes, endpoints, hooks, networks};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ServiceProgress};
@@ -397,8 +397,7 @@ async fn start_and_wait(
     must_be: Readiness,
 ) -> Result<(), StepError> {
     let before = engine.inspect_container(id).await?;
-    engine
-        .start_container(id)
+    networks::start_container(deployment, engine, id)
         .await
         .map_err(|error| start_failure(deployment, engine, service, error))?;
     if before.state.as_ref().and_then(|state| state.running) != Some(true) {

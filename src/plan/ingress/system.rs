@@ -111,6 +111,7 @@ pub fn network(encrypt: bool) -> NetworkPlan {
         name: NAME.to_owned(),
         host: None,
         request,
+        replaces: None,
     }
 }
 

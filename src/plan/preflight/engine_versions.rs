@@ -45,7 +45,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
         for path in uses {
             let error = PreflightError::EngineTooOld {
                 service: service.name.clone(),
-                path: path.clone(),
+                path,
                 attribute: attribute.short_name().to_owned(),
                 needs: since.docker.to_string(),
                 hosts: hosts.clone(),
@@ -53,10 +53,8 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
                 otherwise: attribute.otherwise,
             };
             match attribute.consequence {
-                Consequence::Warned if !builder.intent.is_strict() => {
-                    super::note(builder, service, error.to_string(), path)
-                }
-                Consequence::Warned | Consequence::Refused => errors.push(error),
+                Consequence::Warned => errors.extend(super::warn(builder, service, error)),
+                Consequence::Refused => errors.push(error),
             }
         }
     }

@@ -68,6 +68,9 @@ pub enum PreflightError {
     /// Networks of a cluster always have IPv4 addresses.
     #[error("network `{key}`: `enable_ipv4: false` is not possible in a cluster")]
     ClusterNeedsIpv4 { key: String },
+    /// The cluster drops the attribute.
+    #[error("network `{key}`: a cluster ignores `aux_addresses`, and may assign them to replicas")]
+    AuxiliaryAddresses { key: String },
     /// The network exists, but not where the service needs it.
     #[error("service `{service}` cannot use the network `{name}`, which exists only on {}", hosts.join(", "))]
     LocalNetwork {
@@ -110,6 +113,7 @@ impl PreflightError {
             PreflightError::NetworkName { key, .. } => format!("networks.{key}.name"),
             PreflightError::HostnameTooLong { service, .. } => format!("services.{service}.hostname"),
             PreflightError::NetworkDriver { key, .. } => format!("networks.{key}.driver"),
+            PreflightError::AuxiliaryAddresses { key } => format!("networks.{key}.ipam.config"),
             PreflightError::ClusterNeedsIpv4 { key } => format!("networks.{key}.enable_ipv4"),
             PreflightError::LocalNetwork { service, key, .. } => format!("services.{service}.networks.{key}"),
             PreflightError::PortPublished { service, index, .. } => format!("services.{service}.ports.{index}"),
@@ -145,6 +149,7 @@ impl PreflightError {
             PreflightError::NetworkName { .. } => "set another `name` for the network".into(),
             PreflightError::HostnameTooLong { .. } => "use a shorter name".into(),
             PreflightError::NetworkDriver { .. } => "remove `driver` to use an overlay network".into(),
+            PreflightError::AuxiliaryAddresses { .. } => "remove them, and set an `ip_range` without them".into(),
             PreflightError::ClusterNeedsIpv4 { .. } => "remove `enable_ipv4`".into(),
             PreflightError::LocalNetwork { name, .. } => {
                 format!("remove it there with `docker network rm {name}`, or use a network with another `name`")

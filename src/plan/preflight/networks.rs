@@ -11,7 +11,7 @@ const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
 /// Drivers whose networks exist on one host only. Hoist replaces `bridge` by `overlay`.
 const LOCAL_DRIVERS: [&str; 5] = ["macvlan", "ipvlan", "host", "none", "null"];
 
-pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
+pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
     let observed = builder.situation.observed;
     let Some(cluster) = &observed.cluster else {
         return Vec::new();
@@ -21,6 +21,11 @@ pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers:
         let Some(network) = builder.project.networks.get(key) else {
             continue;
         };
+        let is_overlay = matches!(network.driver.as_deref(), None | Some("overlay" | "bridge"));
+        if is_overlay && network.ipam.iter().any(|pool| !pool.aux_addresses.is_empty()) {
+            let ignored = PreflightError::AuxiliaryAddresses { key: key.clone() };
+            errors.extend(super::warn(builder, service, ignored));
+        }
         let same_name = observed.networks.iter().filter(|found| found.name == network.name);
         let existing: Vec<&ObservedNetwork> = same_name.collect();
         if existing.is_empty() {

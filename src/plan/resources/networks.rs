@@ -66,6 +66,10 @@ pub(in crate::plan) fn steps(
         }
         let host = scope.host().map(str::to_owned);
         let request = request(project, key, network, scope);
+        let replaces = before.and_then(|removal| match &steps[*removal].action {
+            Action::RemoveNetwork { id, .. } => Some(id.clone()),
+            _ => None,
+        });
         made.insert(key.clone(), steps.len());
         steps.push(Step {
             action: Action::CreateNetwork {
@@ -73,6 +77,7 @@ pub(in crate::plan) fn steps(
                     name: network.name.clone(),
                     host,
                     request,
+                    replaces,
                 }),
             },
             after: before.into_iter().copied().collect(),
@@ -132,11 +137,12 @@ pub(super) fn request(
         subnet: pool.subnet.clone(),
         ip_range: pool.ip_range.clone(),
         gateway: pool.gateway.clone(),
-        auxiliary_addresses: some_if_any_map(&pool.aux_addresses),
+        // The cluster drops them, so the network would always differ.
+        auxiliary_addresses: some_if_any_map(&pool.aux_addresses).filter(|_| driver != "overlay"),
     });
     models::NetworkCreateRequest {
         name: network.name.clone(),
-        driver: Some(driver),
+        driver: Some(driver.clone()),
         internal: network.internal.then_some(true),
         // Containers that Hoist places join the same networks.
         attachable: Some(matches!(scope, Scope::Cluster { .. }) || network.attachable),

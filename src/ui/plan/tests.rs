@@ -34,6 +34,7 @@ fn network(name: &str) -> Action {
         name: name.to_owned(),
         host: None,
         request: models::NetworkCreateRequest::default(),
+        replaces: None,
     };
     Action::CreateNetwork {
         network: Box::new(network),

@@ -5,6 +5,9 @@ use crate::call::{Answer, Call, Outcome, Refusal};
 
 impl State {
     pub(super) fn route(&mut self, host: usize, call: &Call) -> Outcome {
+        if let Some(answer) = self.prepared_answer(host, call) {
+            return answer;
+        }
         let path: Vec<&str> = call.path.iter().map(String::as_str).collect();
         match (call.method.as_str(), path.as_slice()) {
             ("GET" | "HEAD", ["_ping"]) => Ok(Answer::Stream(b"OK".to_vec())),

@@ -144,6 +144,7 @@ pub fn preflight() -> Vec<Sample> {
             key: "front".into(),
             driver: "macvlan".into()
         },
+        AuxiliaryAddresses { key: "front".into() },
         ClusterNeedsIpv4 { key: "front".into() },
         LocalNetwork {
             service: "web".into(),

@@ -22,6 +22,13 @@ pub fn steps() -> Vec<Sample> {
             reason: "a replica on `lab-1` exited with code 3".into(),
             log: log()
         },
+        NetworkKept {
+            network: "shop_back".into(),
+            host: "lab-2".into()
+        },
+        NetworkNotAllocated {
+            network: "shop_back".into()
+        },
         NotCompleted {
             service: "migrate".into(),
             reason: "a replica on `lab-1` exited with code 1".into(),

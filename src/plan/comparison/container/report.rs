@@ -170,6 +170,13 @@ fn comparable(
     }
     fields::name_capabilities(&mut host_config.cap_add);
     fields::name_capabilities(&mut host_config.cap_drop);
+    // Engines add this option to such containers (*moby, `generateSecurityOpt`*).
+    let is_host = |mode: &Option<String>| mode.as_deref() == Some("host");
+    if (host_config.privileged == Some(true) || is_host(&host_config.pid_mode) || is_host(&host_config.ipc_mode))
+        && let Some(options) = host_config.security_opt.as_mut()
+    {
+        options.retain(|option| option != "label=disable");
+    }
     // The networks are compared themselves, and the first one matters only if there are several.
     // The mode stays when someone disconnects the container from that network.
     let exists = |name: &str| names.networks.iter().any(|network| network.name == name);

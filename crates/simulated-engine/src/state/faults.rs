@@ -1,0 +1,35 @@
+//! Gives prepared answers to calls, for behaviour of real engines that depends on timing.
+
+use serde_json::Value;
+
+use super::State;
+use crate::call::{Answer, Call, Outcome, Refusal};
+
+/// An answer that replaces the usual rule.
+#[derive(Debug, Clone)]
+pub(super) struct Fault {
+    call: String,
+    times: usize,
+    answer: Result<Value, Refusal>,
+}
+
+impl State {
+    /// Lets a host give this answer to the next `times` calls such as `POST /containers/*/start`.
+    /// These calls change nothing.
+    pub fn answer_instead(&mut self, host: &str, call: &str, times: usize, answer: Result<Value, Refusal>) {
+        if let Some(host) = self.hosts.get_mut(host) {
+            let call = call.to_owned();
+            host.faults.push(Fault { call, times, answer });
+        }
+    }
+
+    pub(super) fn prepared_answer(&mut self, host: usize, call: &Call) -> Option<Outcome> {
+        let mut path = call.path.clone();
+        *path.get_mut(1)? = "*".to_owned();
+        let call = format!("{} /{}", call.method, path.join("/"));
+        let mut faults = self.hosts[host].faults.iter_mut();
+        let fault = faults.find(|fault| fault.times > 0 && fault.call == call)?;
+        fault.times -= 1;
+        Some(fault.answer.clone().and_then(Answer::ok))
+    }
+}
