@@ -2,6 +2,9 @@
 
 use hoist_simulated_engine::Simulation;
 use hoist_test_support::Project;
+use serde_json::json;
+
+use crate::deploy::{plan, up};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dropped_attribute_is_a_warning_and_with_strict_an_error() {
@@ -17,4 +20,26 @@ async fn dropped_attribute_is_a_warning_and_with_strict_an_error() {
     // The engine adds `label=disable` to these options.
     project.compose("services: {web: {image: web, pid: host, security_opt: [no-new-privileges]}}");
     project.hoist(&["--strict", "up"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn container_that_the_file_names_is_no_difference() {
+    let simulation = Simulation::one_engine("engine").await;
+    let vpn = "services:\n  vpn: {image: vpn, container_name: vpn}\n";
+    up(&simulation, vpn).await.unwrap();
+    simulation.change(|state| {
+        let body = json!({"Image": "vpn", "Cmd": ["sleep", "1d"]});
+        state
+            .send("engine", "POST", "/containers/create?name=other", &body)
+            .unwrap();
+        state
+            .send("engine", "POST", "/containers/other/start", &json!(null))
+            .unwrap();
+    });
+    let shares = "network_mode: 'container:vpn', pid: 'container:other', volumes_from: ['container:vpn']";
+    let file = format!("{vpn}  web: {{image: web, {shares}}}");
+    up(&simulation, &file).await.unwrap();
+    let left = plan(&simulation, &file).await;
+    assert!(left.is_empty(), "{left:#?}");
+    assert!(!plan(&simulation, &file.replace(":other", ":third")).await.is_empty());
 }

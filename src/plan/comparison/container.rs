@@ -4,6 +4,7 @@
 //! request is completed in the same way before the comparison.
 
 mod report;
+mod spelling;
 
 use serde_json::Value;
 
@@ -223,12 +224,15 @@ pub(in crate::plan) fn differences(
     read_back: bool,
 ) -> Option<Vec<Difference>> {
     let definition = found.definition.as_deref()?;
-    let read = |object: Value| Attributes::of(&object, RULES, Consequence::ReplicasReplaced);
+    let read = |mut object: Value| {
+        spelling::normalise(&mut object);
+        Attributes::of(&object, RULES, Consequence::ReplicasReplaced)
+    };
     let names = Names {
         project,
         networks: &observed.networks,
     };
-    let mut old = read(report::existing(names, observed, found, definition));
+    let mut old = read(report::existing(names, observed, found, definition, planned));
     let mut new = read(report::wanted(names, planned, definition));
     let set: Vec<String> = report::unreported(found.labels.get(labels::DEFINITION))["set"]
         .as_array()

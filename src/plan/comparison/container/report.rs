@@ -24,22 +24,39 @@ pub(super) fn existing(
     observed: &Observation,
     found: &ObservedContainer,
     definition: &ContainerDefinition,
+    planned: &ContainerPlan,
 ) -> Value {
     let mut config = definition.config.clone();
     let short_id: String = found.id.chars().take(12).collect();
     config.hostname = config.hostname.filter(|name| *name != short_id);
     let mut host_config = definition.host_config.clone();
-    for mode in [
-        &mut host_config.network_mode,
-        &mut host_config.pid_mode,
-        &mut host_config.ipc_mode,
+    let wanted = planned.body.host_config.clone().unwrap_or_default();
+    let hash = planned
+        .body
+        .labels
+        .as_ref()
+        .and_then(|own| own.get(labels::CONFIG_HASH));
+    let is_called = |id: &str, name: &str| match observed.containers.iter().find(|other| other.name == name) {
+        Some(other) => other.id == id || name == id,
+        // The ids of containers outside the project are unknown.
+        None => found.labels.get(labels::CONFIG_HASH) == hash,
+    };
+    for (mode, wanted) in [
+        (&mut host_config.network_mode, &wanted.network_mode),
+        (&mut host_config.pid_mode, &wanted.pid_mode),
+        (&mut host_config.ipc_mode, &wanted.ipc_mode),
     ] {
-        *mode = mode.take().map(|mode| match mode.strip_prefix("container:") {
-            Some(id) => shared_with(observed, id, "container:"),
-            None => mode,
+        // An engine reports the id of a container that the file names.
+        let name = wanted.as_deref().and_then(|mode| mode.strip_prefix("container:"));
+        *mode = mode.take().map(|mode| match (mode.strip_prefix("container:"), name) {
+            (Some(id), Some(name)) if is_called(id, name) => format!("container:{name}"),
+            (Some(id), _) => shared_with(observed, id, "container:"),
+            (None, _) => mode,
         });
     }
-    for from in host_config.volumes_from.iter_mut().flatten() {
+    let by_name = wanted.volumes_from.unwrap_or_default();
+    let sources = host_config.volumes_from.iter_mut().flatten();
+    for from in sources.filter(|from| !by_name.contains(from)) {
         let (id, mode) = from.split_once(':').unwrap_or((from, ""));
         let source = shared_with(observed, id, "");
         *from = if mode.is_empty() {
