@@ -94,6 +94,24 @@ fn read_only_containers_cannot_get_secrets() {
 }
 
 #[test]
+fn ipv6_without_subnet_has_a_note_on_an_older_cluster() {
+    let project = project("services: {web: {image: web}}\nnetworks: {default: {enable_ipv6: true}}");
+    let has_note = |version| {
+        notes(&up(&project, &cluster_of(&[version])))
+            .concat()
+            .contains("`enable_ipv6`")
+    };
+    assert!(has_note("26.1.5") && !has_note("27.0.0"));
+}
+
+#[test]
+fn link_local_addresses_are_refused_in_a_cluster() {
+    let text = "services: {web: {image: web, networks: {default: {link_local_ips: [169.254.1.1]}}}}";
+    assert!(errors(text, &cluster(1))[0].contains("cannot have `link_local_ips` in `default`"));
+    up(&project(text), &one_engine());
+}
+
+#[test]
 fn managers_must_know_attributes_of_swarm_services() {
     let constraints = "[node.hostname != lab-1, node.hostname != lab-3]";
     let deploy = format!("image: web\n    deploy: {{placement: {{constraints: {constraints}}}}}");

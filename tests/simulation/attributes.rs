@@ -167,7 +167,7 @@ pub const CASES: &[Case] = &[
     case("services.*.networks.*.interface_name", "networks: {front: {interface_name: a}}", "networks: {front: {interface_name: b}}", "networks.front.interface_name", CONTAINERS),
     case("services.*.networks.*.ipv4_address", "networks: {front: {ipv4_address: 10.9.0.5}}", "networks: {front: {ipv4_address: 10.9.0.6}}", "networks.front.ipv4_address", CONTAINERS),
     case("services.*.networks.*.ipv6_address", "networks: {front: {ipv6_address: 'fd00::5'}}", "networks: {front: {ipv6_address: 'fd00::6'}}", "networks.front.ipv6_address", CONTAINERS),
-    case("services.*.networks.*.link_local_ips", "networks: {front: {link_local_ips: [169.254.1.1]}}", "networks: {front: {link_local_ips: [169.254.1.2]}}", "networks.front.link_local_ips", CONTAINERS),
+    case("services.*.networks.*.link_local_ips", "networks: {front: {link_local_ips: [169.254.1.1]}}", "networks: {front: {link_local_ips: [169.254.1.2]}}", "networks.front.link_local_ips", &[Runtime::OneEngine]),
     case("services.*.networks.*.mac_address", "networks: {front: {mac_address: '02:42:ac:11:00:05'}}", "networks: {front: {mac_address: '02:42:ac:11:00:06'}}", "networks.front.mac_address", CONTAINERS),
     case("services.*.networks.*.priority", "networks: {front: {priority: 1}, back: {}}", "networks: {front: {}, back: {priority: 1}}", "networks.priority", CONTAINERS),
     case("services.*.oom_kill_disable", "", "oom_kill_disable: true", "", CONTAINERS),

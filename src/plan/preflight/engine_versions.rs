@@ -20,11 +20,11 @@ use hoist_engine::observation::{Cluster, ObservedNode};
 
 pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
     let mut errors = Vec::new();
-    // The managers of a cluster create its networks, and `networks` checks these.
-    let of_networks = match builder.situation.observed.cluster {
-        Some(_) => &[][..],
-        None => NETWORK_ATTRIBUTES,
-    };
+    // `networks` refuses the attributes that no network of a cluster can have.
+    let in_cluster = builder.situation.observed.cluster.is_some();
+    let of_networks = NETWORK_ATTRIBUTES
+        .iter()
+        .filter(|attribute| !in_cluster || attribute.services.is_some());
     for attribute in SERVICE_ATTRIBUTES.iter().chain(of_networks) {
         let since = match as_containers {
             true => attribute.containers,

@@ -71,6 +71,9 @@ pub enum PreflightError {
     /// The cluster drops the attribute.
     #[error("network `{key}`: a cluster ignores `aux_addresses`, and may assign them to replicas")]
     AuxiliaryAddresses { key: String },
+    /// The addresses that the cluster assigns replace all others.
+    #[error("service `{service}` cannot have `link_local_ips` in `{key}`, which is a network of the cluster")]
+    LinkLocalAddresses { service: String, key: String },
     /// The network exists, but not where the service needs it.
     #[error("service `{service}` cannot use the network `{name}`, which exists only on {}", hosts.join(", "))]
     LocalNetwork {
@@ -114,6 +117,9 @@ impl PreflightError {
             PreflightError::HostnameTooLong { service, .. } => format!("services.{service}.hostname"),
             PreflightError::NetworkDriver { key, .. } => format!("networks.{key}.driver"),
             PreflightError::AuxiliaryAddresses { key } => format!("networks.{key}.ipam.config"),
+            PreflightError::LinkLocalAddresses { service, key } => {
+                format!("services.{service}.networks.{key}.link_local_ips")
+            }
             PreflightError::ClusterNeedsIpv4 { key } => format!("networks.{key}.enable_ipv4"),
             PreflightError::LocalNetwork { service, key, .. } => format!("services.{service}.networks.{key}"),
             PreflightError::PortPublished { service, index, .. } => format!("services.{service}.ports.{index}"),
@@ -150,6 +156,7 @@ impl PreflightError {
             PreflightError::HostnameTooLong { .. } => "use a shorter name".into(),
             PreflightError::NetworkDriver { .. } => "remove `driver` to use an overlay network".into(),
             PreflightError::AuxiliaryAddresses { .. } => "remove them, and set an `ip_range` without them".into(),
+            PreflightError::LinkLocalAddresses { .. } => "remove them, or use `ipv4_address`".into(),
             PreflightError::ClusterNeedsIpv4 { .. } => "remove `enable_ipv4`".into(),
             PreflightError::LocalNetwork { name, .. } => {
                 format!("remove it there with `docker network rm {name}`, or use a network with another `name`")

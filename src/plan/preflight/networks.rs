@@ -17,14 +17,20 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
         return Vec::new();
     };
     let mut errors = Vec::new();
-    for key in service.networks.keys() {
+    for (key, attachment) in &service.networks {
         let Some(network) = builder.project.networks.get(key) else {
             continue;
         };
-        let is_overlay = matches!(network.driver.as_deref(), None | Some("overlay" | "bridge"));
+        let is_overlay = !network.external && matches!(network.driver.as_deref(), None | Some("overlay" | "bridge"));
         if is_overlay && network.ipam.iter().any(|pool| !pool.aux_addresses.is_empty()) {
             let ignored = PreflightError::AuxiliaryAddresses { key: key.clone() };
             errors.extend(super::warn(builder, service, ignored));
+        }
+        if is_overlay && !attachment.link_local_ips.is_empty() {
+            errors.push(PreflightError::LinkLocalAddresses {
+                service: service.name.clone(),
+                key: key.clone(),
+            });
         }
         let same_name = observed.networks.iter().filter(|found| found.name == network.name);
         let existing: Vec<&ObservedNetwork> = same_name.collect();

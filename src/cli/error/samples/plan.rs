@@ -145,6 +145,10 @@ pub fn preflight() -> Vec<Sample> {
             driver: "macvlan".into()
         },
         AuxiliaryAddresses { key: "front".into() },
+        LinkLocalAddresses {
+            service: "web".into(),
+            key: "front".into()
+        },
         ClusterNeedsIpv4 { key: "front".into() },
         LocalNetwork {
             service: "web".into(),

@@ -303,7 +303,7 @@ pub const NETWORK_ATTRIBUTES: &[NewerAttribute] = &[
                 .collect()
         },
         containers: api(46, Release(27, 0, 0), "27.0"),
-        services: None,
+        services: api(46, Release(27, 0, 0), "27.0"),
         // The engine's `default-address-pools` may have IPv6 subnets.
         consequence: Consequence::Warned,
         otherwise: "create the network only if their `default-address-pools` have an IPv6 subnet",
