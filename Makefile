@@ -12,7 +12,7 @@ SECONDS ?= 600
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-host-updates test-killed-upgrades demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
+.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-host-updates test-killed-upgrades test-all-attributes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -111,6 +111,11 @@ test-killed-upgrades: ## kill commands that change services, 28 times per round 
 	@setup/packages
 	@setup/engine
 	@ROUNDS=$${ROUNDS:-10} setup/run-tests killed-upgrades
+
+test-all-attributes: ## deploy and change all attributes on the engines of Debian 12, 13 and unstable
+	@setup/packages
+	@setup/engine
+	@setup/run-tests all-attributes
 
 fuzz: ## fuzz the loader, import and the .env parser, each for SECONDS (make fuzz SECONDS=600)
 	@setup/packages fuzz

@@ -137,7 +137,7 @@ fn side(template: &str, after: bool) -> String {
 }
 
 /// Returns the attributes that differ, according to the plan.
-fn shown(project: &Project) -> BTreeSet<String> {
+pub fn shown(project: &Project) -> BTreeSet<String> {
     let plan = project.hoist_json(&["plan", "--format", "json"]);
     let of = |list: &str| plan[list].as_array().unwrap().clone();
     let objects = of("steps").into_iter().chain(of("notes"));

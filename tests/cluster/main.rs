@@ -5,7 +5,11 @@
 
 #![expect(clippy::print_stdout, reason = "the tests print the times that they measure")]
 
+mod all_attributes;
 mod anonymous_volumes;
+#[expect(dead_code, reason = "only `tests/simulation` checks that the table is complete")]
+#[path = "../simulation/attributes.rs"]
+mod attributes;
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
 mod bind_mounts;
