@@ -44,6 +44,7 @@ async fn stopped_container_is_replaced_while_its_host_removes_the_network() {
                 "container 1 is not connected to the network 2",
             ),
             ("POST /containers/*/start", "network shop_default not found"),
+            ("POST /containers/*/start", "attaching to network failed"),
         ] {
             let message = message.to_owned();
             state.answer_instead("lab-1", call, 1, Err(Refusal { status: 500, message }));

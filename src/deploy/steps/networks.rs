@@ -87,7 +87,11 @@ async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> 
 /// after the removal of the container that it replaces.
 pub(super) async fn start_container(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), EngineError> {
     let in_cluster = deployment.engines.manager.is_some();
-    let lacks_network = |error: &EngineError| in_cluster && says(error, "network ") && says(error, " not found");
+    let lacks_network = |error: &EngineError| {
+        let is_gone = says(error, "network ") && says(error, " not found");
+        // Docker 20.10 says this instead, after 20 seconds.
+        in_cluster && (is_gone || says(error, "attaching to network failed"))
+    };
     retry(COPY_REMOVED, lacks_network, || engine.start_container(id)).await
 }
 
