@@ -83,7 +83,7 @@ pub struct Reason {
 }
 
 /// Removes the differences that remain because engines ignore an attribute of the file.
-pub(in crate::plan) fn without_ignored(differences: &mut Vec<Difference>, ignored: &[&str]) {
+pub(in crate::plan) fn without_ignored(differences: &mut Vec<Difference>, ignored: &[String]) {
     let is_unset = |difference: &Difference| matches!(difference.values, Values::Changed { old: None, .. });
     let is_ignored = |path: &str| ignored.iter().any(|attribute| path.contains(attribute));
     differences.retain(|difference| !(is_unset(difference) && is_ignored(&difference.path)));

@@ -110,3 +110,10 @@ fn secret_values_are_not_shown() {
     );
     assert_eq!(found, ["environment.DB_PASSWORD: changed"]);
 }
+
+#[test]
+fn ignored_attribute_differs_if_the_engine_has_another_value() {
+    let mut found = differences(&json!({"Grace": 1}), &json!({"Grace": 2, "Command": ["a"]}));
+    super::without_ignored(&mut found, &["command", "stop_grace_period"].map(String::from));
+    assert_eq!(Reason::from(found).text, "stop_grace_period: 1s → 2s");
+}

@@ -15,7 +15,7 @@ use self::attributes::{Consequence, NETWORK_ATTRIBUTES, NewerAttribute, Release,
 use super::PreflightError;
 use crate::plan::placement;
 use crate::plan::plan_builder::PlanBuilder;
-use hoist_compose::model::Service;
+use hoist_compose::model::{MountKind, Recursive, Service};
 use hoist_engine::observation::{Cluster, ObservedNode};
 
 pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
@@ -67,7 +67,7 @@ pub(in crate::plan) fn ignored_attributes(
     builder: &PlanBuilder<'_>,
     service: &Service,
     as_containers: bool,
-) -> Vec<&'static str> {
+) -> Vec<String> {
     let tuning = SERVICE_ATTRIBUTES
         .iter()
         .filter(|attribute| attribute.consequence == Consequence::Warned);
@@ -80,7 +80,21 @@ pub(in crate::plan) fn ignored_attributes(
         let is_used = || !(attribute.uses)(builder.project, service).is_empty();
         since.is_some_and(|since| is_used() && !older_hosts(builder, service, as_containers, &since).is_empty())
     };
-    tuning.filter(is_ignored).map(NewerAttribute::short_name).collect()
+    let names = tuning
+        .filter(is_ignored)
+        .map(|attribute| attribute.short_name().to_owned());
+    // Older engines have no field for `writable`, because they always behave that way.
+    let writable = service.mounts.iter().filter(|mount| {
+        matches!(
+            mount.kind,
+            MountKind::Bind {
+                recursive: Some(Recursive::Writable),
+                ..
+            }
+        ) && !older_hosts(builder, service, as_containers, &attributes::RECURSIVE_READ_ONLY).is_empty()
+    });
+    let writable = writable.map(|mount| format!("volumes[{}].bind.recursive", mount.target));
+    names.chain(writable).collect()
 }
 
 fn is_manager(cluster: &Cluster, host: &str) -> bool {

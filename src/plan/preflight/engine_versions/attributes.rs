@@ -93,6 +93,13 @@ const fn api(minor: u32, docker: Release, source: &'static str) -> Option<Since>
     })
 }
 
+/// The first version that can make the mounts below the source of a bind mount read-only.
+pub(super) const RECURSIVE_READ_ONLY: Since = Since {
+    api: (1, 44),
+    docker: Release(25, 0, 0),
+    source: "v1.44 API changes",
+};
+
 /// The attributes of services.
 pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
     NewerAttribute {
@@ -118,7 +125,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
                 matches!(kind, MountKind::Bind { recursive: found, .. } if *found == recursive)
             })
         },
-        containers: api(44, Release(25, 0, 0), "v1.44 API changes"),
+        containers: Some(RECURSIVE_READ_ONLY),
         services: None,
         consequence: Consequence::Refused,
         otherwise: "leave mounts below the source writable",

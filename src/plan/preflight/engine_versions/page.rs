@@ -20,8 +20,8 @@ version of each engine that must know them:
 `up` checks new hosts after it has created them, before it changes services.
 
 `fails` means that the command reports an error, because the program may rely on the attribute. With
-`warns`, the plan has a note. `–` means that every supported engine knows the attribute, or that this
-kind of service does not have it.
+`warns`, the plan has a note, or with `--strict` an error. `–` means that every supported engine
+knows the attribute, or that this kind of service does not have it.
 
 | attribute | values | containers | Swarm services | on an older engine | older engines | source |
 |---|---|---|---|---|---|---|
