@@ -68,8 +68,9 @@ fn test_engine(tag: &str) {
 /// Deploys the first values, then the second ones. Returns what is wrong.
 fn test_runtime(project: &Project, host: &LocalHost, base: &Value, runtime: Runtime) -> Vec<String> {
     project.write(".env", "KEY=one\nOTHER=two\n");
+    let version = host.docker(&["version", "--format", "{{.Server.Version}}"]);
     let all = CASES.iter().filter(|case| case.runtimes.contains(&runtime));
-    let (excluded, possible): (Vec<&Case>, Vec<_>) = all.partition(|case| values::is_excluded(case, runtime));
+    let (excluded, possible): (Vec<&Case>, Vec<_>) = all.partition(|case| values::is_excluded(case, runtime, &version));
     let (too_new, cases): (Vec<&Case>, Vec<_>) =
         (possible.into_iter()).partition(|case| needs_newer_engine(project, base, case, runtime));
     let files = Files::new(base, &cases, runtime);
@@ -100,8 +101,7 @@ fn test_runtime(project: &Project, host: &LocalHost, base: &Value, runtime: Runt
     }
     project.hoist(&["down", "--volumes"]);
     println!(
-        "Docker {}, {runtime:?}: {} attributes changed, {} excluded, {} need a newer engine",
-        host.docker(&["version", "--format", "{{.Server.Version}}"]),
+        "Docker {version}, {runtime:?}: {} attributes changed, {} excluded, {} need a newer engine",
         cases.len(),
         excluded.len(),
         too_new.len()

@@ -87,7 +87,7 @@ fn compose(case: &Case, lines: &str, runtime: Runtime) -> String {
 }
 
 /// Returns the attributes that differ, according to the plan.
-fn shown(plan: &Plan) -> BTreeSet<String> {
+pub fn shown(plan: &Plan) -> BTreeSet<String> {
     let of_steps = plan.steps.iter().flat_map(|step| &step.reason.differences);
     let of_notes = plan.notes.iter().flat_map(|note| &note.differences);
     of_steps

@@ -4,6 +4,7 @@ mod attributes;
 mod changes;
 mod cluster_networks;
 mod deploy;
+mod differences;
 mod handover;
 mod read_back;
 

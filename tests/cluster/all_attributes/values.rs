@@ -78,8 +78,12 @@ fn is_one_of(case: &Case, names: &str) -> bool {
     names.split(' ').any(|name| path.starts_with(name))
 }
 
-/// Returns whether the attribute is not deployed.
-pub fn is_excluded(case: &Case, runtime: Runtime) -> bool {
+/// Returns whether the attribute is not deployed to an engine of this version.
+pub fn is_excluded(case: &Case, runtime: Runtime, version: &str) -> bool {
+    // Docker 20.10 asks for all capabilities, also those that a local host may lack.
+    if version.starts_with("20.") && case.attribute.ends_with("privileged") {
+        return true;
+    }
     let mut all = EXCLUDED.iter();
     all.any(|(names, runtimes, _)| runtimes.contains(&runtime) && is_one_of(case, names))
 }
