@@ -84,7 +84,7 @@ impl CliError {
                 | DeployError::NoRecovery(NoRecovery::NoState { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::NoSuchVolume { .. } | VolumeMoveError::NoSuchHost { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::Taken { .. } | VolumeMoveError::Several { .. }) => 15,
-                DeployError::VolumeMove(VolumeMoveError::Differs { .. }) => 36,
+                DeployError::VolumeMove(VolumeMoveError::Differs { .. }) | DeployError::NotApplied { .. } => 36,
                 DeployError::Plan(errors) if errors.first().is_some_and(|first| first.error.is_port_in_use()) => 33,
                 DeployError::VolumeMove(_)
                 | DeployError::Plan(_)
@@ -224,6 +224,9 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::HostsHoldData { .. } => {
             "save the data that you need, then use `--force` to remove the hosts with their data".into()
         }
+        DeployError::NotApplied { .. } => {
+            "the services run without these values; remove them from the file, or use hosts that support them".into()
+        }
         DeployError::NoGroups { .. } => "add hosts under `x-hosts`".into(),
         DeployError::WholePool { .. } => "run `hoist hosts down` to remove the whole pool".into(),
         DeployError::VolumeMove(error) => return error.hint(),
@@ -332,6 +335,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } => 32,
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } => 34,
+        StepError::NetworkKept { .. } | StepError::NetworkNotAllocated { .. } => 36,
         StepError::NoHost { .. } | StepError::NoAddress { .. } => 38,
         StepError::TimedOut { .. } => 39,
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,

@@ -276,6 +276,8 @@ pub struct NetworkPlan {
     /// The engine to create it on. `None`: a network of the whole cluster.
     pub host: Option<String>,
     pub request: models::NetworkCreateRequest,
+    /// The id of the network with this name that an earlier step removes.
+    pub replaces: Option<String>,
 }
 
 /// A volume to create on one host.
@@ -365,7 +367,7 @@ pub struct ContainerPlan {
     /// Networks after the first. The container joins them before it starts.
     pub networks: Vec<(String, models::EndpointSettings)>,
     /// Configs and secrets. They are copied into the container before it starts.
-    pub files: Vec<hoist_compose::model::FileReference>,
+    pub files: Vec<(ObjectKind, hoist_compose::model::FileReference)>,
     pub must_be: Readiness,
     /// Start this container and wait until it is healthy before the old one stops.
     pub starts_first: bool,

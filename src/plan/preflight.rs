@@ -7,6 +7,7 @@
 pub mod engine_versions;
 mod error;
 pub mod external;
+mod files;
 pub mod hosts;
 mod names;
 mod networks;
@@ -46,6 +47,7 @@ pub(in crate::plan) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service
         }
         let mut found: Vec<PlanError> = external::check(builder, service, as_containers);
         let others = [
+            files::check(service, as_containers),
             names::check(builder, service, as_containers),
             networks::check(builder, service, as_containers),
             placeholders::check(builder, service, as_containers),
@@ -74,6 +76,15 @@ fn note(builder: &mut PlanBuilder<'_>, service: &Service, message: String, path:
     if !builder.plan.unchanged.contains(&service.name) {
         builder.note(message, Some(path));
     }
+}
+
+/// Adds a note about an attribute that engines ignore. With `--strict`, returns the error instead.
+fn warn(builder: &mut PlanBuilder<'_>, service: &Service, error: PreflightError) -> Option<PreflightError> {
+    if builder.intent.is_strict() {
+        return Some(error);
+    }
+    note(builder, service, error.to_string(), error.path());
+    None
 }
 
 /// Returns whether a Swarm service runs and keeps its definition, whatever the file says.

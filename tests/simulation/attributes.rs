@@ -1,6 +1,15 @@
 //! Two values for each attribute of the Compose file, and what the plan says if only it changes.
 
-use crate::changes::Runtime;
+/// Where and how the service runs whose attribute changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Runtime {
+    /// As a Swarm service.
+    Service,
+    /// As a container on a host of a cluster.
+    Container,
+    /// As a container on a single engine.
+    OneEngine,
+}
 
 /// One attribute with two values.
 #[derive(Debug, Clone, Copy)]
@@ -14,6 +23,14 @@ pub struct Case {
     pub shown: &'static str,
     /// The runtimes whose objects contain the attribute.
     pub runtimes: &'static [Runtime],
+}
+
+impl Case {
+    /// Returns the paths that the plan shows.
+    pub fn shown_paths(&self) -> impl Iterator<Item = &'static str> {
+        let own = self.attribute.splitn(3, '.').nth(2).unwrap_or_default();
+        if self.shown.is_empty() { own } else { self.shown }.split(' ')
+    }
 }
 
 const BOTH: &[Runtime] = &[Runtime::Service, Runtime::Container, Runtime::OneEngine];
@@ -150,7 +167,7 @@ pub const CASES: &[Case] = &[
     case("services.*.networks.*.interface_name", "networks: {front: {interface_name: a}}", "networks: {front: {interface_name: b}}", "networks.front.interface_name", CONTAINERS),
     case("services.*.networks.*.ipv4_address", "networks: {front: {ipv4_address: 10.9.0.5}}", "networks: {front: {ipv4_address: 10.9.0.6}}", "networks.front.ipv4_address", CONTAINERS),
     case("services.*.networks.*.ipv6_address", "networks: {front: {ipv6_address: 'fd00::5'}}", "networks: {front: {ipv6_address: 'fd00::6'}}", "networks.front.ipv6_address", CONTAINERS),
-    case("services.*.networks.*.link_local_ips", "networks: {front: {link_local_ips: [169.254.1.1]}}", "networks: {front: {link_local_ips: [169.254.1.2]}}", "networks.front.link_local_ips", CONTAINERS),
+    case("services.*.networks.*.link_local_ips", "networks: {front: {link_local_ips: [169.254.1.1]}}", "networks: {front: {link_local_ips: [169.254.1.2]}}", "networks.front.link_local_ips", &[Runtime::OneEngine]),
     case("services.*.networks.*.mac_address", "networks: {front: {mac_address: '02:42:ac:11:00:05'}}", "networks: {front: {mac_address: '02:42:ac:11:00:06'}}", "networks.front.mac_address", CONTAINERS),
     case("services.*.networks.*.priority", "networks: {front: {priority: 1}, back: {}}", "networks: {front: {}, back: {priority: 1}}", "networks.priority", CONTAINERS),
     case("services.*.oom_kill_disable", "", "oom_kill_disable: true", "", CONTAINERS),
@@ -225,7 +242,7 @@ pub const CASES: &[Case] = &[
     case("networks.*.ipam.config[].subnet", "ipam: {config: [{subnet: 10.9.0.0/24}]}", "ipam: {config: [{subnet: 10.9.1.0/24}]}", "ipam.config[0].subnet", BOTH),
     case("networks.*.ipam.config[].gateway", "ipam: {config: [{subnet: 10.9.0.0/24, gateway: 10.9.0.3}]}", "ipam: {config: [{subnet: 10.9.0.0/24, gateway: 10.9.0.4}]}", "ipam.config[0].gateway", BOTH),
     case("networks.*.ipam.config[].ip_range", "ipam: {config: [{subnet: 10.9.0.0/24, ip_range: 10.9.0.64/28}]}", "ipam: {config: [{subnet: 10.9.0.0/24, ip_range: 10.9.0.128/28}]}", "ipam.config[0].ip_range", BOTH),
-    case("networks.*.ipam.config[].aux_addresses.*", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.7}}]}", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.8}}]}", "ipam.config[0].aux_addresses.a", BOTH),
+    case("networks.*.ipam.config[].aux_addresses.*", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.7}}]}", "ipam: {config: [{subnet: 10.9.0.0/24, aux_addresses: {a: 10.9.0.8}}]}", "ipam.config[0].aux_addresses.a", &[Runtime::OneEngine]),
     case("networks.*.internal", "", "internal: true", "", BOTH),
     case("networks.*.attachable", "", "attachable: true", "", &[Runtime::OneEngine]),
     case("networks.*.labels.*", "labels: {a: '1'}", "labels: {a: '2'}", "labels.a", BOTH),

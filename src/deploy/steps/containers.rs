@@ -4,11 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-use super::{carried_volumes, endpoints, hooks};
+use super::{carried_volumes, endpoints, hooks, networks};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ServiceProgress};
-use crate::plan::{ContainerPlan, ContainerReplacement, ObjectKind, Readiness};
+use crate::plan::{ContainerPlan, ContainerReplacement, Readiness};
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -289,10 +289,8 @@ fn files(deployment: &Deployment, planned: &ContainerPlan) -> Vec<UploadedFile> 
     planned
         .files
         .iter()
-        .filter_map(|reference| {
-            let content = contents
-                .get(ObjectKind::Config, &reference.source)
-                .or_else(|| contents.get(ObjectKind::Secret, &reference.source))?;
+        .filter_map(|(kind, reference)| {
+            let content = contents.get(*kind, &reference.source)?;
             Some(UploadedFile {
                 path: reference.target.trim_start_matches('/').to_owned(),
                 content: content.to_vec(),
@@ -403,8 +401,7 @@ async fn start_and_wait(
     must_be: Readiness,
 ) -> Result<(), StepError> {
     let before = engine.inspect_container(id).await?;
-    engine
-        .start_container(id)
+    networks::start_container(deployment, engine, id)
         .await
         .map_err(|error| start_failure(deployment, engine, service, error))?;
     if before.state.as_ref().and_then(|state| state.running) != Some(true) {

@@ -37,6 +37,13 @@ pub enum PreflightError {
         kind: &'static str,
         name: String,
     },
+    /// Engines do not copy files into a container with a read-only root file system.
+    #[error("service `{service}` runs as containers, which cannot get `{attribute}` together with `read_only`")]
+    ReadOnlyContainers {
+        service: String,
+        /// `configs` or `secrets`.
+        attribute: &'static str,
+    },
     /// The name of the service in the cluster is invalid.
     #[error("the cluster does not accept the service name `{name}`: {reason}")]
     ServiceName {
@@ -61,6 +68,12 @@ pub enum PreflightError {
     /// Networks of a cluster always have IPv4 addresses.
     #[error("network `{key}`: `enable_ipv4: false` is not possible in a cluster")]
     ClusterNeedsIpv4 { key: String },
+    /// The cluster drops the attribute.
+    #[error("network `{key}`: a cluster ignores `aux_addresses`, and may assign them to replicas")]
+    AuxiliaryAddresses { key: String },
+    /// The addresses that the cluster assigns replace all others.
+    #[error("service `{service}` cannot have `link_local_ips` in `{key}`, which is a network of the cluster")]
+    LinkLocalAddresses { service: String, key: String },
     /// The network exists, but not where the service needs it.
     #[error("service `{service}` cannot use the network `{name}`, which exists only on {}", hosts.join(", "))]
     LocalNetwork {
@@ -164,12 +177,17 @@ impl PreflightError {
             | PreflightError::PortInUse { path, .. } => path.clone(),
             PreflightError::VolumeMissing { key, .. } => format!("volumes.{key}"),
             PreflightError::ObjectForContainers { service, kind, .. } => format!("services.{service}.{kind}s"),
+            PreflightError::ReadOnlyContainers { service, .. } => format!("services.{service}.read_only"),
             PreflightError::ServiceName { service, .. } | PreflightError::PartnerElsewhere { service, .. } => {
                 format!("services.{service}")
             }
             PreflightError::NetworkName { key, .. } => format!("networks.{key}.name"),
             PreflightError::HostnameTooLong { service, .. } => format!("services.{service}.hostname"),
             PreflightError::NetworkDriver { key, .. } => format!("networks.{key}.driver"),
+            PreflightError::AuxiliaryAddresses { key } => format!("networks.{key}.ipam.config"),
+            PreflightError::LinkLocalAddresses { service, key } => {
+                format!("services.{service}.networks.{key}.link_local_ips")
+            }
             PreflightError::ClusterNeedsIpv4 { key } => format!("networks.{key}.enable_ipv4"),
             PreflightError::LocalNetwork { service, key, .. } => format!("services.{service}.networks.{key}"),
             PreflightError::PortPublished { service, index, .. } => format!("services.{service}.ports.{index}"),
@@ -203,12 +221,17 @@ impl PreflightError {
             PreflightError::ObjectForContainers { kind, .. } => {
                 format!("define the {kind} with `file` or `environment` instead of `external`")
             }
+            PreflightError::ReadOnlyContainers { attribute, .. } => {
+                format!("remove `read_only`, or mount the files with `volumes` instead of `{attribute}`")
+            }
             PreflightError::ServiceName { .. } => {
                 "rename the service, or set `x-runtime: container` to run it as containers".into()
             }
             PreflightError::NetworkName { .. } => "set another `name` for the network".into(),
             PreflightError::HostnameTooLong { .. } => "use a shorter name".into(),
             PreflightError::NetworkDriver { .. } => "remove `driver` to use an overlay network".into(),
+            PreflightError::AuxiliaryAddresses { .. } => "remove them, and set an `ip_range` without them".into(),
+            PreflightError::LinkLocalAddresses { .. } => "remove them, or use `ipv4_address`".into(),
             PreflightError::ClusterNeedsIpv4 { .. } => "remove `enable_ipv4`".into(),
             PreflightError::LocalNetwork { name, .. } => {
                 format!("remove it there with `docker network rm {name}`, or use a network with another `name`")

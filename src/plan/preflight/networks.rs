@@ -11,16 +11,27 @@ const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
 /// Drivers whose networks exist on one host only. Hoist replaces `bridge` by `overlay`.
 const LOCAL_DRIVERS: [&str; 5] = ["macvlan", "ipvlan", "host", "none", "null"];
 
-pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
+pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
     let observed = builder.situation.observed;
     let Some(cluster) = &observed.cluster else {
         return Vec::new();
     };
     let mut errors = Vec::new();
-    for key in service.networks.keys() {
+    for (key, attachment) in &service.networks {
         let Some(network) = builder.project.networks.get(key) else {
             continue;
         };
+        let is_overlay = !network.external && matches!(network.driver.as_deref(), None | Some("overlay" | "bridge"));
+        if is_overlay && network.ipam.iter().any(|pool| !pool.aux_addresses.is_empty()) {
+            let ignored = PreflightError::AuxiliaryAddresses { key: key.clone() };
+            errors.extend(super::warn(builder, service, ignored));
+        }
+        if is_overlay && !attachment.link_local_ips.is_empty() {
+            errors.push(PreflightError::LinkLocalAddresses {
+                service: service.name.clone(),
+                key: key.clone(),
+            });
+        }
         let same_name = observed.networks.iter().filter(|found| found.name == network.name);
         let existing: Vec<&ObservedNetwork> = same_name.collect();
         if existing.is_empty() {

@@ -122,6 +122,10 @@ pub fn preflight() -> Vec<Sample> {
             kind: "secret",
             name: "token".into()
         },
+        ReadOnlyContainers {
+            service: "web".into(),
+            attribute: "secrets"
+        },
         ServiceName {
             service: "web.1".into(),
             name: "shop_web.1".into(),
@@ -139,6 +143,11 @@ pub fn preflight() -> Vec<Sample> {
         NetworkDriver {
             key: "front".into(),
             driver: "macvlan".into()
+        },
+        AuxiliaryAddresses { key: "front".into() },
+        LinkLocalAddresses {
+            service: "web".into(),
+            key: "front".into()
         },
         ClusterNeedsIpv4 { key: "front".into() },
         LocalNetwork {
