@@ -249,7 +249,7 @@ fn hosts_are_replaced_only_on_request(project: &Project) {
     project.compose(&compose(2, other));
     let before = project.hosts();
     let planned = project.hoist(&["plan"]);
-    let difference = format!("lab-2 (image hoist-test-host -> {other})");
+    let difference = format!("image: hoist-test-host → {other}");
     assert!(planned.contains(&difference), "{planned}");
     assert!(!planned.contains("~ lab-2"), "{planned}");
     assert!(project.hoist(&["plan", "--replace-hosts"]).contains("~ lab-2"));

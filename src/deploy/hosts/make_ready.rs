@@ -7,7 +7,7 @@ use super::connect::{Connected, HostContext};
 use super::decommission::{Removal, decommission, settle_managers};
 use super::drain_host;
 use super::pool::{Pool, Survey, machines, survey, without_hosts};
-use super::{resources, update_hosts};
+use super::{resources, serving, update_hosts};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
@@ -191,7 +191,7 @@ async fn remove_surplus(
 }
 
 /// Replaces hosts whose creation settings differ from the Compose file, one at a time. Each host is
-/// drained, removed, created again and back in the cluster before the next one starts.
+/// drained, removed, created again and serving before the next one starts.
 ///
 /// Stops at the first failure, so that the pool does not lose a second host to the same cause.
 async fn replace_hosts(work: &HostContext<'_>, survey: &Survey, pool: &mut Pool) -> Result<(), DeployError> {
@@ -242,6 +242,9 @@ async fn replace_hosts(work: &HostContext<'_>, survey: &Survey, pool: &mut Pool)
         pool.changed += 1;
         if !complete {
             break;
+        }
+        if let Some(node) = ObservedNode::of_host(&pool.nodes, &host.name) {
+            serving::restore(node, &pool.engines, work.operator).await?;
         }
     }
     Ok(())

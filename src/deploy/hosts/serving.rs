@@ -9,14 +9,16 @@ use futures_util::future::join_all;
 use tokio::net::TcpStream;
 
 use crate::deploy::error::DeployError;
-use crate::deploy::event::Event;
+use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
 use crate::plan::placement;
+use crate::plan::resources::images;
 use crate::plan::swarm::replicas;
 use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::transfer::transfer;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
-use hoist_engine::{Engine, EngineError};
+use hoist_engine::{Engine, EngineError, Engines, ImageName, labels};
 
 /// How long to wait for the global services of an activated host.
 const SERVES_AGAIN: Duration = Duration::from_secs(60);
@@ -126,12 +128,56 @@ pub(in crate::deploy) async fn wait(
     }
 }
 
+/// Makes the new machine of a host serve what the old one did. It gets the images that no registry
+/// has from the other hosts, for the services of all projects. Otherwise they would be lost with
+/// the last replaced host.
+///
+/// # Errors
+///
+/// The same as [`wait`], or an image cannot be copied.
+pub(in crate::deploy) async fn restore(
+    node: &ObservedNode,
+    engines: &Engines,
+    operator: &Operator,
+) -> Result<(), DeployError> {
+    let (Some(manager), Some(new)) = (&engines.manager, engines.hosts.get(node.host_name())) else {
+        return Ok(());
+    };
+    for service in manager.services(&[]).await? {
+        let Some(id) = images::image_of(&service).filter(|image| image.is_id() && may_run_on(&service, node)) else {
+            continue;
+        };
+        // A copy by id has no name, so try the name first.
+        let name = service
+            .labels
+            .get(labels::STACK_IMAGE)
+            .map(|name| ImageName::parse(name));
+        let names: Vec<ImageName> = name.into_iter().chain([id.clone()]).collect();
+        for other in engines.hosts.values().filter(|other| other.name != new.name) {
+            let found = other.images(&names).await?;
+            if let Some(name) = names
+                .iter()
+                .find(|name| found.get(*name).is_some_and(|image| image.id == id.as_str()))
+            {
+                let copied = transfer(other, std::slice::from_ref(new), name, |_, _| ()).await?;
+                copied.into_values().try_for_each(|arrived| arrived.map(drop))?;
+                break;
+            }
+        }
+    }
+    wait(node.host_name(), &node.id, manager, operator).await?;
+    operator.tell_host(node.host_name(), HostProgress::Activated);
+    Ok(())
+}
+
 /// Returns whether the service is global and its constraints allow this node.
 fn is_for(service: &ObservedService, node: &ObservedNode) -> bool {
+    service.replicas.is_none() && !replicas::is_job(&service.spec) && may_run_on(service, node)
+}
+
+fn may_run_on(service: &ObservedService, node: &ObservedNode) -> bool {
     let template = service.spec.task_template.as_ref();
     let placement = template.and_then(|template| template.placement.as_ref());
     let constraints = placement.and_then(|placement| placement.constraints.as_deref());
-    service.replicas.is_none()
-        && !replicas::is_job(&service.spec)
-        && placement::broken(constraints.unwrap_or_default(), node).is_none()
+    placement::broken(constraints.unwrap_or_default(), node).is_none()
 }
