@@ -12,7 +12,7 @@ SECONDS ?= 600
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-host-updates test-killed-upgrades test-all-attributes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
+.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-host-updates test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -116,6 +116,11 @@ test-all-attributes: ## deploy and change all attributes on the engines of Debia
 	@setup/packages
 	@setup/engine
 	@setup/run-tests all-attributes
+
+test-cloud-changes: ## change each key of x-openstack, and cloud resources by hand, on a running pool
+	@setup/packages
+	@setup/engine
+	@setup/run-tests openstack --run-ignored only
 
 fuzz: ## fuzz the loader, import and the .env parser, each for SECONDS (make fuzz SECONDS=600)
 	@setup/packages fuzz

@@ -98,7 +98,7 @@ const MORE_DRIFT: &[(&str, &str)] = &[
         "not attached to its server",
     ),
     (
-        "port set --no-fixed-ip --fixed-ip ip-address=10.20.0.254 trial-web-2",
+        "DETACH\nport set --no-fixed-ip --fixed-ip ip-address=10.20.0.254 trial-web-2",
         "address: 10.20.0.254 → ",
     ),
     ("server delete --wait trial-web-2", "+ web-2"),

@@ -30,7 +30,8 @@ use hoist_compose::model::ServerGroup;
 /// The changes of one run. The fields are in the order of execution.
 #[derive(Debug, Default)]
 pub struct CloudDifference {
-    /// Floating IPs that leave their ports. Neutron refuses to change a router that they use.
+    /// Floating IPs that leave their ports. Neutron refuses to change a router or a fixed address
+    /// that they use.
     pub detached: Vec<CloudChange>,
     pub shared: Vec<CloudChange>,
     /// New rules.
@@ -60,6 +61,17 @@ struct PlannedHost<'a> {
     group: &'a str,
     /// `None` if the host has no usable server yet.
     server: Option<&'a Server>,
+}
+
+impl PlannedHost<'_> {
+    /// Returns the address of the host in the cluster if its port no longer has it.
+    fn lost_address(&self, port: &Port) -> Option<&str> {
+        let address = self.server?.recorded(mark::ADDRESS)?;
+        port.fixed_ips
+            .iter()
+            .all(|found| found.ip_address != address)
+            .then_some(address)
+    }
 }
 
 /// The state of one comparison.
@@ -112,7 +124,8 @@ pub fn compare(
     let planned = planned_hosts(cloud_spec, there, hosts);
     for host in &planned {
         let port = comparison.port(host)?;
-        comparison.floating_ip(host, &planned, port, router_changes)?;
+        let must_detach = router_changes || port.is_some_and(|port| host.lost_address(port).is_some());
+        comparison.floating_ip(host, &planned, port, must_detach)?;
         if !hosts.replace.iter().any(|request| request.name == host.name) {
             comparison.metadata(host, port)?;
         }

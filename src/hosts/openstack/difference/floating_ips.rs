@@ -22,7 +22,7 @@ impl Comparison<'_> {
         host: &PlannedHost<'_>,
         planned: &[PlannedHost<'_>],
         port: Option<&Port>,
-        router_changes: bool,
+        must_detach: bool,
     ) -> Result<(), CloudError> {
         let (pool, there) = (&self.cloud_spec.pool, self.there);
         let from = floating_from(&self.cloud_spec.groups[host.group]);
@@ -60,7 +60,7 @@ impl Comparison<'_> {
         };
         if let Some(attached) = attached {
             // Operators attach reserved addresses themselves, because the file cannot name one.
-            if !mark::is_of_pool(attached, pool) || (Some(attached) == own && !router_changes) {
+            if !mark::is_of_pool(attached, pool) || (Some(attached) == own && !must_detach) {
                 return Ok(());
             }
             let action = CloudAction::Update {

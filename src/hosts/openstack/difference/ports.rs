@@ -44,8 +44,7 @@ impl<'a> Comparison<'a> {
             changed
                 .differences
                 .extend(secure.then(|| self.security_groups(port, &groups)).flatten());
-            let is_lost = |address: &&str| !port.fixed_ips.iter().any(|found| found.ip_address == *address);
-            if let Some(address) = recorded(mark::ADDRESS).filter(is_lost) {
+            if let Some(address) = host.lost_address(port) {
                 let old = port.ipv4_address().unwrap_or_default();
                 changed.compare("address", (old, address), "fixed_ips", json!([{"ip_address": address}]));
             }
