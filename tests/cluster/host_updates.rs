@@ -54,7 +54,7 @@ fn update_periods(project: &Project, words: &[&str]) -> Vec<UpdatePeriod> {
     let period = |host: &LocalHost| {
         let row = format!("host {} ", host.name);
         UpdatePeriod {
-            start: when(&|line| line.contains(&format!("of `{}` stop answering", host.name))),
+            start: when(&|line| line.contains(&format!("of `{}` stop", host.name))),
             end: when(&|line| line.contains(&row) && line.contains(" active")),
             address: address(host),
         }
