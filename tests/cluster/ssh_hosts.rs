@@ -75,6 +75,15 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     );
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
 
+    // Nothing listens on the new port yet, so the services are unknown, not missing.
+    project.compose(&compose(&machines, "tls, port: 2380"));
+    let plan = project.run(&["plan"]);
+    let shown = &plan.exits(35).stdout;
+    assert!(
+        shown.contains("x-pool.docker.port: 2376 → 2380") && !shown.contains("tiny"),
+        "{plan}"
+    );
+
     machines_keep_their_names(&mut project, &machines);
 
     changed_address_is_noticed(&project, &mut machines);

@@ -1,5 +1,5 @@
 //! Asks a host about its cluster over SSH, if its Docker API cannot be used: this machine has no
-//! certificate yet, or the engine's certificate lacks the host's new address.
+//! certificate yet, the engine's certificate lacks the host's new address, or the API has a new port.
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,18 +9,21 @@ use crate::bootstrap::{BootstrapError, Session};
 use crate::hosts::Host;
 use hoist_engine::observation::ObservedNode;
 
+/// Time limit for a login that only identifies a machine. Bootstrap waits longer, and reports errors.
+const LOGIN_LIMIT: Duration = Duration::from_secs(3);
+
 /// Returns the id of the host's node, empty if it has none, and the nodes that the host can list.
 /// They have only id, state, address and labels.
 ///
 /// # Errors
 ///
-/// The login fails, or the host does not answer within `timeout`.
+/// The login fails, or the host does not answer in time.
+#[tracing::instrument(name = "host", level = "debug", skip_all, fields(name = %host.name))]
 pub async fn nodes_over_ssh(
     host: &Host,
     runtime_directory: &Path,
-    timeout: Duration,
 ) -> Result<(String, Vec<ObservedNode>), BootstrapError> {
-    let session = Session::connect(host, runtime_directory, timeout, &|_| ()).await?;
+    let session = Session::connect(host, runtime_directory, LOGIN_LIMIT, &|_| ()).await?;
     let output = session.run_as_root("identifying the machine", CLUSTER_NODES).await?;
     let mut lines = output.stdout.lines();
     let own = lines.next().unwrap_or_default().to_owned();

@@ -293,7 +293,8 @@ pub async fn plan(
         };
         return preflight.check(project, &observed, plan).await;
     }
-    let survey = pool::survey(project, operator).await?;
+    let mut survey = pool::survey(project, operator).await?;
+    let has_cluster = survey.compare_over_ssh(project, operator).await;
     let (hosts, notes) = survey.plan(&project.pool.name, replaces_hosts(intent)).await?;
     let show_repairs = |steps: &[Step]| {
         let repairs = |step: &&Step| {
@@ -308,7 +309,7 @@ pub async fn plan(
             });
         }
     };
-    if survey.engines.manager.is_none() && survey.may_have_a_cluster() {
+    if survey.engines.manager.is_none() && (has_cluster || survey.may_have_a_cluster()) {
         show_repairs(&hosts);
         // The running services are unknown, so the plan would create everything again.
         return Err(survey.not_ready(project));

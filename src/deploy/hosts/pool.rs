@@ -8,6 +8,7 @@ pub(in crate::deploy) mod machines;
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use indexmap::IndexMap;
 
 use super::host_data;
@@ -80,6 +81,28 @@ impl Survey {
     /// Surveys the pool once more, with the same providers.
     pub(in crate::deploy) async fn again(&self, project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
         survey_with(project, operator, &self.providers, false).await
+    }
+
+    /// Asks the hosts over SSH how their settings differ, if none of their engines answers. After a
+    /// change of `docker.api` or `docker.port`, the engines do not listen there yet. Returns whether
+    /// a host is in a cluster.
+    pub(in crate::deploy) async fn compare_over_ssh(&mut self, project: &Project, operator: &Operator) -> bool {
+        if self.quorum.answers.values().any(Answer::is_member) {
+            return true;
+        }
+        let asked = self
+            .unready
+            .iter()
+            .map(|(host, _)| bootstrap::nodes_over_ssh(host, &operator.runtime));
+        let (ids, nodes): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().flatten().unzip();
+        let (nodes, settings) = (nodes.concat(), settings(project, operator));
+        for (host, why) in &mut self.unready {
+            let node = ObservedNode::of_host(&nodes, &host.name);
+            if let Some(reason) = node.and_then(|node| applied_settings::compare(host, &settings, node)) {
+                *why = reason;
+            }
+        }
+        ids.iter().any(|id| !id.is_empty())
     }
 
     /// Returns the hosts to create, to remove and, with `replace`, to replace.

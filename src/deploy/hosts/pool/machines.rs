@@ -6,7 +6,6 @@
 //! no leader.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 
@@ -23,9 +22,6 @@ use hoist_compose::model::GroupProvider;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::Answer;
-
-/// Time limit for a login that only identifies a machine. Bootstrap waits longer, and reports errors.
-const LOGIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// Lists the pool's hosts under their names in the cluster, and connects to their engines.
 pub(super) async fn contact(
@@ -132,9 +128,7 @@ async fn node_ids(
             Some(Answer::Outside) => Some(Default::default()),
             // Read-only commands do not wait a second time for a host that is off.
             _ if is_recorded && operator.read_only => None,
-            _ => bootstrap::nodes_over_ssh(host, &operator.runtime, LOGIN_LIMIT)
-                .await
-                .ok(),
+            _ => bootstrap::nodes_over_ssh(host, &operator.runtime).await.ok(),
         }
     });
     let mut ids = BTreeMap::new();
