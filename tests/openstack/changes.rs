@@ -347,6 +347,12 @@ fn replaced_hosts_keep_their_ports_and_floating_ips() {
         output.contains(&format!("{} changes", plan["steps"].as_array().unwrap().len())),
         "{plan:#}"
     );
+    // The leader has changed since the first new replica started.
+    assert!(
+        pool.addresses()
+            .iter()
+            .all(|address| output.contains(&format!("http://{address}:8080")))
+    );
     let after = pool.lab.cloud.inventory();
     assert_eq!(after["floating_ips"], before["floating_ips"]);
     assert_eq!(after["keypairs"], json!([{"name": "ops"}]));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::labels;
 use super::observation::{
     Cluster, Observation, ObservedContainer, ObservedImage, ObservedIngress, ObservedNetwork, ObservedNode,
-    ObservedObject, ObservedService, ObservedTask, ObservedVolume, ServicePort, SetAside,
+    ObservedObject, ObservedService, ObservedTask, ObservedVolume, PublishedPort, ServicePort, SetAside, TaskState,
 };
 use crate::api::image_name::ImageName;
 use crate::error::EngineError;
@@ -168,11 +168,37 @@ async fn look(
             Err(error) => return Err(error),
         }
     }
+    restore_task_ports(&mut observation);
     observation.engine_version = version?;
     if let Some((builder, found)) = built {
         observation.images.insert(builder.name.clone(), found?);
     }
     Ok((observation, silent))
+}
+
+/// Gives running tasks without ports those of their containers. The cluster loses the ports of a
+/// task when its leader changes.
+fn restore_task_ports(observation: &mut Observation) {
+    let lacking = observation
+        .tasks
+        .iter_mut()
+        .filter(|task| task.state == TaskState::Running && task.ports.is_empty());
+    for task in lacking {
+        let container = observation
+            .replicas
+            .iter()
+            .find(|found| task.container_id.as_ref() == Some(&found.id));
+        for port in container.iter().flat_map(|container| &container.ports) {
+            // A container lists each port for IPv4 and for IPv6.
+            let port = PublishedPort {
+                host_ip: None,
+                ..port.clone()
+            };
+            if !task.ports.contains(&port) {
+                task.ports.push(port);
+            }
+        }
+    }
 }
 
 struct ClusterSide {
