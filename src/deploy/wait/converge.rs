@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 
-use super::condition::{INTERVAL, is_alive};
+use super::condition::{INTERVAL, is_alive, none_stopping};
 use super::failure_reason::{UNHEALTHY, replica_ended, why_it_ended, why_replica_failed};
 use super::{blocked, swarm_update};
 use crate::deploy::deployment::Deployment;
@@ -195,7 +195,8 @@ pub(in crate::deploy) async fn converge(
         if now.old > 0 && enough && started.elapsed() > UPDATE_BEGINS && !is_updating(deployment, id).await? {
             // The cluster does not replace the remaining old tasks, so they already match the
             // specification. Either nothing differed, or an incomplete earlier update had not
-            // reached them.
+            // reached them. The replicas that it had started may still be stopping.
+            deployment.wait_for_tasks(service, none_stopping(id)).await?;
             return Box::pin(converge(deployment, planned, id, &BTreeSet::new())).await;
         }
         no_host_since = now.no_host.as_ref().map(|_| no_host_since.unwrap_or_else(Instant::now));
