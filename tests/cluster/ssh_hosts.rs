@@ -78,7 +78,7 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     // Nothing listens on the new port yet, so the services are unknown, not missing.
     project.compose(&compose(&machines, "tls, port: 2380"));
     let plan = project.run(&["plan"]);
-    let shown = &plan.exits(35).stdout;
+    let shown = &plan.exits(13).stdout;
     assert!(
         shown.contains("x-pool.docker.port: 2376 → 2380") && !shown.contains("tiny"),
         "{plan}"
