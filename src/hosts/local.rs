@@ -33,7 +33,7 @@ use super::{
 use addresses::Addresses;
 use container::{ADDRESS, AUTHORIZED_KEYS, HOST_KEY_FILE, LOGIN_USER_ID, Making, Privilege};
 use hoist_compose::model::GroupProvider;
-use hoist_engine::containers::{ExitCondition, UploadedFile};
+use hoist_engine::containers::UploadedFile;
 use hoist_engine::error::unless_missing;
 use hoist_engine::labels::{HOST, POOL};
 use hoist_engine::observation::ObservedContainer;
@@ -305,15 +305,7 @@ impl LocalProvider {
     }
 
     async fn remove_container(&self, container: &str, host: &str) -> Result<(), HostError> {
-        let removed = match self.engine.remove_container(container, true, true).await {
-            // Another run is removing the container at the same time.
-            Err(error) if error.is_conflict() => self
-                .engine
-                .wait_exit(container, ExitCondition::Removed)
-                .await
-                .map(|_| ()),
-            other => other,
-        };
+        let removed = self.engine.remove_container(container, true, true).await;
         unless_missing(removed).map_err(|source| failed(host, "removing its container", source))
     }
 

@@ -241,3 +241,19 @@ async fn networks_volumes_containers_and_images_are_observed() {
     assert_eq!(volume.host, "here");
     assert!(engine.volume("hoist-engine-test-absent").await.unwrap().is_none());
 }
+
+#[tokio::test]
+async fn concurrent_removals_end_when_the_container_is_gone() {
+    let name = "hoist-engine-test-removals";
+    let cleanup = Cleanup::default();
+    cleanup.container(name);
+    let engine = engine().await;
+    let body = shell("busybox:latest", name, "sleep 600");
+    engine.create_container(name, None, body).await.unwrap();
+    engine.start_container(name).await.unwrap();
+    let remove = async || {
+        hoist_engine::error::unless_missing(engine.remove_container(name, true, false).await).unwrap();
+        assert!(listed(&engine, name).await.is_empty());
+    };
+    tokio::join!(remove(), remove());
+}

@@ -11,11 +11,14 @@ use bollard::query_parameters::{
 use futures_util::StreamExt;
 
 use super::host_paths::with_folders_made;
-use crate::error::EngineError;
+use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::observation::{Health, MountedVolume, ObservedContainer, PublishedPort};
 use crate::transport::connection::Engine;
 use crate::transport::request::{Target, filters};
+
+/// Time limit for a removal of a container that someone else has begun.
+const OTHER_REMOVAL: Duration = Duration::from_secs(60);
 
 /// Time limit for the response to a stop call, in addition to the grace period.
 const STOP_MARGIN: Duration = Duration::from_secs(30);
@@ -129,17 +132,23 @@ impl Engine {
     }
 
     /// Removes a container. `force` includes running containers, `volumes` includes anonymous
-    /// volumes.
+    /// volumes. If the cluster or another run is removing it, waits for that.
     pub async fn remove_container(&self, container: &str, force: bool, volumes: bool) -> Result<(), EngineError> {
         let options = RemoveContainerOptions {
             v: volumes,
             force,
             link: false,
         };
-        self.docker
-            .remove_container(container, Some(options))
-            .await
-            .map_err(self.failed(format!("remove container `{container}`")))
+        let removed = self.docker.remove_container(container, Some(options)).await;
+        match removed.map_err(self.failed(format!("remove container `{container}`"))) {
+            Err(error) if error.is_conflict() && error.to_string().contains("already in progress") => {
+                match tokio::time::timeout(OTHER_REMOVAL, self.wait_exit(container, ExitCondition::Removed)).await {
+                    Ok(waited) => unless_missing(waited.map(drop)),
+                    Err(_) => Err(error),
+                }
+            }
+            other => other,
+        }
     }
 
     /// Renames a container, running or not. A name that is in use is a conflict.
