@@ -3,16 +3,20 @@
 //!
 //! The callers decide which hosts may go. Resources that other hosts share stay.
 
+use std::time::Duration;
+
 use super::drain_host::{Purpose, activate, close, drain};
 use crate::bootstrap;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::HostProgress;
 use crate::deploy::operator::Operator;
-use crate::hosts::Host;
 use crate::hosts::providers::Providers;
-use hoist_engine::Engines;
+use crate::hosts::{Host, ProviderKind};
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Engine, Engines};
+
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// What the provider removes.
 #[derive(Debug, Clone, Copy)]
@@ -88,7 +92,12 @@ async fn one(
     let steps = async {
         drain(&host.name, engines, operator, Purpose::Leave).await?;
         tell(HostProgress::Removing);
+        let remaining = remaining_engine(host, engines).await;
         let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
+        if let Some(engine) = remaining {
+            // The node of a demoted manager may be removed while its engine reconnects.
+            bootstrap::leave(&host.pool, &host.name, engine).await?;
+        }
         let provider = providers.of_host(host)?;
         match removal {
             Removal::Host => provider.remove(host).await?,
@@ -113,6 +122,18 @@ async fn one(
             })
         }
     }
+}
+
+/// Returns the engine of a machine that outlives its removal, if it answers and is a node of this
+/// cluster.
+async fn remaining_engine<'a>(host: &Host, engines: &'a Engines) -> Option<&'a Engine> {
+    let engine = engines
+        .hosts
+        .get(&host.name)
+        .filter(|_| host.provider == ProviderKind::Ssh)?;
+    let state = engine.with_timeout(ANSWER_LIMIT).swarm_state().await.ok()?;
+    let nodes = engines.manager.as_ref()?.nodes().await.ok()?;
+    (ObservedNode::of_host(&nodes, &host.name)?.id == state.node_id()?).then_some(engine)
 }
 
 /// Reactivates a host whose removal failed, if it is still in the cluster. It takes replicas again.
