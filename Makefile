@@ -12,7 +12,7 @@ SECONDS ?= 600
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-host-updates test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
+.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-power-loss test-host-updates test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -92,7 +92,7 @@ lint: ## check format, clippy, shell scripts and dependencies
 	@setup/packages fuzz
 	@setup/lint
 
-test-membership: ## add, remove, promote and demote hosts; kill and repeat each command (ROUNDS=10)
+test-membership: ## add, remove, promote and demote hosts; kill and repeat each command (ROUNDS=10 HOSTS=3)
 	@setup/packages
 	@setup/engine
 	@setup/run-tests membership
@@ -101,6 +101,11 @@ test-lost-hosts: ## kill the host of the leader and another host under load, rep
 	@setup/packages
 	@setup/engine
 	@setup/run-tests lost-hosts
+
+test-power-loss: ## cut the power or the network of hosts, and compare commands with the engines
+	@setup/packages
+	@setup/engine
+	@setup/run-tests power-loss
 
 test-host-updates: ## change ports, certificates, engines and images of hosts under load, and reboot them
 	@setup/packages

@@ -84,7 +84,7 @@ content() { if [ -e "$2" ]; then echo "$1=$(base64 <"$2" | tr -d '\n')"; fi; }
 # Call `stat` and `sha256sum` once for all files, because this script runs often.
 set -- /etc/systemd/system/docker-tcp.socket /etc/systemd/system/docker.service.d/hoist.conf \
   /etc/hoist/daemon-settings.json /etc/hoist/pki/ca.pem /etc/hoist/pki/ca-key.pem /etc/hoist/pki/server.pem \
-  /etc/hoist/pki/server-key.pem
+  /etc/hoist/pki/server-key.pem /etc/systemd/system/docker.service.d/hoist-cleanup.conf
 stat -c 'mode=%a %u %n' "$@" 2>/dev/null
 sha256sum "$@" 2>/dev/null | sed 's/^/digest=/'
 content daemon_json /etc/docker/daemon.json

@@ -14,6 +14,7 @@ pub(super) const DAEMON_JSON: &str = "/etc/docker/daemon.json";
 const DAEMON_RECORD: &str = "/etc/hoist/daemon-settings.json";
 const SOCKET_UNIT: &str = "/etc/systemd/system/docker-tcp.socket";
 const DROP_IN: &str = "/etc/systemd/system/docker.service.d/hoist.conf";
+const CLEANUP_DROP_IN: &str = "/etc/systemd/system/docker.service.d/hoist-cleanup.conf";
 
 /// The files to write and remove, and the resulting sockets and messages.
 pub(super) struct Files {
@@ -41,7 +42,9 @@ pub(super) enum ApplyMethod {
 impl Files {
     /// Returns how a running engine applies these files.
     pub fn apply_method(&self) -> ApplyMethod {
-        let unread = |file: &&File| file.path == DAEMON_RECORD || file.path.ends_with("/ca-key.pem");
+        let unread = |file: &&File| {
+            [DAEMON_RECORD, CLEANUP_DROP_IN].contains(&file.path.as_str()) || file.path.ends_with("/ca-key.pem")
+        };
         let mut read = self.changed.iter().filter(|file| !unread(file)).peekable();
         if self.superfluous.is_empty() && read.peek().is_none() {
             return ApplyMethod::Nothing;
@@ -151,6 +154,8 @@ pub(super) fn needed(
         add(DROP_IN.to_string(), "644", drop_in);
         &["docker.socket", "docker-tcp.socket"]
     };
+    let cleanup = render("docker-cleanup.conf", context! {}).map_err(fault)?;
+    add(CLEANUP_DROP_IN.to_string(), "644", cleanup);
     if let Some(keys) = keys {
         let authority = &keys.authority;
         add(
@@ -267,7 +272,7 @@ mod tests {
         let keys = certificate_store.keys("web-1", None::<NoFetch>).await.unwrap();
         let (_, settings) = test_host();
         let first = needed_with(&settings, &test_survey(), Some(&keys));
-        assert_eq!(first.changed.len(), 7);
+        assert_eq!(first.changed.len(), 8);
         let mut ready = written(test_survey(), &first);
         assert!(needed_with(&settings, &ready, Some(&keys)).changed.is_empty());
 
@@ -309,6 +314,16 @@ mod tests {
             needed_with(&settings, &survey, None).apply_method(),
             ApplyMethod::Restart
         );
+    }
+
+    #[test]
+    fn cleanup_drop_in_is_added_without_restart() {
+        let (_, settings) = test_host();
+        let mut survey = written(test_survey(), &needed_with(&settings, &test_survey(), None));
+        survey.state.files.remove(CLEANUP_DROP_IN);
+        let files = needed_with(&settings, &survey, None);
+        assert!(files.changed.iter().any(|file| file.path == CLEANUP_DROP_IN));
+        assert_eq!(files.apply_method(), ApplyMethod::Nothing);
     }
 
     #[test]

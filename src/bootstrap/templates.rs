@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, syntax::SyntaxConfig};
 
-const TEMPLATES: [(&str, &str); 9] = [
+const TEMPLATES: [(&str, &str); 10] = [
     (
         "docker-tcp.socket",
         include_str!("../../provision/docker-tcp.socket.j2"),
@@ -17,6 +17,10 @@ const TEMPLATES: [(&str, &str); 9] = [
     (
         "docker-service.conf",
         include_str!("../../provision/docker-service.conf.j2"),
+    ),
+    (
+        "docker-cleanup.conf",
+        include_str!("../../provision/docker-cleanup.conf.j2"),
     ),
     ("write-files.sh", include_str!("../../provision/write-files.sh.j2")),
     ("activate.sh", include_str!("../../provision/activate.sh.j2")),
@@ -50,6 +54,8 @@ pub(super) const CLUSTER_STATE: &str = include_str!("../../provision/cluster-sta
 pub(super) const CLUSTER_NODES: &str = include_str!("../../provision/cluster-nodes.sh");
 /// Copies the stored cluster state. Variables: `root`, `restart`.
 pub(super) const KEEP_CLUSTER_STATE: &str = include_str!("../../provision/keep-cluster-state.sh");
+/// Deletes the stored cluster state and restarts the engine. Variable: `root`.
+pub(super) const FORGET_CLUSTER: &str = include_str!("../../provision/forget-cluster.sh");
 
 /// Returns the script with assignments of these shell variables before it.
 ///
@@ -141,6 +147,7 @@ mod tests {
         ];
         for (name, script, variables) in [
             ("cluster-state", CLUSTER_STATE, vec!["root"]),
+            ("forget-cluster", FORGET_CLUSTER, vec!["root"]),
             ("keep-cluster-state", KEEP_CLUSTER_STATE, vec!["root", "restart"]),
         ] {
             let variables: Vec<_> = variables.into_iter().map(|name| (name, HOSTILE)).collect();

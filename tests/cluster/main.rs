@@ -24,6 +24,7 @@ mod load;
 mod lost_hosts;
 mod managed_hosts;
 mod membership;
+mod power_loss;
 mod project_lock;
 mod rebalance_and_move;
 mod recovery;

@@ -144,23 +144,31 @@ fn kill_and_repeat(project: &Project, words: &[&str]) {
     assert!(again.code == Some(0) || gone, "{again}");
 }
 
-/// Removes the host of the leader and creates it again, ten times by default. Then changes the
+/// Removes each host in turn, the leader first, and creates it again. Then changes the
 /// number of hosts and managers. Each command is killed at a random moment and repeated.
 #[test]
 #[ignore = "long: make test-membership"]
 fn cluster_keeps_majority_while_hosts_change() {
-    let project = project("members", &compose(3, 3));
+    let number = |name: &str, default: u32| std::env::var(name).map_or(default, |number| number.parse().unwrap());
+    let size = number("HOSTS", 3);
+    let project = project("members", &compose(size, size));
     project.hoist(&["up"]);
-    let rounds: usize = std::env::var("ROUNDS").map_or(10, |rounds| rounds.parse().unwrap());
     let mut outages = Vec::new();
-    for _ in 0..rounds {
+    let mut due: Vec<String> = Vec::new();
+    for _ in 0..number("ROUNDS", 10) {
+        if due.is_empty() {
+            due = project.hosts().into_iter().map(|host| host.name).collect();
+        }
+        let mut change = String::new();
         let outage = outage_during(&project, |leader| {
-            kill_and_repeat(&project, &["hosts", "rm", "--force", &leader.name]);
+            let host = due.remove(due.iter().position(|host| *host == leader.name).unwrap_or(0));
+            change = format!("{host} removed and recreated, while {} was the leader", leader.name);
+            kill_and_repeat(&project, &["hosts", "rm", "--force", &host]);
             kill_and_repeat(&project, &["up"]);
         });
-        outages.push(("leader removed and recreated".to_owned(), outage));
+        outages.push((change, outage));
     }
-    for (hosts, managers) in [(5, 5), (5, 1), (5, 3), (1, 1), (3, 3), (3, 1), (3, 3)] {
+    for (hosts, managers) in [(5, 1), (5, 3), (5, 5), (5, 3), (1, 1), (3, 3)] {
         let outage = outage_during(&project, |_| {
             project.compose(&compose(hosts, managers));
             kill_and_repeat(&project, &["up"]);

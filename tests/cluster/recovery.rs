@@ -10,7 +10,7 @@ use crate::membership::lengthen_log;
 use crate::project;
 use crate::replicas::running;
 
-const COMPOSE: &str = "
+pub const COMPOSE: &str = "
 x-pool: {managers: 3}
 x-hosts:
   lab: {count: 3, local: {image: hoist-test-host}}
@@ -91,6 +91,8 @@ fn recover_output(project: &Project, expected: &str) -> String {
         if shown.contains(expected) {
             Ok(shown)
         } else {
+            // Each attempt is printed, and the managers need 10 to 20 s.
+            std::thread::sleep(Duration::from_secs(2));
             Err(shown)
         }
     };
@@ -99,7 +101,7 @@ fn recover_output(project: &Project, expected: &str) -> String {
 
 /// Asserts that all services run, and that `store` started again on the same volume. Returns how
 /// often it has started.
-fn assert_all_services_run(project: &Project, starts_before: usize) -> usize {
+pub fn assert_all_services_run(project: &Project, starts_before: usize) -> usize {
     let hosts = project.hosts();
     assert_eq!(hosts.len(), 3);
     // While a host does not answer, the cluster starts its replicas elsewhere, and stops the surplus

@@ -90,7 +90,11 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
 
     // With `api: ssh`, the engines listen on no TCP port, and all commands work as before.
     project.compose(&compose(&machines, "ssh"));
+    // The engines restart. One finds an interface that it left behind, and one that is not Docker's.
+    let interfaces = "ip link add vx-001fff-abcde type vxlan id 8191 && ip link add vx-office type vxlan id 7";
+    inside(&machines[1].id, interfaces);
     project.hoist(&["up"]);
+    assert_eq!(inside(&machines[1].id, "ls /sys/class/net | grep ^vx-"), "vx-office");
     for machine in &machines {
         assert_eq!(inside(&machine.id, LISTENING), "");
     }

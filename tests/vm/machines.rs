@@ -1,4 +1,4 @@
-//! Provides three virtual machines with Debian's own kernel. `tests/virtual-machines/up` boots
+//! Provides virtual machines with Debian's own kernel. `tests/virtual-machines/up` boots
 //! them, and they are removed when dropped.
 //!
 //! The tests check results on the machines over SSH, not with Hoist.
@@ -26,10 +26,13 @@ pub struct Machines {
 
 impl Machines {
     /// Boots the machines, or reuses those that a failed run with `VM_KEEP` left.
-    pub fn boot() -> Machines {
+    pub fn boot(count: usize) -> Machines {
         let folder = folder();
         let boot_before = std::fs::read_to_string(folder.join("vm-1.pid")).ok();
-        let up = Command::new(script("up")).status().unwrap();
+        let up = Command::new(script("up"))
+            .env("VM_COUNT", count.to_string())
+            .status()
+            .unwrap();
         assert!(up.success(), "the machines do not boot: {up}");
         let known = std::fs::read_to_string(folder.join("known_hosts")).unwrap();
         let machines = known.lines().enumerate().map(|(index, line)| {

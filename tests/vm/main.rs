@@ -1,10 +1,11 @@
-//! Tests Hoist on virtual machines: AppArmor, virtual IPs, the routing mesh, encrypted networks and
-//! a reboot.
+//! Tests Hoist on virtual machines: AppArmor, virtual IPs, the routing mesh, encrypted networks, a
+//! reboot and a new engine version.
 //!
 //! Local hosts cannot test this, because they are containers and share the kernel of this machine.
 //! The test is slow, so only `make test-vm` runs it.
 #![expect(clippy::print_stdout, reason = "the test prints the times that it takes")]
 
+mod engine_change;
 mod machines;
 
 use std::collections::BTreeSet;
@@ -45,7 +46,7 @@ networks:
 
 #[test]
 fn project_runs_on_bare_virtual_machines() {
-    let machines = Machines::boot();
+    let machines = Machines::boot(3);
     let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "vm");
     // With a fixed name, a run on reused machines continues the project of the failed run.
     project.name = "virtual-machines".to_owned();
@@ -299,7 +300,6 @@ fn test_container_runs_on_existing_engine(machines: &Machines, project: &Project
     // The package is still installed, so the test must restore the program itself.
     machine.root(&format!("mv {parser}.away {parser}"));
     project.run(&["--progress", "plain", "hosts", "up"]).succeeds();
-    raise_heartbeat_period(machines);
     let written = machine.root("cat /etc/hoist/first-container");
     assert!(written.contains("apparmor=true"), "{written}");
     project.compose(&kept);

@@ -6,8 +6,9 @@ use hoist_engine::{EngineError, labels};
 
 const STEP: &str = "restarting Docker";
 const SSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
-/// Keeps the engine's sockets open, so that calls wait for the new engine process.
-const RESTART: &str = "systemctl restart docker.service";
+/// Keeps the engine's sockets open, so that calls wait for the new engine process. Without
+/// `reset-failed`, systemd refuses the fourth start within a minute.
+const RESTART: &str = "systemctl reset-failed docker.service; systemctl restart docker.service";
 
 /// Restarts the engine unless containers are running there, because a restart would stop them.
 /// Returns whether it restarted.
@@ -35,17 +36,7 @@ pub(in crate::bootstrap) async fn restart_unused_engine(
     if others.filter(|container| container.state == "running").count() > 0 {
         return Ok(false);
     }
-    restart_engine(ready).await?;
-    Ok(true)
-}
-
-/// Restarts the engine, which stops its containers.
-///
-/// # Errors
-///
-/// The host does not answer SSH, or its engine does not start.
-pub(in crate::bootstrap) async fn restart_engine(ready: &ReadyHost) -> Result<(), BootstrapError> {
     let session = Session::connect(&ready.host, &ready.runtime_directory, SSH_TIMEOUT, &|_| ()).await?;
     session.run_as_root_to_success(STEP, RESTART).await?;
-    Ok(())
+    Ok(true)
 }

@@ -10,12 +10,12 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use tokio::time::Instant;
 
-use super::leave::leave;
+use super::leave::{ask_to_leave, leave};
 use super::next_step::{EngineState, NodeState, Pending, Refusal, Step, next_step};
 use super::observe::{AbsentHosts, Membership, Participant, observe, observe_known};
 use super::stored_state::stored_state;
 use super::{OnHostProgress, listen};
-use crate::bootstrap::docker::restart::{restart_engine, restart_unused_engine};
+use crate::bootstrap::docker::restart::restart_unused_engine;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost};
 use hoist_engine::cluster::{ClusterSettings, LogSettings};
 use hoist_engine::error::cause_chain;
@@ -234,7 +234,7 @@ impl MembershipChange<'_> {
                 let Some(engine) = &membership.identities[*place].engine else {
                     return Ok(());
                 };
-                self.reset(name(*place), engine).await.map_err(Failure::Final)
+                self.leave(name(*place), engine).await.map_err(Failure::Final)
             }
             Step::Promote(place) | Step::Demote(place) => {
                 let manages = matches!(step, Step::Promote(_));
@@ -266,7 +266,7 @@ impl MembershipChange<'_> {
                 if let Some(engine) = &identity.engine
                     && membership.members[*place].engine != EngineState::Silent
                 {
-                    leave(self.pool, &identity.name, engine).await.map_err(Failure::Final)?;
+                    self.leave(&identity.name, engine).await.map_err(Failure::Final)?;
                 }
                 let Some(node) = &identity.node else { return Ok(()) };
                 match manager()?.remove_node(node, true).await {
@@ -279,18 +279,14 @@ impl MembershipChange<'_> {
         }
     }
 
-    /// Makes an engine leave a cluster that it has lost contact with. While it waits on a dead
-    /// connection to a manager, only a restart lets it leave.
-    async fn reset(&self, name: &str, engine: &Engine) -> Result<(), BootstrapError> {
-        let left = leave(self.pool, name, engine).await;
-        if let (Err(error), Source::ReadyHosts { ready, .. }) = (&left, &self.source)
-            && cause_chain(error).contains("context deadline exceeded")
+    /// Makes an engine leave the cluster, if necessary and possible over SSH.
+    async fn leave(&self, name: &str, engine: &Engine) -> Result<(), BootstrapError> {
+        if let Source::ReadyHosts { ready, .. } = &self.source
             && let Some(host) = ready.iter().find(|host| host.host.name == name)
         {
-            restart_engine(host).await?;
-            return leave(self.pool, name, engine).await;
+            return leave(&host.host, engine, &host.runtime_directory).await;
         }
-        left
+        ask_to_leave(self.pool, name, engine).await
     }
 
     async fn create_cluster(&self, name: &str, state: &mut ChangeState) -> Result<(), Failure> {

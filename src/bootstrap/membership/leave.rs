@@ -1,14 +1,35 @@
 //! Makes an engine leave its cluster.
 
+use std::path::Path;
 use std::time::Duration;
 
-use super::during;
+use super::{during, stored_state};
 use crate::bootstrap::BootstrapError;
+use crate::hosts::Host;
+use hoist_engine::error::cause_chain;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
 use hoist_engine::{Engine, labels};
 
 /// Time limit for removing leftover containers. An engine needs less to remove a stopped one.
 const REMOVAL: Duration = Duration::from_secs(20);
+
+/// Makes the engine of a host leave its cluster, and removes the containers of the cluster's replicas.
+///
+/// An engine cannot leave while it waits on a dead connection to a manager, or for an address that
+/// its host no longer has. It may hang again after a restart, so its state is then deleted over SSH.
+///
+/// # Errors
+///
+/// A call to the engine or the login fails, or a container cannot be removed.
+pub async fn leave(host: &Host, engine: &Engine, runtime_directory: &Path) -> Result<(), BootstrapError> {
+    match ask_to_leave(&host.pool, &host.name, engine).await {
+        Err(error) if cause_chain(&error).contains("context deadline exceeded") => {
+            stored_state::forget(host, engine, runtime_directory).await?;
+            ask_to_leave(&host.pool, &host.name, engine).await
+        }
+        left => left,
+    }
+}
 
 /// Removes an engine from its cluster, together with the containers of the cluster's replicas.
 ///
@@ -19,7 +40,7 @@ const REMOVAL: Duration = Duration::from_secs(20);
 ///
 /// [`BootstrapError::Engine`] reports a failed call. [`BootstrapError::Cluster`] means that a
 /// container could not be removed. An engine that is in no cluster is no error.
-pub async fn leave(pool: &str, host: &str, engine: &Engine) -> Result<(), BootstrapError> {
+pub(super) async fn ask_to_leave(pool: &str, host: &str, engine: &Engine) -> Result<(), BootstrapError> {
     match engine.leave_cluster(true).await {
         Err(error) if !error.is_out_of_cluster() => return Err(during(host, "leaving the cluster")(error)),
         _ => {}

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::carry_out::{MembershipChange, Source};
 use super::during;
-use super::leave::leave;
+use super::leave::ask_to_leave;
 use super::observe::Participant;
 use crate::bootstrap::BootstrapError;
 use hoist_engine::nodes::{Availability, NodeChange};
@@ -41,7 +41,7 @@ pub async fn remove_host(
     }
     if staying.is_empty() {
         // This is the last host, so the cluster ends.
-        leave(pool, host, manager).await?;
+        ask_to_leave(pool, host, manager).await?;
         return Ok(None);
     }
     for node in leaving.iter().filter(|node| node.ready) {

@@ -1,4 +1,4 @@
-//! Reads the stored cluster state of managers, and restores a cluster from it.
+//! Reads the stored cluster state of engines, restores a cluster from it, or deletes it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use super::listen;
 use super::recovery::StoredState;
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::ssh::session::{Output, Session};
-use crate::bootstrap::templates::{CLUSTER_STATE, KEEP_CLUSTER_STATE, with_variables};
+use crate::bootstrap::templates::{CLUSTER_STATE, FORGET_CLUSTER, KEEP_CLUSTER_STATE, with_variables};
 use crate::hosts::Host;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::{ObservedTask, TaskState};
@@ -34,6 +34,13 @@ pub async fn stored_state(
     let step = "reading the stored cluster state";
     let output = run(host, engine, runtime_directory, step, CLUSTER_STATE, &[]).await?;
     Ok(read(&output.stdout))
+}
+
+/// Deletes the stored cluster state of the host and restarts its engine, which is then in no cluster.
+pub(super) async fn forget(host: &Host, engine: &Engine, runtime_directory: &Path) -> Result<(), BootstrapError> {
+    let step = "leaving the cluster";
+    run(host, engine, runtime_directory, step, FORGET_CLUSTER, &[]).await?;
+    Ok(())
 }
 
 /// Makes the host the only manager of its cluster, with its stored state, and waits until it is the

@@ -131,11 +131,11 @@ pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&s
             ));
         }
         Recovery::CreateCluster { leave } => {
-            for host in leave {
-                if let Some(engine) = survey.engines.hosts.get(host) {
-                    let left = bootstrap::leave(&project.pool.name, host, engine);
+            for host in survey.existing.iter().filter(|host| leave.contains(&host.name)) {
+                if let Some(engine) = survey.engines.hosts.get(&host.name) {
+                    let left = bootstrap::leave(host, engine, &operator.runtime);
                     left.await.map_err(DeployError::Cluster)?;
-                    tell(format!("`{host}` has left the former cluster"));
+                    tell(format!("`{}` has left the former cluster", host.name));
                 }
             }
             let folder = survey.certificate_store.folder();

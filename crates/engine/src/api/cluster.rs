@@ -86,11 +86,14 @@ pub struct JoinTokens {
     pub manager: String,
 }
 
+const DEFAULT_HEARTBEAT_NANOSECONDS: i64 = 5_000_000_000;
+
 /// Settings of the cluster. `None` keeps the current value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterSettings {
     /// Interval at which nodes report to the managers. A node that misses several reports counts as
-    /// down.
+    /// down. An interval that is longer than the engine's default of 5 s stays, because an operator
+    /// has chosen it for slow hosts.
     pub heartbeat_period: Option<Duration>,
     /// Number of ended tasks that the cluster keeps for each slot.
     pub task_history_limit: Option<i64>,
@@ -261,7 +264,10 @@ impl ClusterSettings {
     fn apply(&self, spec: &mut models::SwarmSpec) {
         if let Some(period) = self.heartbeat_period {
             let nanoseconds = i64::try_from(period.as_nanos()).unwrap_or(i64::MAX);
-            spec.dispatcher.get_or_insert_default().heartbeat_period = Some(nanoseconds);
+            let current = &mut spec.dispatcher.get_or_insert_default().heartbeat_period;
+            if current.is_none_or(|current| current <= DEFAULT_HEARTBEAT_NANOSECONDS) {
+                *current = Some(nanoseconds);
+            }
         }
         if let Some(limit) = self.task_history_limit {
             spec.orchestration.get_or_insert_default().task_history_retention_limit = Some(limit);
@@ -331,6 +337,20 @@ mod tests {
                 managers: vec!["10.0.0.1:2377".into()],
             }
         );
+    }
+
+    #[test]
+    fn raised_heartbeat_period_stays() {
+        let settings = ClusterSettings {
+            heartbeat_period: Some(Duration::from_secs(2)),
+            ..ClusterSettings::default()
+        };
+        for (before, after) in [(1, 2), (5, 2), (6, 6)] {
+            let mut spec = models::SwarmSpec::default();
+            spec.dispatcher.get_or_insert_default().heartbeat_period = Some(before * 1_000_000_000);
+            settings.apply(&mut spec);
+            assert_eq!(spec.dispatcher.unwrap().heartbeat_period, Some(after * 1_000_000_000));
+        }
     }
 
     #[test]
