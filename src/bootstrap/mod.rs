@@ -168,6 +168,8 @@ pub enum BootstrapProgress {
         engine_version: String,
     },
     Joining,
+    /// The host is a member, but its engine has no connection to the managers.
+    Reconnecting,
     Joined,
     /// A message about the host for the user, reported once per run.
     Notice(String),

@@ -92,6 +92,7 @@ fn bootstrap_fields(progress: &Bootstrap) -> Value {
             engine_version,
         } => json!({"state": "ready", "changed": changed, "engine_version": engine_version}),
         Bootstrap::Joining => json!({"state": "joining"}),
+        Bootstrap::Reconnecting => json!({"state": "reconnecting"}),
         Bootstrap::Joined => json!({"state": "joined"}),
         Bootstrap::Notice(message) => json!({"state": "notice", "message": message}),
     }
@@ -176,6 +177,7 @@ mod tests {
         {"time":"T","kind":"host","name":"lab-1","state":"ready","changed":true,"engine_version":"20.10.24"}
         {"time":"T","kind":"host","name":"lab-1","state":"ready","changed":false,"engine_version":"20.10.24"}
         {"time":"T","kind":"host","name":"lab-1","state":"joining"}
+        {"time":"T","kind":"host","name":"lab-1","state":"reconnecting"}
         {"time":"T","kind":"host","name":"lab-1","state":"joined"}
         {"time":"T","kind":"host","name":"lab-1","state":"up_to_date"}
         {"time":"T","kind":"host","name":"lab-1","state":"draining","left":3}

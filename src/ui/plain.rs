@@ -114,6 +114,7 @@ mod tests {
          host lab-1        ready (Docker 20.10.24)
          host lab-1        ready (Docker 20.10.24, unchanged)
          host lab-1        joining the cluster
+         host lab-1        reconnecting to the cluster
          host lab-1        in the cluster
          host lab-1        up to date
          host lab-1        draining

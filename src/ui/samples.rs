@@ -120,6 +120,7 @@ fn hosts() -> Vec<Event> {
             engine_version: "20.10.24".to_owned(),
         },
         Bootstrap::Joining,
+        Bootstrap::Reconnecting,
         Bootstrap::Joined,
     ];
     let mut progress = vec![

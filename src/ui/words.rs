@@ -249,6 +249,7 @@ fn bootstrap_line(host: &str, progress: &Bootstrap) -> Line {
             line("ready", Tone::Good).detail(format!("Docker {engine_version}{unchanged}"))
         }
         Bootstrap::Joining => line("joining the cluster", Tone::Active),
+        Bootstrap::Reconnecting => line("reconnecting to the cluster", Tone::Active),
         Bootstrap::Joined => line("in the cluster", Tone::Good),
         Bootstrap::Notice(message) => line("ready", Tone::Active).detail(message),
     }

@@ -95,5 +95,8 @@ fn assert_commands_agree(project: &Project, remaining: &[LocalHost], lost: &[Loc
     let plan = project.run(&["plan"]).output();
     assert!(lost.iter().all(|host| plan.contains(&host.name)), "{plan}");
     let creates = plan.lines().any(|line| line.trim_start().starts_with("+ "));
-    assert!(!creates && !plan.contains("swarm leave"), "{plan}");
+    assert!(
+        !creates && !plan.contains("~ managers") && !plan.contains("swarm leave"),
+        "{plan}"
+    );
 }

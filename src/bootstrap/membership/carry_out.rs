@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::leave::{ask_to_leave, leave};
 use super::next_step::{EngineState, NodeState, Pending, Refusal, Step, next_step};
 use super::observe::{AbsentHosts, Membership, Participant, observe, observe_known};
+use super::overlay_range::overlay_addresses;
 use super::stored_state::stored_state;
 use super::{OnHostProgress, listen};
 use crate::bootstrap::docker::restart::restart_unused_engine;
@@ -37,6 +38,7 @@ const RETURN_LIMIT: Duration = Duration::from_secs(100);
 /// Time limit for an engine that fails after its promotion. It looks for managers at an address
 /// without one, and cannot learn another address.
 const PROMOTION_LIMIT: Duration = Duration::from_secs(10);
+const REPORT_AFTER: Duration = Duration::from_secs(3);
 const JOIN_ATTEMPTS: usize = 5;
 
 /// A pool's hosts and the desired change of their cluster.
@@ -70,6 +72,7 @@ struct ChangeState {
     told: BTreeSet<String>,
     /// Hosts whose engines have been joining for too long.
     overdue: BTreeSet<String>,
+    reconnecting: BTreeSet<String>,
     restarted: BTreeSet<String>,
     attempts: BTreeMap<String, usize>,
     resets: BTreeMap<String, usize>,
@@ -126,17 +129,7 @@ impl MembershipChange<'_> {
                 return Err(self.stalled(&membership, &step, state));
             }
             if let Step::Wait(Pending::Member(place)) = &step {
-                let member = membership.members[*place];
-                let timeout = match (member.engine, member.node) {
-                    (_, None) => JOIN_LIMIT,
-                    // No replicas run there yet, so leaving and joining again costs nothing.
-                    _ if member.joined_now => JOIN_LIMIT,
-                    (EngineState::Error, Some(NodeState::Promoted)) => PROMOTION_LIMIT,
-                    _ => RETURN_LIMIT,
-                };
-                if last.1.elapsed() > timeout {
-                    state.overdue.insert(membership.identities[*place].name.clone());
-                }
+                self.note_delay(&membership, *place, last.1.elapsed(), state);
             }
             match self.start(&membership, &step, state).await {
                 Ok(()) => {}
@@ -144,6 +137,25 @@ impl MembershipChange<'_> {
                 Err(Failure::Final(error)) => return Err(error),
             }
             tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Reports a host that delays the change, and marks it as overdue after its time limit.
+    fn note_delay(&self, membership: &Membership, place: usize, waited: Duration, state: &mut ChangeState) {
+        let (member, name) = (membership.members[place], &membership.identities[place].name);
+        let timeout = match (member.engine, member.node) {
+            (_, None) => JOIN_LIMIT,
+            // No replicas run there yet, so leaving and joining again costs nothing.
+            _ if member.joined_now => JOIN_LIMIT,
+            (EngineState::Error, Some(NodeState::Promoted)) => PROMOTION_LIMIT,
+            _ => RETURN_LIMIT,
+        };
+        if waited > timeout {
+            state.overdue.insert(name.clone());
+        }
+        let reconnects = !member.joined_now && matches!(member.engine, EngineState::Pending | EngineState::Error);
+        if reconnects && waited > REPORT_AFTER && state.reconnecting.insert(name.clone()) {
+            (self.progress)(name, BootstrapProgress::Reconnecting);
         }
     }
 
@@ -169,7 +181,8 @@ impl MembershipChange<'_> {
             {
                 member.engine = EngineState::Orphaned;
             }
-            if is_in && member.joined_now && state.told.insert(identity.name.clone()) {
+            let is_back = is_in && state.reconnecting.remove(&identity.name);
+            if (is_in && member.joined_now && state.told.insert(identity.name.clone())) || is_back {
                 (self.progress)(&identity.name, BootstrapProgress::Joined);
             }
         }
@@ -452,35 +465,5 @@ fn limit(step: &Step) -> Duration {
     match step {
         Step::Wait(Pending::Leader) => LEADER_LIMIT,
         _ => STEP_LIMIT,
-    }
-}
-
-/// Returns the address range for overlay networks, in CIDR; `None` for the engine's default.
-///
-/// By default, the engine assigns subnets from `10.0.0.0/24` upwards and ignores the hosts' own
-/// networks. Many clouds number their hosts from the same range, and such hosts would lose contact
-/// with each other.
-fn overlay_addresses<'a>(mut hosts: impl Iterator<Item = &'a str>) -> Option<&'static str> {
-    let near_the_beginning = |address: &str| {
-        let address: Option<std::net::Ipv4Addr> = address.parse().ok();
-        address.is_some_and(|address| address.octets()[0] == 10 && address.octets()[1] < 16)
-    };
-    hosts.any(near_the_beginning).then_some("10.128.0.0/11")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn overlay_networks_avoid_the_host_addresses() {
-        assert_eq!(
-            overlay_addresses(["10.213.0.2", "192.168.0.4", "fd00::5"].into_iter()),
-            None
-        );
-        assert_eq!(
-            overlay_addresses(["192.168.0.4", "10.0.0.7"].into_iter()),
-            Some("10.128.0.0/11")
-        );
     }
 }

@@ -14,6 +14,7 @@ mod next_step;
 mod node_labels;
 mod observe;
 mod over_ssh;
+mod overlay_range;
 pub mod recovery;
 mod rejoin;
 mod remove_host;
@@ -152,8 +153,8 @@ pub async fn join(
 
 /// Returns the number of managers that the pool should have, if it differs from the current one.
 /// `nodes` are the nodes of the pool's hosts.
-pub fn manager_change(nodes: &[&ObservedNode], managers: usize) -> Option<usize> {
-    let member = |node: &&ObservedNode| Member {
+pub fn manager_change(nodes: &[ObservedNode], managers: usize) -> Option<usize> {
+    let member = |node: &ObservedNode| Member {
         engine: match (node.ready, node.manager) {
             (false, _) => EngineState::Silent,
             (true, true) => EngineState::Manager,

@@ -38,6 +38,7 @@ pub async fn replicas(
     all: bool,
 ) -> Result<(Vec<ReplicaStatus>, Option<DeployError>), DeployError> {
     let now = seconds(jiff::Timestamp::now());
+    let mut stopped = Vec::new();
     let pool = if project.hosts.is_empty() {
         pool::reached(project, operator).await?
     } else {
@@ -49,10 +50,15 @@ pub async fn replicas(
             let rows = status::replicas_by_engine(&containers, &survey.difference.keep, &started, all, now);
             return Ok((rows, Some(survey.not_ready(project))));
         }
-        tell_stopped(&survey.existing, operator);
+        stopped.extend(survey.existing.iter().filter(|host| !host.running).cloned());
+        tell_stopped(&stopped, operator);
         without_lost_hosts(survey, operator).into_pool(project)?
     };
-    let (observed, silent) = observe::observe_what_answers(&pool.engines, &project.name).await?;
+    let (mut observed, silent) = observe::observe_what_answers(&pool.engines, &project.name).await?;
+    // The cluster needs some seconds to notice that a host has stopped.
+    for node in observed.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
+        node.ready &= !stopped.iter().any(|host| host.name == node.host_name());
+    }
     tell_unreachable(&observed, operator);
     let started = started(&pool.engines, observed.containers.iter().chain(&observed.replicas)).await;
     let silent = (!silent.is_empty()).then_some(DeployError::Silent { silent });
@@ -95,10 +101,9 @@ fn without_lost_hosts(mut survey: Survey, operator: &Operator) -> Survey {
     survey
 }
 
-/// Warns about stopped hosts. The cluster lists their replicas as running until it detects that
-/// they are down.
+/// Warns about stopped hosts.
 fn tell_stopped(hosts: &[Host], operator: &Operator) {
-    for host in hosts.iter().filter(|host| !host.running) {
+    for host in hosts {
         operator.events.emit(Event::Warning {
             message: format!("host `{}` is stopped", host.name),
             hint: Some("run `hoist up` to start it".to_owned()),

@@ -7,6 +7,7 @@ use crate::deploy::wait::published::reached_at;
 use crate::hosts::Host;
 use crate::plan::ingress;
 use crate::plan::operations::in_service;
+use crate::plan::resources::images::short_id;
 use crate::plan::resources::volumes::{is_instance, mounted};
 use hoist_compose::Project;
 use hoist_engine::observation::{
@@ -257,7 +258,7 @@ pub fn hosts(
     let row = |host: &Host| {
         let node = ObservedNode::of_host(nodes, &host.name);
         let answer = quorum.answers.get(&host.name);
-        let replicas = replicas.get(&host.name).copied().unwrap_or(0);
+        let replicas = replicas.get(&host.name).filter(|_| host.running).copied().unwrap_or(0);
         HostStatus {
             name: host.name.clone(),
             group: host.group.clone(),
@@ -330,6 +331,10 @@ pub fn replicas_by_engine(
                 // The format is `shop_web.1.TASK`, or `shop_web.NODE.TASK` for a global service.
                 let slot = task.rsplit('.').nth(1).filter(|slot| slot.parse::<u64>().is_ok());
                 row.name = format!("{}.{}", row.service, slot.unwrap_or(&container.host));
+            }
+            // Only the cluster knows the name of an image that a service runs by its id.
+            if row.image.starts_with("sha256:") {
+                row.image = short_id(&row.image);
             }
             row.message = Some("reported by its engine: the cluster has no leader".to_owned());
             row

@@ -234,10 +234,7 @@ impl Survey {
 
     /// Returns the current and the requested number of managers if they differ.
     pub fn manager_change(&self) -> Option<(usize, usize)> {
-        let hosts = self.difference.keep.iter();
-        let nodes: Vec<&ObservedNode> = hosts
-            .filter_map(|host| ObservedNode::of_host(&self.nodes, &host.name))
-            .collect();
+        let nodes = plan::operations::hosts::nodes_after_start(&self.nodes, &self.difference);
         let manage = nodes.iter().filter(|node| node.manager && node.ready).count();
         let wanted = bootstrap::manager_change(&nodes, self.managers)?;
         (manage > 0).then_some((manage, wanted))

@@ -8,6 +8,7 @@ use indexmap::IndexMap;
 use crate::hosts::groups::HostDifference;
 use crate::hosts::{Change, Host, ProviderKind, ResourceChange};
 use crate::plan::resources::host_data::{Held, why_removed};
+use crate::plan::resources::images;
 use crate::plan::{Action, Note, Plan, Reason, Step};
 use hoist_engine::Observation;
 use hoist_engine::observation::{Cluster, ObservedNode};
@@ -160,9 +161,28 @@ fn later(situation: &HostsSituation<'_>) -> Vec<Note> {
     notes.collect()
 }
 
+/// Returns the nodes of the remaining hosts, once stopped ones are back and new ones have joined as
+/// workers.
+pub fn nodes_after_start(nodes: &[ObservedNode], difference: &HostDifference) -> Vec<ObservedNode> {
+    let kept = (difference.keep.iter()).filter_map(|host| ObservedNode::of_host(nodes, &host.name).cloned());
+    let started = difference
+        .make
+        .iter()
+        .map(|host| match ObservedNode::of_host(nodes, &host.name) {
+            Some(node) if difference.stopped.contains(&host.name) => ObservedNode {
+                ready: true,
+                reachable: node.reachable.map(|_| true),
+                ..node.clone()
+            },
+            _ => assumed(&host.name, &host.labels),
+        });
+    kept.chain(started).collect()
+}
+
 /// Adds the hosts to create to the observation, and removes the hosts to delete. Services can then
 /// be planned for the resulting cluster.
 pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifference) {
+    assume_images(observed, difference);
     let nodes = &mut observed.cluster.get_or_insert_with(Cluster::default).nodes;
     nodes.retain(|node| !difference.remove.iter().any(|host| host.name == node.host_name()));
     let wanted = difference
@@ -181,6 +201,22 @@ pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifferenc
         // Hosts that are not ready now become ready before services change. Other nodes keep their
         // state, for example a node that joined but never reported its name.
         node.ready |= wanted.keys().any(|name| node.host_name() == name.as_str());
+    }
+}
+
+/// Assumes that hosts that cannot be asked still have the images that services already run.
+fn assume_images(observed: &mut Observation, difference: &HostDifference) {
+    let running: Vec<_> = observed.services.iter().filter_map(images::image_of).collect();
+    let deployed: BTreeMap<_, _> = observed
+        .images
+        .values()
+        .flatten()
+        .filter(|(_, image)| running.iter().any(|name| name.as_str() == image.id))
+        .map(|(name, image)| (name.clone(), image.clone()))
+        .collect();
+    let silent = observed.unreachable.iter().map(|(host, _)| host);
+    for host in difference.stopped.iter().chain(silent) {
+        observed.images.insert(host.clone(), deployed.clone());
     }
 }
 

@@ -140,7 +140,7 @@ pub(in crate::plan) fn difference(
 }
 
 /// Returns the first digits of an image's id, as `docker images` shows them.
-pub(in crate::plan) fn short_id(id: &str) -> String {
+pub fn short_id(id: &str) -> String {
     id.trim_start_matches("sha256:").chars().take(12).collect()
 }
 

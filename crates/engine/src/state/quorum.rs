@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
@@ -144,7 +145,25 @@ impl Quorum {
     /// Asks all engines at the same time. `limit` is the time limit for the first sign of life.
     /// Once a manager with a leader has answered, the others get less time.
     pub async fn ask(hosts: &IndexMap<String, Engine>, limit: Duration) -> Quorum {
-        let asked = hosts.values().map(|engine| ask(engine, limit));
+        Quorum::collect(hosts, hosts.values().map(|engine| ask(engine, limit, || false))).await
+    }
+
+    /// Like [`Quorum::ask`], but gives slow managers no additional time if a host is silent, or
+    /// already known to be `missing`. They probably wait for that host, which was their leader.
+    pub async fn ask_briefly(hosts: &IndexMap<String, Engine>, limit: Duration, missing: bool) -> Quorum {
+        let missing = &AtomicBool::new(missing);
+        let asked = hosts.values().map(|engine| async move {
+            let answer = ask(engine, limit, || missing.load(Ordering::Relaxed)).await;
+            missing.fetch_or(matches!(answer, Answer::Silent(_)), Ordering::Relaxed);
+            answer
+        });
+        Quorum::collect(hosts, asked).await
+    }
+
+    async fn collect(
+        hosts: &IndexMap<String, Engine>,
+        asked: impl Iterator<Item = impl Future<Output = Answer>>,
+    ) -> Quorum {
         let answers = gather(asked, OTHERS, |answer| matches!(answer, Answer::Nodes(_))).await;
         let late = || Answer::Silent("no answer yet".to_owned());
         let answers = answers.into_iter().map(|answer| answer.unwrap_or_else(late));
@@ -188,14 +207,14 @@ impl Quorum {
     }
 }
 
-async fn ask(engine: &Engine, limit: Duration) -> Answer {
-    match ask_for_nodes(engine, limit).await {
+async fn ask(engine: &Engine, limit: Duration, gives_up: impl Fn() -> bool) -> Answer {
+    match ask_for_nodes(engine, limit, gives_up).await {
         Answer::Outside => Answer::outside(engine.with_timeout(limit).swarm_state().await),
         answer => answer,
     }
 }
 
-async fn ask_for_nodes(engine: &Engine, limit: Duration) -> Answer {
+async fn ask_for_nodes(engine: &Engine, limit: Duration, gives_up: impl Fn() -> bool) -> Answer {
     let engine = engine.with_timeout(limit + SLOW);
     let nodes = pin!(engine.nodes());
     // A ping distinguishes an unreachable host from a busy one, and from a manager without a
@@ -209,7 +228,13 @@ async fn ask_for_nodes(engine: &Engine, limit: Duration) -> Answer {
     match select(nodes, alive).await {
         Either::Left((outcome, _)) => Answer::of(outcome),
         Either::Right((false, _)) => Answer::Silent(format!("no answer within {} s", limit.as_secs())),
-        Either::Right((true, nodes)) => timeout(SLOW, nodes).await.map_or(Answer::Undecided, Answer::of),
+        Either::Right((true, mut nodes)) => match timeout(limit / 2 + OTHERS, &mut nodes).await {
+            Ok(outcome) => Answer::of(outcome),
+            Err(_) if gives_up() => Answer::Undecided,
+            Err(_) => timeout(SLOW.saturating_sub(limit / 2 + OTHERS), nodes)
+                .await
+                .map_or(Answer::Undecided, Answer::of),
+        },
     }
 }
 

@@ -135,11 +135,13 @@ async fn reach(
 /// Commands that change something wait while managers elect a leader. They do not wait if hosts are
 /// stopped, because those are started first.
 pub(super) async fn ask(hosts: &IndexMap<String, Engine>, all_run: bool, operator: &Operator) -> Quorum {
-    let limit = if operator.read_only { LOOK_LIMIT } else { ANSWER_LIMIT };
+    if operator.read_only {
+        return Quorum::ask_briefly(hosts, LOOK_LIMIT, !all_run).await;
+    }
     let started = Instant::now();
     loop {
-        let quorum = Quorum::ask(hosts, limit).await;
-        let waits = quorum.is_leaderless() && all_run && !operator.read_only && !operator.interrupt.is_cancelled();
+        let quorum = Quorum::ask(hosts, ANSWER_LIMIT).await;
+        let waits = quorum.is_leaderless() && all_run && !operator.interrupt.is_cancelled();
         if !waits || started.elapsed() >= quorum.election() {
             return quorum;
         }

@@ -1,21 +1,23 @@
 //! Tests the planned changes to the hosts of a pool, from the Compose file and the existing hosts.
 //! The planning functions have no side effects, so these tests need no engine.
 
+mod drain;
+
 use std::collections::BTreeMap;
 
 use hoist::bootstrap;
 use hoist::hosts::groups::{difference, host_name};
 use hoist::hosts::{Change, Host, HostDifference, HostKey, Login, ProviderKind, ResourceChange};
-use hoist::plan::operations::draining::{Draining, draining};
 use hoist::plan::operations::host_updates;
-use hoist::plan::operations::hosts::{HostsSituation, apply_host_changes, notes, steps};
+use hoist::plan::operations::hosts::{HostsSituation, apply_host_changes, nodes_after_start, notes, steps};
 use hoist::plan::resources::host_data::{HostData, keep_hosts_with_data};
+use hoist::plan::resources::images::hosts_without_image;
 use hoist::plan::{Action, Step};
 use hoist_compose::model::{DockerSettings, GroupProvider, HostGroup, HostUpdates, LocalHosts, Pool};
 use hoist_engine::observation::{
-    Cluster, MountedVolume, ObservedContainer, ObservedNode, ObservedService, ObservedTask, ObservedVolume, TaskState,
+    Cluster, ObservedImage, ObservedNode, ObservedService, ObservedTask, ObservedVolume, TaskState,
 };
-use hoist_engine::{Observation, labels, models};
+use hoist_engine::{ImageName, Observation, labels, models};
 
 fn host(number: u32, image: &str) -> Host {
     Host {
@@ -173,10 +175,6 @@ fn task(service: &str, node: u32) -> ObservedTask {
         image: "web".into(),
         ..ObservedTask::default()
     }
-}
-
-fn drained(nodes: &[ObservedNode], services: &[ObservedService], tasks: &[ObservedTask]) -> Draining {
-    draining("lab-2", nodes, services, tasks, &[])
 }
 
 #[test]
@@ -337,91 +335,6 @@ fn node_without_host_name_is_not_ready() {
     assert_eq!(nodes[1].host_name(), "2ts8wyp");
 }
 
-fn anonymous(target: &str) -> Vec<MountedVolume> {
-    vec![MountedVolume {
-        name: "a".repeat(64),
-        target: target.to_owned(),
-    }]
-}
-
-#[test]
-fn drain_lists_services_that_can_and_cannot_move() {
-    let nodes = [
-        node(1, &[("disk", "hdd")]),
-        node(2, &[("disk", "ssd")]),
-        node(3, &[("disk", "hdd")]),
-    ];
-    let mut pinned = service("db", Some(1), &[]);
-    pinned.labels.insert(labels::PINNED_TO.into(), "lab-2".into());
-    let services = [
-        service("web", Some(3), &[]),
-        pinned,
-        service("fast", Some(1), &["node.labels.disk == ssd"]),
-        service("agent", None, &[]),
-        service("away", Some(1), &[]),
-    ];
-    let tasks = [
-        task("web", 1),
-        task("web", 2),
-        task("web", 2),
-        task("db", 2),
-        task("fast", 2),
-        task("agent", 1),
-        task("agent", 2),
-        task("away", 3),
-    ];
-    let container = ObservedContainer {
-        id: "c".into(),
-        name: "shop-raw-1".into(),
-        host: "lab-2".into(),
-        labels: [].into(),
-        state: "running".into(),
-        status: String::new(),
-        health: None,
-        image: String::new(),
-        image_id: String::new(),
-        created: 0,
-        ports: Vec::new(),
-        networks: [].into(),
-        volumes: anonymous("/raw"),
-        definition: None,
-    };
-    let mut replica = container.clone();
-    replica.labels = BTreeMap::from([
-        (labels::TASK.to_owned(), "t".to_owned()),
-        (labels::TASK_SERVICE.to_owned(), services[0].id.clone()),
-    ]);
-    replica.volumes = anonymous("/data");
-    let found = draining("lab-2", &nodes, &services, &tasks, &[container, replica]);
-    assert_eq!(found.moves[0].data.as_deref(), Some("`/data`"));
-    let moves: Vec<_> = (found.moves.iter())
-        .map(|one| {
-            (
-                one.service.as_str(),
-                one.replicas,
-                one.running,
-                one.here,
-                one.overlap.is_ok(),
-            )
-        })
-        .collect();
-    assert_eq!(moves, [("web", 3, 3, 2, true)]);
-    let stays: Vec<String> = found
-        .stays
-        .iter()
-        .map(|stay| format!("{}: {}", stay.what, stay.why))
-        .collect();
-    assert_eq!(stays[0], "service db: its volumes are on this host");
-    assert_eq!(
-        stays[1],
-        "service fast: no other host fits: lab-1 (`node.labels.disk == ssd` is not met), \
-         lab-3 (`node.labels.disk == ssd` is not met)"
-    );
-    assert!(stays[2].starts_with("container shop-raw-1: "), "{stays:?}");
-    assert!(stays[2].contains("without its data at `/raw`"), "{stays:?}");
-    assert_eq!(stays.len(), 3);
-}
-
 #[test]
 fn stopped_host_is_started_instead_of_created() {
     let mut stopped = host(2, "debian:12");
@@ -431,6 +344,44 @@ fn stopped_host_is_started_instead_of_created() {
         lines(&steps(&situation(&difference))),
         ["start lab-2: stopped, will be started", "make lab-3: missing"]
     );
+}
+
+/// Compares a group of three with its hosts, of which `lab-2` is stopped.
+fn second_is_stopped() -> HostDifference {
+    let mut hosts = [1, 2, 3].map(|number| host(number, "debian:12"));
+    hosts[1].running = false;
+    changes(3, &hosts)
+}
+
+#[test]
+fn stopped_and_new_hosts_count_as_possible_managers() {
+    let mut nodes = [1, 2, 3].map(|number| node(number, &[]));
+    (nodes[1].ready, nodes[1].reachable) = (false, Some(false));
+    let change = |difference| bootstrap::manager_change(&nodes_after_start(&nodes, &difference), 3);
+    assert_eq!(change(second_is_stopped()), None);
+    assert_eq!(change(changes(3, &[host(1, "debian:12")])), Some(3));
+}
+
+#[test]
+fn stopped_host_lacks_only_new_images() {
+    let mut web = service("web", Some(1), &[]);
+    let template = web.spec.task_template.get_or_insert_default();
+    template.container_spec.get_or_insert_default().image = Some("sha256:old".into());
+    let name = ImageName::parse("web");
+    for (id, lacking) in [("sha256:old", 0), ("sha256:new", 1)] {
+        let image = ObservedImage {
+            id: id.into(),
+            digest: None,
+        };
+        let mut observed = Observation {
+            services: vec![web.clone()],
+            images: [("local".into(), [(name.clone(), image)].into())].into(),
+            ..Observation::default()
+        };
+        apply_host_changes(&mut observed, &second_is_stopped());
+        let hosts = hosts_without_image(&observed, &name, id, ["lab-2".to_owned()].into_iter());
+        assert_eq!(hosts.len(), lacking, "{id}");
+    }
 }
 
 #[test]
@@ -477,90 +428,13 @@ fn plan_notes_describe_effects_of_engine_restarts() {
 }
 
 #[test]
-fn drain_moves_nothing_without_another_active_host() {
-    let mut nodes = [node(1, &[]), node(2, &[])];
-    nodes[0].active = false;
-    let found = drained(&nodes, &[service("web", Some(1), &[])], &[task("web", 2)]);
-    assert!(found.moves.is_empty());
-    assert_eq!(found.stays[0].why, "no other host accepts replicas");
-}
-
-#[test]
-fn drain_reports_why_replicas_cannot_overlap() {
-    let nodes = [node(1, &[]), node(2, &[]), node(3, &[])];
-    let mut published = service("web", Some(3), &[]);
-    published.spec.endpoint_spec = Some(models::EndpointSpec {
-        ports: Some(vec![models::EndpointPortConfig {
-            published_port: Some(80),
-            publish_mode: Some(models::EndpointPortConfigPublishModeEnum::HOST),
-            ..Default::default()
-        }]),
-        ..Default::default()
-    });
-    let mut limited = service("few", Some(3), &[]);
-    if let Some(placement) = limited
-        .spec
-        .task_template
-        .as_mut()
-        .and_then(|task| task.placement.as_mut())
-    {
-        placement.max_replicas = Some(1);
-    }
-    let everywhere = |name: &str| (1..=3).map(|node| task(name, node)).collect::<Vec<_>>();
-    let tasks = [everywhere("web"), everywhere("few")].concat();
-    let found = drained(&nodes, &[published.clone(), limited], &tasks);
-    let gaps: Vec<&str> = found
-        .moves
-        .iter()
-        .filter_map(|one| one.overlap.as_ref().err().map(String::as_str))
-        .collect();
-    assert_eq!(
-        gaps,
-        [
-            "each replica publishes host port 80, and no other host has it free",
-            "no capacity on the other hosts (`max_replicas_per_node: 1`)",
-        ]
-    );
-    // If another host has the port free, the replicas can overlap.
-    let found = drained(&nodes, &[published], &[task("web", 1), task("web", 2)]);
-    assert_eq!(found.moves[0].overlap, Ok(()));
-}
-
-#[test]
 fn number_of_managers_stays_odd_when_hosts_change() {
     let nodes: Vec<ObservedNode> = (1..=4).map(|number| node(number, &[])).collect();
-    let all: Vec<&ObservedNode> = nodes.iter().collect();
-    let change = |hosts: usize| bootstrap::manager_change(&all[..hosts], bootstrap::usual_managers(hosts));
+    let change = |hosts: usize| bootstrap::manager_change(&nodes[..hosts], bootstrap::usual_managers(hosts));
     assert_eq!(
         [change(4), change(3), change(2), change(1)],
         [None, None, Some(1), None]
     );
     // With two managers, the cluster would not survive the loss of either.
-    assert_eq!(bootstrap::manager_change(&all[..2], 3), Some(1));
-}
-
-#[test]
-fn drain_does_not_overlap_replicas_that_complete() {
-    let nodes = [node(1, &[]), node(2, &[]), node(3, &[])];
-    let done = ObservedTask {
-        state: TaskState::Complete,
-        desired_state: TaskState::Shutdown,
-        ..task("import", 1)
-    };
-    let running = ObservedTask {
-        slot: Some(2),
-        ..task("import", 2)
-    };
-    let found = drained(&nodes, &[service("import", Some(2), &[])], &[done.clone(), running]);
-    let overlap = found.moves[0].overlap.as_ref().unwrap_err();
-    assert!(overlap.contains("do their work twice"), "{overlap}");
-    // Completed tasks do not keep a service on the host.
-    let done = ObservedTask {
-        node_id: Some("n2".into()),
-        ..done
-    };
-    assert_eq!(
-        drained(&nodes, &[service("import", Some(1), &[])], &[done]),
-        Draining::default()
-    );
+    assert_eq!(bootstrap::manager_change(&nodes[..2], 3), Some(1));
 }
