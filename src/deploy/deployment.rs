@@ -11,7 +11,7 @@ use super::event::{Event, Events, ServiceProgress};
 use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::revisions::Revisions;
-use super::steps::hooks::Definitions;
+use super::steps::hooks::definitions::Definitions;
 use hoist_compose::Project;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
 

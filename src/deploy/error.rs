@@ -6,7 +6,7 @@ mod step;
 
 pub use step::{RestoredReplicas, StepError, StepFailure};
 
-use super::state::lock::Holder;
+use super::state::lock::holder::Holder;
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::recovery::NoRecovery;
 use crate::hosts::HostError;

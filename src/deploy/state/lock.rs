@@ -7,7 +7,7 @@
 
 mod cluster;
 mod file;
-mod holder;
+pub mod holder;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,7 +17,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-pub use holder::Holder;
+use holder::Holder;
 
 use self::cluster::ClusterLock;
 use self::file::FileLock;

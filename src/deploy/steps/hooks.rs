@@ -3,9 +3,7 @@
 //! If a `post_start` hook fails, the start of the service fails. A failing `pre_stop` hook does not
 //! prevent the stop.
 
-mod definitions;
-
-pub(in crate::deploy) use definitions::Definitions;
+pub(in crate::deploy) mod definitions;
 
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;

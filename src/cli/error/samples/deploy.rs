@@ -5,7 +5,7 @@ use crate::bootstrap::recovery::NoRecovery;
 use crate::cli::CliError;
 use crate::deploy::DeployError;
 use crate::deploy::error::{HostFailure, HostFailureCause, LeaderLoss, LocatedError, StepError, StepFailure};
-use crate::deploy::state::lock::Holder;
+use crate::deploy::state::lock::holder::Holder;
 use crate::hosts::HostError;
 use crate::plan::PlanError;
 use crate::plan::operations::in_service::Decision;
