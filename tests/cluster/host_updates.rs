@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 use hoist_test_support::{LocalHost, Project, Running, docker, engine_start, inside, run, wait_for};
 
 use crate::load::{Load, Tally};
+use crate::membership::lengthen_log;
 use crate::project;
 
 const COMPOSE: &str = "
 x-hosts:
-  lab: {count: 3, local: {}}
+  lab: {count: 3, local: {image: hoist-test-host}}
 services:
   page:
     image: busybox:latest
@@ -126,20 +127,29 @@ fn version(host: &LocalHost) -> String {
     inside(&host.id, "docker version --format '{{.Server.Version}}'")
 }
 
-/// Changes the API port and the certificates, reboots each host, upgrades the engines, and replaces
-/// the hosts by ones with another distribution.
+/// Deploys the project to a pool with a long Raft log.
+fn deployed(test: &str) -> Project {
+    let project = project(test, COMPOSE);
+    project.hoist(&["up"]);
+    lengthen_log(&project.hosts()[0], project.folder());
+    project
+}
+
 #[test]
 #[ignore = "long: make test-host-updates"]
-fn hosts_are_updated_one_at_a_time_under_load() {
-    let project = project("turns", COMPOSE);
-    project.hoist(&["up"]);
-    let all = project.hosts();
-
-    project.compose(&format!("{COMPOSE}x-pool: {{docker: {{port: 2380}}}}\n"));
+fn api_port_changes_under_load() {
+    let project = deployed("port");
+    add(&project, "x-pool: {docker: {port: 2380}}");
     update_periods(&project, &["up"]);
     project.compose(COMPOSE);
     update_periods(&project, &["up"]);
+}
 
+#[test]
+#[ignore = "long: make test-host-updates"]
+fn certificates_are_renewed_and_hosts_reboot_under_load() {
+    let project = deployed("reboot");
+    let all = project.hosts();
     for host in &all {
         shorten_certificate(host);
     }
@@ -149,7 +159,13 @@ fn hosts_are_updated_one_at_a_time_under_load() {
     for host in &all {
         reboot(&project, &all, host);
     }
+}
 
+#[test]
+#[ignore = "long: make test-host-updates"]
+fn engines_are_upgraded_under_load() {
+    let project = deployed("engines");
+    let all = project.hosts();
     let newer = format!("{COMPOSE}x-pool: {{docker: {{version: '26'}}}}\n");
     for host in &all {
         assert!(version(host).starts_with("20.10"));
@@ -161,8 +177,13 @@ fn hosts_are_updated_one_at_a_time_under_load() {
     project.compose(&newer);
     update_periods(&project, &["up"]);
     assert!(all.iter().all(|host| version(host).starts_with("26.")));
+}
 
-    project.compose(&COMPOSE.replace("local: {}", "local: {image: 'debian:13'}"));
+#[test]
+#[ignore = "long: make test-host-updates"]
+fn hosts_are_replaced_under_load() {
+    let project = deployed("replace");
+    project.compose(&COMPOSE.replace("hoist-test-host", "'debian:13'"));
     update_periods(&project, &["up", "--replace-hosts"]);
     assert!(project.hosts().iter().all(|host| version(host).starts_with("26.")));
     project.hoist(&["down", "-v", "--hosts"]);
@@ -170,8 +191,12 @@ fn hosts_are_updated_one_at_a_time_under_load() {
 
 /// Gives the engine a certificate from the pool's CA that expires in 100 days.
 fn shorten_certificate(host: &LocalHost) {
-    let sign = "cd /etc/hoist/pki && openssl x509 -in server.pem -CA ca.pem -CAkey ca-key.pem -set_serial 7 -days 100 -out new.pem && \
-                cat new.pem >server.pem && rm new.pem";
+    let sign = "
+set -e
+cd /etc/hoist/pki
+request=$(openssl x509 -in server.pem -x509toreq -key server-key.pem -copy_extensions copy)
+echo \"$request\" | openssl x509 -req -copy_extensions copy -CA ca.pem -CAkey ca-key.pem -set_serial 7 -days 100 >server.pem
+";
     inside(&host.id, sign);
 }
 
