@@ -92,6 +92,13 @@ content daemon_settings /etc/hoist/daemon-settings.json
 content authority /etc/hoist/pki/ca.pem
 content server_certificate /etc/hoist/pki/server.pem
 if [ -e /etc/hoist/pending ]; then echo pending=yes; fi
+# Debian's package does not restart the engine when it replaces the program.
+program=/proc/$(systemctl show --property MainPID --value docker.service 2>/dev/null)/exe
+case $(readlink "$program" 2>/dev/null) in
+  */dockerd*' (deleted)')
+    "$program" --version 2>/dev/null | sed -n 's/^Docker version \([^, ]*\).*/replaced_version=\1/p'
+    ;;
+esac
 # The engine has this file only while it is in a cluster.
 root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json 2>/dev/null | head -n 1)
 if [ -s "${root:-/var/lib/docker}/swarm/docker-state.json" ]; then echo in_cluster=yes; fi

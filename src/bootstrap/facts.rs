@@ -44,6 +44,8 @@ pub(super) struct State {
     pub container_selinux: bool,
     /// The record of the host's last successful test container.
     pub first_container: Option<String>,
+    /// The version of the running engine, if its program was replaced since it started.
+    pub replaced_version: Option<String>,
     /// An active firewall without a rule for the cluster's port: `ufw` or `firewalld`.
     pub firewall: Option<String>,
     /// The groups of the login user.
@@ -143,6 +145,7 @@ fn parse(output: &Output) -> Option<Survey> {
     state.apparmor_parser = values.contains_key("apparmor_parser");
     state.container_selinux = values.contains_key("container_selinux");
     state.first_container = present("first_container");
+    state.replaced_version = present("replaced_version");
     state.firewall = present("firewall");
     state.groups = text("groups").split_whitespace().map(str::to_string).collect();
     state.sudo_said = present("sudo_said");

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use minijinja::context;
 
-use super::docker::install::install;
+use super::docker::install::{DockerAction, install};
 use super::docker::verify_api::verify_api;
 use super::facts::Survey;
 use super::files::{ApplyMethod, File, Files, settings_before};
@@ -146,6 +146,8 @@ impl Bootstrap<'_> {
             let had_docker = survey.facts.docker_version.is_some();
             let apply_method = match (survey.state.pending, had_docker) {
                 (true, _) => ApplyMethod::Restart,
+                // Debian's package leaves the former version running.
+                (false, true) if action.docker != DockerAction::Nothing => ApplyMethod::Restart,
                 (false, true) => files.apply_method(),
                 (false, false) => ApplyMethod::Nothing,
             };

@@ -174,6 +174,12 @@ fn engines_are_upgraded_under_load() {
             "sed -i s/bookworm/trixie/g $(grep -rl bookworm /etc/apt/sources.list*) && apt-get -q update",
         );
     }
+    // On one host, the operator has upgraded the package without a restart of the engine.
+    inside(
+        &all[1].id,
+        "DEBIAN_FRONTEND=noninteractive apt-get -qy install --no-install-recommends docker.io docker-cli",
+    );
+    assert!(version(&all[1]).starts_with("20.10"));
     project.compose(&newer);
     update_periods(&project, &["up"]);
     assert!(all.iter().all(|host| version(host).starts_with("26.")));

@@ -38,7 +38,8 @@ pub(in crate::bootstrap) struct InstallAction {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::bootstrap) enum DockerAction {
     Nothing,
-    /// Docker is installed, but an interrupted run may have left half-configured packages.
+    /// Docker is installed, but an interrupted run may have left half-configured packages, or the
+    /// engine still runs in its former version.
     Repair,
     Install,
 }
@@ -72,13 +73,14 @@ pub(in crate::bootstrap) fn install_action(settings: &Settings, survey: &Survey)
 fn docker_action(settings: &Settings, survey: &Survey) -> Result<DockerAction, String> {
     let facts = &survey.facts;
     let wanted = settings.version.as_deref();
+    let runs_other = (survey.state.replaced_version.as_deref()).is_some_and(|running| !is_version(running, wanted));
     let action = match facts.docker_version.as_deref() {
         Some(there) if is_version(there, wanted) => {
             let major = there.split('.').next().and_then(|major| major.parse::<u32>().ok());
             if major.is_some_and(|major| major < OLDEST_MAJOR) {
                 return Err(format!("it has Docker {there}, but 20.10 or later is required"));
             }
-            if survey.state.pending {
+            if survey.state.pending || runs_other {
                 DockerAction::Repair
             } else {
                 DockerAction::Nothing
@@ -213,6 +215,17 @@ mod tests {
         assert_eq!(docker_action(&settings, &survey), Ok(DockerAction::Nothing));
         settings.version = Some("28.*".to_string());
         assert!(docker_action(&settings, &survey).unwrap_err().contains("28.*"));
+    }
+
+    #[test]
+    fn engine_that_still_runs_another_version_is_repaired() {
+        let (_, mut settings) = test_host();
+        let mut survey = test_survey();
+        survey.facts.docker_version = Some("26.1.5".to_string());
+        survey.state.replaced_version = Some("20.10.24".to_string());
+        assert_eq!(docker_action(&settings, &survey), Ok(DockerAction::Nothing));
+        settings.version = Some("26".to_string());
+        assert_eq!(docker_action(&settings, &survey), Ok(DockerAction::Repair));
     }
 
     #[test]

@@ -162,6 +162,10 @@ pub(super) async fn check_names(
     quorum: &Quorum,
     nodes: &[ObservedNode],
 ) -> Result<(), DeployError> {
+    // Without a leader, there is nothing to compare with, and managers are slow to answer.
+    if nodes.is_empty() {
+        return Ok(());
+    }
     let members = hosts.filter(|host| quorum.answers.get(&host.name).is_some_and(Answer::is_member));
     let checked = members.map(|host| async {
         let Some(engine) = engines.hosts.get(&host.name) else {

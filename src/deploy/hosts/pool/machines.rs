@@ -121,6 +121,8 @@ async fn node_ids(
             .iter()
             .any(|machine| machine.is_at(&host.login.address, host.login.port));
         match found.quorum.answers.get(&host.name) {
+            // A manager that waits for its leader would not answer this call either.
+            Some(Answer::Undecided) if is_recorded && operator.read_only => None,
             Some(answer) if answer.is_member() => Some((
                 engines::node_id(found.engines.hosts.get(&host.name)?).await?,
                 Vec::new(),
