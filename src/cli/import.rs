@@ -43,7 +43,11 @@ pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) 
     let here = &settings.environment.directory;
     let mut files = Vec::new();
     let text_of = |path: &PathBuf| project::read(here, path).map(|(_, text)| text);
-    for file in with_second_file(&arguments.files, here) {
+    let named = match arguments.files.as_slice() {
+        [path] => hoist_import::files_for(path, &|path| here.join(path).is_file()),
+        several => several.to_vec(),
+    };
+    for file in named {
         let text = text_of(&file)?;
         files.push((file, text));
     }
@@ -77,48 +81,5 @@ pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) 
             output.exact(&imported.text);
             Ok(())
         }
-    }
-}
-
-/// Adds the second file of a Rancher stack.
-fn with_second_file(files: &[PathBuf], here: &Path) -> Vec<PathBuf> {
-    let mut all = files.to_vec();
-    if let [file] = files {
-        let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-        let other = match name.split('.').next() {
-            Some("docker-compose" | "compose") => "rancher-compose",
-            Some("rancher-compose") => "docker-compose",
-            _ => return all,
-        };
-        // Catalogue templates are read as well, to report that they are templates.
-        let names = ["yml", "yaml", "yml.tpl", "yaml.tpl"].map(|end| file.with_file_name(format!("{other}.{end}")));
-        all.extend(names.into_iter().find(|name| here.join(name).is_file()));
-    }
-    all
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::PathBuf;
-
-    use super::with_second_file;
-
-    #[test]
-    fn second_file_of_a_rancher_stack_is_added() {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        for name in ["rancher-compose.yml", "docker-compose.yml.tpl"] {
-            std::fs::write(folder.path().join(name), "").expect("the file is written");
-        }
-        let both = |file: &str| with_second_file(&[PathBuf::from(file)], folder.path());
-        let names = |files: [&str; 2]| files.map(PathBuf::from).to_vec();
-        assert_eq!(
-            both("rancher-compose.yml"),
-            names(["rancher-compose.yml", "docker-compose.yml.tpl"])
-        );
-        assert_eq!(
-            both("docker-compose.yml.tpl"),
-            names(["docker-compose.yml.tpl", "rancher-compose.yml"])
-        );
-        assert_eq!(both("stack.yml"), [PathBuf::from("stack.yml")]);
     }
 }

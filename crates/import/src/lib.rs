@@ -10,6 +10,7 @@
 mod check;
 mod conversion;
 mod heat;
+mod input;
 mod links;
 mod print;
 mod rancher;
@@ -18,16 +19,16 @@ mod template;
 mod variables;
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use hoist_compose::load::FileReader;
 use hoist_compose::nearest;
-use hoist_compose::parse::{self, Foreign};
-use hoist_compose::source::{Diagnostic, Place, Source};
+use hoist_compose::source::{Diagnostic, Place};
 use hoist_compose::tree::Node;
 
 use check::Fault;
 use conversion::Conversion;
+use input::Input;
+pub use input::files_for;
 pub use recognise::Kind;
 
 /// Input of an import.
@@ -52,6 +53,8 @@ pub struct Imported {
     pub text: String,
     /// Warnings only, mostly about values without an equivalent.
     pub warnings: Vec<Diagnostic>,
+    /// The input files as YAML documents, after templates are rendered and before any translation.
+    pub sources: Vec<Node>,
 }
 
 /// Translates the files to one Compose file.
@@ -61,18 +64,8 @@ pub struct Imported {
 /// Returns all errors of the input: invalid YAML, an unknown property, a reference to a missing
 /// resource, a dependency cycle. If there are none, returns the errors from loading the output.
 pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
-    let mut documents = Vec::new();
-    let mut errors = Vec::new();
     let mut conversion = Conversion::default();
-    for (name, text) in &request.files {
-        match document(name, heat::without_secrets(name, text), &mut conversion) {
-            Ok(node) => documents.push(node),
-            Err(found) => errors.push(*found),
-        }
-    }
-    if !errors.is_empty() {
-        return Err(errors);
-    }
+    let Input { documents, rendered } = input::read(request, &mut conversion)?;
     let kind = match request.from {
         Some(kind) => kind,
         None => recognise::kind(&documents).map_err(|found| vec![*found])?,
@@ -88,7 +81,7 @@ pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
             conversion.errors.push(Diagnostic::error(message, None).hint(hint));
         }
         Kind::Heat => heat::translate(&documents, request.read, &mut conversion),
-        Kind::Rancher => rancher::translate(&documents, request.answers.as_ref(), &mut conversion),
+        Kind::Rancher => rancher::translate(&documents, request.answers.as_ref(), &rendered, &mut conversion),
     }
     if !conversion.errors.is_empty() {
         return Err(conversion.errors);
@@ -117,6 +110,7 @@ pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
     Ok(Imported {
         text,
         warnings: conversion.warnings,
+        sources: documents,
     })
 }
 
@@ -157,29 +151,6 @@ fn leave_out(faults: Vec<Fault>, whole: &Place, conversion: &mut Conversion) {
     invalid.dedup();
     invalid.reverse();
     conversion.invalid.extend(invalid);
-}
-
-fn document(name: &Path, text: String, conversion: &mut Conversion) -> Result<Node, Box<Diagnostic>> {
-    let source = Arc::new(Source::new(name.display().to_string(), text));
-    let parsed = parse::parse_foreign(&source);
-    if let Some(found) = template::action(name, &source.text, parsed.as_ref().err().map(Box::as_ref)) {
-        return Err(Box::new(found));
-    }
-    let Foreign {
-        mut documents,
-        overridden,
-    } = parsed?;
-    conversion
-        .warnings
-        .extend(overridden.into_iter().map(|one| one.warning));
-    match documents.len() {
-        1 => Ok(documents.remove(0)),
-        0 => Err(Box::new(Diagnostic::error(format!("`{}` is empty", source.name), None))),
-        _ => Err(Box::new(Diagnostic::error(
-            "a template or a stack must be a single YAML document",
-            Some(documents[1].place.clone()),
-        ))),
-    }
 }
 
 fn file_name(path: &Path) -> String {

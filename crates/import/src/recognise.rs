@@ -13,6 +13,13 @@ pub enum Kind {
     Rancher,
 }
 
+/// Keys for the version of a Heat template.
+pub const HEAT: [&str; 3] = [
+    "heat_template_version",
+    "HeatTemplateFormatVersion",
+    "AWSTemplateFormatVersion",
+];
+
 /// Returns the common kind of the files, or an error if they do not belong together.
 pub fn kind(documents: &[Node]) -> Result<Kind, Box<Diagnostic>> {
     const HINT: &str = "use `--from heat` or `--from rancher`";
@@ -43,11 +50,6 @@ pub fn kind(documents: &[Node]) -> Result<Kind, Box<Diagnostic>> {
 
 fn kind_of(document: &Node) -> Option<Kind> {
     let mapping = document.as_map()?;
-    const HEAT: [&str; 3] = [
-        "heat_template_version",
-        "HeatTemplateFormatVersion",
-        "AWSTemplateFormatVersion",
-    ];
     if HEAT.iter().any(|key| mapping.contains_key(*key)) {
         return Some(Kind::Heat);
     }

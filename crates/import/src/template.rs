@@ -1,6 +1,6 @@
 //! Finds template actions such as `{{ … }}` in files that are not YAML until they are rendered.
 //!
-//! The module reports actions and does not execute them.
+//! `rancher/templates.rs` executes the actions of Go templates.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ const MARKS: [(&str, &str); 3] = [("{{", "}}"), ("{%", "%}"), ("<%", "%>")];
 const VALUES: [&str; 2] = [".Values", ".Release"];
 const STACK: &str = ".Stack";
 
-/// Returns an error for the first action if the text is a template.
+/// Returns the location of the first action if the text is a template.
 ///
 /// In valid YAML (`broken` is `None`), an action counts if it uses a name that only Rancher
 /// defines. Every action counts if the file name ends in `.tpl` or `.tmpl`, because Rancher renders
@@ -23,7 +23,12 @@ const STACK: &str = ".Stack";
 ///
 /// In invalid YAML, an action also counts if it replaces a key or a value and is not after the
 /// syntax error.
-pub fn action(name: &Path, text: &str, broken: Option<&Diagnostic>) -> Option<Diagnostic> {
+pub fn action(name: &Path, text: &str, broken: Option<&Diagnostic>) -> Option<Place> {
+    // Rancher does not render a file that begins with this comment.
+    let comment = text.trim_start().strip_prefix('#');
+    if comment.is_some_and(|comment| comment.trim_start().starts_with("notemplating")) {
+        return None;
+    }
     let template = name.extension().is_some_and(|end| end == "tpl" || end == "tmpl");
     let fault = broken.and_then(|found| Some(found.place.as_ref()?.line_column().0));
     let mut scalar = Scalar::default();
@@ -31,23 +36,11 @@ pub fn action(name: &Path, text: &str, broken: Option<&Diagnostic>) -> Option<Di
     for (number, line) in text.split_inclusive('\n').enumerate() {
         let inside = scalar.holds(line);
         if let Some((at, length)) = in_line(line, template, inside, fault.map(|fault| number < fault)) {
-            let place = Place {
+            return Some(Place {
                 source: Arc::new(Source::new(name.display().to_string(), text)),
                 start: start + at,
                 length,
-            };
-            let written = &line[at..at + length];
-            return Some(
-                Diagnostic::error(
-                    format!("`{written}` is a template action: the file is not YAML until it is rendered"),
-                    Some(place),
-                )
-                .hint(
-                    "render the file with the answers first: `rancher export STACK` writes the rendered files of a \
-                     running stack; or replace each action with its result, `{{ .Values.NAME }}` with `${NAME}` and \
-                     `{{ .Stack.Name }}` with `${COMPOSE_PROJECT_NAME}`",
-                ),
-            );
+            });
         }
         start += line.len();
     }
@@ -65,7 +58,7 @@ fn in_line(line: &str, template: bool, inside: bool, before_fault: Option<bool>)
         let bare = !inside && in_place_of_yaml(&line[..at]);
         let rancher = VALUES.iter().any(|name| uses(body, name))
             || (uses(body, STACK) && !line.contains("--format") && !line.contains("rancher stack"));
-        if template || rancher || (bare && before_fault == Some(true)) {
+        if (end == "}}" && (template || rancher)) || (bare && before_fault == Some(true)) {
             return Some((at, length));
         }
         from = at + length;
@@ -130,13 +123,11 @@ mod tests {
     use std::path::Path;
 
     use super::action;
-    use hoist_compose::source::{Diagnostic, Place};
 
     fn found(name: &str, text: &str) -> Option<(usize, usize)> {
         let source = std::sync::Arc::new(hoist_compose::source::Source::new(name, text));
         let broken = hoist_compose::parse::parse_foreign(&source).err();
-        let found: Option<Diagnostic> = action(Path::new(name), text, broken.as_deref());
-        found.and_then(|found| found.place.as_ref().map(Place::line_column))
+        action(Path::new(name), text, broken.as_deref()).map(|place| place.line_column())
     }
 
     #[test]
@@ -165,6 +156,7 @@ mod tests {
             "web: {image: x, command: 'docker ps --format {{.Names}}', log_opt: {tag: '{{.Name}}/{{.ID}}'}}\n",
             "web: {image: x, command: \"rancher stacks ls --format '{{.Stack.Name}}'\"}\n",
             "web:\n  image: x\n  command: |\n    {{ range service \"db\" }}\n    {{ .Address }}{{ end }}\n",
+            "# notemplating\nweb: {image: x, command: '{{ .Values.A }}'}\n",
             // The syntax error has another cause and comes first.
             "web:\n\timage: x\n  command: '{{.Name}}'\n",
             "web:\n  command: |\n    {{ range service \"db\" }}\n  image: x: y\n",

@@ -44,7 +44,7 @@ const RULES: [&str; 12] = [
 /// The stack's name in a rule.
 const STACK_NAME: &str = "$${stack_name}";
 /// The stack's name in the output.
-const PROJECT: &str = "${COMPOSE_PROJECT_NAME}";
+pub const PROJECT: &str = "${COMPOSE_PROJECT_NAME}";
 
 /// Returns whether a text contains a variable. `$$` is not a variable.
 pub fn varies(text: &str) -> bool {

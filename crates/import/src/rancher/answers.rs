@@ -6,18 +6,16 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use indexmap::IndexMap;
 
 use crate::conversion::Conversion;
 use crate::variables;
-use hoist_compose::dotenv::{self, Variables};
 use hoist_compose::interpolate::{self, Expression};
-use hoist_compose::parse;
-use hoist_compose::source::{Diagnostic, Place, Source};
+use hoist_compose::source::{Diagnostic, Place};
 use hoist_compose::tree::{Node, Value};
 
+use super::questions::{Question, answers_of, questions};
 use super::{mounts, values};
 
 /// The variables of a stack and their answers.
@@ -38,23 +36,15 @@ enum Answer {
     Open(String),
 }
 
-/// One question of the catalogue.
-struct Question {
-    variable: String,
-    place: Place,
-    label: Option<String>,
-    description: Option<String>,
-    secret: bool,
-    required: bool,
-    default: Option<String>,
-    options: Vec<String>,
-    /// All other keys, such as limits for the answer. Nothing checks them in the output.
-    rest: Vec<String>,
-}
-
 impl Answers {
-    /// Reads the questions of the documents, and the file of answers.
-    pub fn read(documents: &[Node], file: Option<&(PathBuf, String)>, conversion: &mut Conversion) -> Answers {
+    /// Reads the questions of the documents, and the file of answers. `rendered` has the variables
+    /// that template actions have used.
+    pub fn read(
+        documents: &[Node],
+        file: Option<&(PathBuf, String)>,
+        rendered: &BTreeSet<String>,
+        conversion: &mut Conversion,
+    ) -> Answers {
         let given = file.map(|file| answers_of(file, conversion)).unwrap_or_default();
         let mut answers = Answers::default();
         for document in documents {
@@ -64,6 +54,15 @@ impl Answers {
             .iter()
             .flat_map(|document| questions(document, conversion))
             .collect();
+        answers.used.extend(rendered.iter().cloned());
+        let is_secret = |name: &String| {
+            asked
+                .iter()
+                .any(|question| question.secret && question.variable == *name)
+        };
+        answers
+            .fixed
+            .extend(rendered.iter().filter(|name| !is_secret(name)).cloned());
         for question in asked {
             let given = given.get(&question.variable);
             answers.ask(&question, given, conversion);
@@ -384,123 +383,6 @@ fn required(name: &str, what: &str) -> String {
     let words = what.replace(['$', '{', '}', '\n'], " ");
     let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
     format!("${{{name}:?{words}}}")
-}
-
-/// Returns the section for Rancher's catalogue.
-pub fn catalogue(document: &Node) -> Option<&Node> {
-    document.get(".catalog").or_else(|| document.get("catalog"))
-}
-
-fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Question> {
-    let Some(node) = catalogue(document).and_then(|catalogue| catalogue.get("questions")) else {
-        return Vec::new();
-    };
-    let Some(list) = node.as_list() else {
-        if !node.is_null() {
-            let message = format!("`questions` must be a list, not {}", node.kind());
-            conversion.error(message, &node.place, None);
-        }
-        return Vec::new();
-    };
-    list.iter().filter_map(|node| question(node, conversion)).collect()
-}
-
-fn question(node: &Node, conversion: &mut Conversion) -> Option<Question> {
-    let part = |key: &str| node.get(key).and_then(as_written);
-    let Some(variable) = part("variable").filter(|name| !name.is_empty()) else {
-        conversion.error("a question requires a `variable`", &node.place, None);
-        return None;
-    };
-    let mut question = Question {
-        variable,
-        place: node
-            .get("variable")
-            .map_or(node.place.clone(), |node| node.place.clone()),
-        label: part("label").filter(|label| !label.is_empty()),
-        description: part("description"),
-        secret: part("type").as_deref() == Some("password"),
-        required: node.get("required").and_then(values::flag) == Some(true),
-        default: part("default"),
-        options: Vec::new(),
-        rest: Vec::new(),
-    };
-    for (key, entry) in node.as_map().into_iter().flatten() {
-        match key.as_str() {
-            "variable" | "label" | "description" | "type" | "required" | "default" | "group" => {}
-            "options" => {
-                let options = entry.value.as_list().unwrap_or_default();
-                question.options = options.iter().filter_map(as_written).collect();
-            }
-            _ => question.rest.push(format!("{key}: {}", values::shown(&entry.value))),
-        }
-    }
-    Some(question)
-}
-
-/// Returns the text of a scalar as written. Answers are texts, so `0640` and `1.10` must not
-/// change.
-fn as_written(node: &Node) -> Option<String> {
-    match &node.value {
-        Value::Null => Some(String::new()),
-        Value::Bool(_) | Value::Integer(_) | Value::Float(_) | Value::Timestamp(_) => {
-            let place = &node.place;
-            let written = place.source.text.get(place.start..place.start + place.length);
-            let written = written.map(|text| text.trim().trim_matches(['"', '\'']).to_owned());
-            written.filter(|text| !text.is_empty()).or_else(|| node.scalar_text())
-        }
-        _ => node.scalar_text(),
-    }
-}
-
-/// Reads a file of answers: lines of `NAME=value`, or a mapping in YAML or JSON. Only answers from
-/// a mapping have a location.
-fn answers_of(file: &(PathBuf, String), conversion: &mut Conversion) -> IndexMap<String, (String, Option<Place>)> {
-    let (name, text) = (file.0.display().to_string(), &file.1);
-    let mut lines = text.lines().map(str::trim);
-    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#') && *line != "---");
-    let is_variable = |name: &str| {
-        let name = name.trim().trim_start_matches("export ");
-        !name.is_empty()
-            && name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.'))
-    };
-    let Some(first) = first else { return IndexMap::new() };
-    if first.split_once('=').is_some_and(|(name, _)| is_variable(name)) {
-        let mut variables = Variables::new();
-        if let Err(found) = dotenv::parse(&name, text, &|_| None, &mut variables) {
-            conversion.errors.push(*found);
-        }
-        return variables.into_iter().map(|(name, text)| (name, (text, None))).collect();
-    }
-    let source = Arc::new(Source::new(name, text.clone()));
-    let documents = match parse::parse_foreign(&source) {
-        Ok(found) => {
-            conversion
-                .warnings
-                .extend(found.overridden.into_iter().map(|one| one.warning));
-            found.documents
-        }
-        Err(found) => {
-            conversion
-                .errors
-                .push(found.hint("write the answers as lines of `NAME=value`, or as a mapping"));
-            return IndexMap::new();
-        }
-    };
-    let mut answers = IndexMap::new();
-    for (name, entry) in documents.iter().filter_map(Node::as_map).flatten() {
-        match as_written(&entry.value) {
-            Some(text) => {
-                answers.insert(name.clone(), (text, Some(entry.key.clone())));
-            }
-            None => {
-                let message = format!("the answer to `{name}` must be a scalar, not {}", entry.value.kind());
-                conversion.error(message, &entry.value.place, None);
-            }
-        }
-    }
-    answers
 }
 
 #[cfg(test)]

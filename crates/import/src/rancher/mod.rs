@@ -10,14 +10,17 @@ mod health;
 mod keys;
 mod labels;
 mod mounts;
+mod questions;
 mod resources;
 mod scale;
 mod service;
 mod service_links;
 mod shared;
 mod stack;
+pub mod templates;
 mod values;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::conversion::Conversion;
@@ -31,9 +34,14 @@ pub use keys::KEYS;
 use stack::{Role, Stack};
 pub use stack::{is_service, services_of};
 
-/// Translates the files of one stack.
-pub fn translate(documents: &[Node], answers: Option<&(PathBuf, String)>, conversion: &mut Conversion) {
-    let answers = Answers::read(documents, answers, conversion);
+/// Translates the files of one stack. `rendered` has the variables that template actions have used.
+pub fn translate(
+    documents: &[Node],
+    answers: Option<&(PathBuf, String)>,
+    rendered: &BTreeSet<String>,
+    conversion: &mut Conversion,
+) {
+    let answers = Answers::read(documents, answers, rendered, conversion);
     let Some(mut stack) = Stack::read(documents, &answers, conversion) else {
         return;
     };
