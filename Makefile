@@ -122,6 +122,13 @@ test-cloud-changes: ## change each key of x-openstack, and cloud resources by ha
 	@setup/engine
 	@setup/run-tests openstack --run-ignored only
 
+.PHONY: check-catalogue compare-compose
+check-catalogue: ## import and check all Rancher stacks and Heat templates below FOLDER
+	cargo run --locked -p hoist-import --example catalogue -- $(FOLDER)
+
+compare-compose: build ## compare hoist config with docker compose on the files below FOLDER, and on mutations
+	@crates/compose/tools/compare $(HOIST) $(FOLDER)
+
 fuzz: ## fuzz the loader, import and the .env parser, each for SECONDS (make fuzz SECONDS=600)
 	@setup/packages fuzz
 	@setup/fuzz $(SECONDS)

@@ -65,11 +65,6 @@ fn inputs<'s>(sections: &'s [(&str, String)]) -> impl Iterator<Item = (&'s str, 
     inputs.map(|(name, body)| (*name, body.as_str()))
 }
 
-/// Returns the directory with the cases to compare. `IMPORT_CASES` names another one.
-fn compared_cases() -> String {
-    std::env::var("IMPORT_CASES").unwrap_or_else(|_| "tests/import/cases".to_owned())
-}
-
 fn source_values_are_in_result_or_warnings(path: &Path, text: String) -> Outcome {
     let (_, sections) = sections(&text);
     // The cases contain the expected errors of inputs that the importer refuses.
@@ -81,10 +76,7 @@ fn source_values_are_in_result_or_warnings(path: &Path, text: String) -> Outcome
         let parsed = hoist_compose::parse::parse_foreign(&source);
         parsed.map(|parsed| parsed.documents).map_err(|found| found.message)
     };
-    let mut sources = Vec::new();
-    for (name, text) in inputs(&sections) {
-        sources.extend(parse(name, text)?);
-    }
+    let sources = imported.sources;
     let answers = body(&sections, "answers").unwrap_or_default();
     let answers = answers.lines().filter_map(|line| line.split_once(['=', ':']));
     let answers = answers.map(|(name, value)| {
@@ -188,5 +180,5 @@ fn lines(found: &[Diagnostic]) -> String {
 
 datatest_stable::harness! {
     { test = import_matches_expected_output, root = "tests/import/cases", pattern = r"\.case$" },
-    { test = source_values_are_in_result_or_warnings, root = compared_cases(), pattern = r"\.case$" },
+    { test = source_values_are_in_result_or_warnings, root = "tests/import/cases", pattern = r"\.case$" },
 }

@@ -4,10 +4,10 @@
 
 use hoist_compose::tree::Node;
 
-use super::{Comparison, Values, at, entries, pairs, resolved, texts};
+use super::{Comparison, Values, at, bare, entries, pairs, resolved, texts};
 
 /// Properties of a server, each with its key in `x-openstack`.
-const SERVER: [(&str, &str); 3] = [("image", "image"), ("flavor", "flavor"), ("key_name", "keypair")];
+const SERVER: [(&str, &str); 8] = [("image", "image"), ("ImageId", "image"), ("flavor", "flavor"), ("InstanceType", "flavor"), ("key_name", "keypair"), ("KeyName", "keypair"), ("availability_zone", "availability_zone"), ("AvailabilityZone", "availability_zone")];
 
 pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node]) {
     let values = |node: &Node| -> Option<String> {
@@ -36,16 +36,37 @@ pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node
         let Some(properties) = either(definition, "properties", "Properties") else {
             continue;
         };
-        match kind {
-            "OS::Nova::Server" => server(comparison, name, properties, &values),
-            "DockerInc::Docker::Container" if comparison.service(name).is_some() => {
-                container(comparison, name, properties, &values);
+        let is_server = matches!(kind, "OS::Nova::Server" | "AWS::EC2::Instance" | "Rackspace::Cloud::Server");
+        let (found, copies): (_, &[&str]) = match kind {
+            "DockerInc::Docker::Container" => (comparison.service(name).cloned(), &["deploy", "replicas"]),
+            _ if is_server => (group(comparison, name), &["count"]),
+            _ => continue,
+        };
+        let Some(found) = found else {
+            comparison.require(false, name, &entry.key, &entry.value);
+            continue;
+        };
+        let count = entry.value.get("properties").and_then(|group| either(group, "count", "desired_capacity"));
+        if let Some((node, count)) = count.and_then(|node| Some((node, values(node)?))) {
+            let copies = at(&found, copies).and_then(Node::scalar_text);
+            let holds = resolved(copies.as_deref().unwrap_or("1"), &Values::new()) == count;
+            comparison.require(holds, &format!("count of {name}"), &node.place, node);
+        }
+        if !is_server {
+            container(comparison, name, properties, &values);
+        } else if entry.value.get("external_id").is_none() {
+            // A pool has one key pair. The warning about another one is at the name of its server.
+            let is_named = comparison.is_named(&entry.key, &bare(entry));
+            let keys = SERVER.iter().filter(|(_, key)| !(is_named && *key == "keypair"));
+            for (property, key) in keys {
+                let Some((node, value)) = properties.get(property).and_then(|node| Some((node, values(node)?))) else {
+                    continue;
+                };
+                let found = at(&found, &["openstack", key]).or_else(|| at(&comparison.result, &["x-openstack", key]));
+                let found = found.and_then(Node::scalar_text).unwrap_or_default();
+                let holds = resolved(&found, &Values::new()) == value;
+                comparison.require(holds, &format!("{property} of {name}"), &node.place, node);
             }
-            // A container whose condition is false is not in the result.
-            "DockerInc::Docker::Container" if entry.value.get("condition").is_none() => {
-                comparison.require(false, name, &entry.key, &entry.value);
-            }
-            _ => {}
         }
     }
 }
@@ -58,25 +79,10 @@ fn either<'n>(node: &'n Node, one: &str, other: &str) -> Option<&'n Node> {
 /// Returns the text of a scalar or of a parameter.
 type Evaluate<'v> = dyn Fn(&Node) -> Option<String> + 'v;
 
-fn server(comparison: &mut Comparison<'_>, name: &str, properties: &Node, values: &Evaluate<'_>) {
-    let letters = |text: &str| text.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
-    let groups = comparison.result.get("x-hosts").cloned();
-    let Some((_, group)) = entries(groups.as_ref()).find(|(group, _)| **group == letters(name).trim_matches('-'))
-    else {
-        return;
-    };
-    for (property, key) in SERVER {
-        let Some((node, value)) = properties.get(property).and_then(|node| Some((node, values(node)?))) else {
-            continue;
-        };
-        let own = at(&group.value, &["openstack", key]);
-        let found = own.or_else(|| at(&comparison.result, &["x-openstack", key]));
-        let found = found
-            .and_then(Node::scalar_text)
-            .map(|text| resolved(&text, &Values::new()));
-        let holds = found.as_ref() == Some(&value);
-        comparison.require(holds, &format!("{property} of {name}"), &node.place, node);
-    }
+/// Returns the host group for a server.
+fn group(comparison: &Comparison<'_>, server: &str) -> Option<Node> {
+    let name = server.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    at(&comparison.result, &["x-hosts", name.trim_matches('-')]).cloned()
 }
 
 fn container(comparison: &mut Comparison<'_>, name: &str, properties: &Node, values: &Evaluate<'_>) {
@@ -85,6 +91,13 @@ fn container(comparison: &mut Comparison<'_>, name: &str, properties: &Node, val
     if let Some((node, image)) = properties.get("image").and_then(|node| Some((node, values(node)?))) {
         let holds = found.get("image").and_then(Node::scalar_text).map(|text| result(&text)) == Some(image);
         comparison.require(holds, &format!("image of {name}"), &node.place, node);
+    }
+    if let Some(node) = properties.get("cmd")
+        && let Some(words) = node.as_list().and_then(|list| list.iter().map(values).collect::<Option<Vec<_>>>())
+    {
+        let command = found.get("command").map(texts).unwrap_or_default();
+        let holds = command.iter().map(|word| result(word)).eq(words);
+        comparison.require(holds, &format!("cmd of {name}"), &node.place, node);
     }
     let environment = found.get("environment").map(pairs).unwrap_or_default();
     for item in properties.get("env").and_then(Node::as_list).unwrap_or_default() {

@@ -1,9 +1,9 @@
 //! Compares a Rancher stack with the result, service by service.
 
 use hoist_compose::source::Place;
-use hoist_compose::tree::{Entry, Node, Value};
+use hoist_compose::tree::{Entry, Node};
 
-use super::{Comparison, Values, at, entries, pairs, resolved, texts};
+use super::{Comparison, Values, at, bare, entries, pairs, resolved, texts};
 
 /// Images of services that have no container in the result.
 const REPLACED: [&str; 4] = [
@@ -13,13 +13,15 @@ const REPLACED: [&str; 4] = [
     "rancher/external-service",
 ];
 
+/// Keys whose texts must not change.
+const COPIED: [&str; 14] = ["image", "command", "entrypoint", "user", "working_dir", "hostname", "domainname", "cap_add", "cap_drop", "dns", "dns_search", "security_opt", "mem_limit", "stop_signal"];
+
 /// Prefix of the labels with rules of Rancher's scheduler.
 const AFFINITY: &str = "io.rancher.scheduler.affinity:";
 
 /// Rancher's labels that match the behaviour of Compose or of Hoist.
-const IMPLIED: [&str; 4] = [
+const IMPLIED: [&str; 3] = [
     "io.rancher.container.dns",
-    "io.rancher.container.start_once",
     "io.rancher.service.wait_for_healthcheck",
     "io.rancher.sidekicks",
 ];
@@ -57,8 +59,10 @@ pub fn compare(comparison: &mut Comparison<'_>, sources: &[Node], mut answers: V
         }
         let Some(found) = comparison.service(name).cloned() else {
             let image = service.source(&image.unwrap_or_default());
-            let image = image.strip_prefix("docker.io/").unwrap_or(&image);
-            let replaced = REPLACED.iter().any(|known| image.starts_with(known));
+            if image.contains(REPLACED[0]) {
+                service.balanced_by_links(comparison, &entry.value);
+            }
+            let replaced = REPLACED.iter().any(|known| image.contains(known));
             let replaced = replaced || all.iter().any(|entry| is_outside(&entry.value));
             let holds = replaced || service.is_named || entry.value.is_null();
             comparison.require(holds, name, &entry.key, &bare(entry));
@@ -107,15 +111,6 @@ fn written(node: &Node) -> Option<String> {
     }
 }
 
-/// Returns the line of a service's name, without its keys.
-fn bare(entry: &Entry) -> Node {
-    Node {
-        value: Value::Null,
-        place: entry.key.clone(),
-        tag: None,
-    }
-}
-
 struct Service<'s> {
     name: &'s str,
     answers: &'s Values,
@@ -134,7 +129,7 @@ impl Service<'_> {
         let node = &entry.value;
         let what = |part: &str| format!("{key} of {}: {part}", self.name);
         match key {
-            "image" | "command" | "entrypoint" => {
+            _ if COPIED.contains(&key) => {
                 let source: Vec<String> = texts(node).iter().map(|text| self.source(text)).collect();
                 let holds = found.get(key).map(result_texts).unwrap_or_default() == source;
                 comparison.require(holds, &what(&source.join(" ")), &entry.key, node);
@@ -196,7 +191,21 @@ impl Service<'_> {
                     .unwrap_or_default();
                 let words = test.join(" ");
                 let holds = words.contains(&format!(":{port}/")) || words.contains(&format!(" {port} "));
-                comparison.require(holds, &what(&port), &entry.key, node);
+                let part = |key: &str| node.get(key).and_then(Node::scalar_text).map(|text| self.source(&text));
+                let line = part("request_line").unwrap_or_default();
+                let path = line.split([' ', '"']).find(|word| word.starts_with('/'));
+                let retries = at(found, &["healthcheck", "retries"]).map(result_texts);
+                for (key, holds) in [
+                    ("port", holds),
+                    ("request_line", path.is_none_or(|path| words.contains(path))),
+                    ("unhealthy_threshold", retries.map(|texts| texts.concat()) == part("unhealthy_threshold")),
+                ] {
+                    // A warning about another key of the check does not count, unless the whole check is missing.
+                    match node.get(key) {
+                        Some(part) if !test.is_empty() => comparison.require(holds, &what(key), &part.place, part),
+                        _ => comparison.require(!test.is_empty() || node.is_null(), &what(key), &entry.key, node),
+                    }
+                }
             }
             _ => {}
         }
@@ -238,6 +247,8 @@ impl Service<'_> {
         if labels.iter().any(same) || IMPLIED.contains(&key.as_str()) {
             return true;
         }
+        // A variable without a value is neither true nor false.
+        let says = |flag: bool| !value.starts_with('<') && value.eq_ignore_ascii_case("true") == flag;
         match (key.strip_prefix(AFFINITY), key.as_str()) {
             (Some(rule), _) => {
                 let constraints = at(found, &["deploy", "placement", "constraints"]);
@@ -262,11 +273,28 @@ impl Service<'_> {
                             .is_some_and(|kept| kept.contains(wanted.rsplit('/').next().unwrap_or(wanted)))
                 })
             }
-            (None, "io.rancher.scheduler.global") => {
-                (value == "true") == (text(&["deploy", "mode"]).as_deref() == Some("global"))
+            (None, "io.rancher.scheduler.global") => says(text(&["deploy", "mode"]).as_deref() == Some("global")),
+            (None, "io.rancher.container.start_once") => {
+                says(text(&["deploy", "restart_policy", "condition"]).as_deref() == Some("none"))
             }
             (None, "io.rancher.container.pull_image") => text(&["pull_policy"]).as_deref() == Some(value.as_str()),
             (None, _) => false,
+        }
+    }
+
+    /// Checks that each published port of an older balancer leads to each linked service.
+    fn balanced_by_links(&self, comparison: &mut Comparison<'_>, balancer: &Node) {
+        let all = |key: &str| balancer.get(key).map(items).unwrap_or_default();
+        for (port, port_node) in all("ports") {
+            let port = self.source(&port);
+            let listen = port.split([':', '/']).find(|part| !part.contains('.'));
+            for (link, item) in all("links") {
+                let link = self.source(&link);
+                let routes = routes(comparison.service(link.split(':').next().unwrap_or_default()));
+                let holds = routes.iter().any(|route| route_part(route, "listen").as_deref() == listen)
+                    || comparison.is_named(&port_node.place, port_node);
+                comparison.require(holds, &format!("port {port} of {} to {link}", self.name), &item.place, item);
+            }
         }
     }
 
@@ -279,13 +307,11 @@ impl Service<'_> {
                 continue;
             };
             let found = comparison.service(&service);
-            let ingress = found.and_then(|found| found.get("x-ingress"));
-            let routes = ingress.map(|node| node.as_list().unwrap_or(std::slice::from_ref(node)));
-            let port = |route: &Node| route.get("port").and_then(Node::scalar_text).map(|text| result(&text));
-            let routed = routes
-                .into_iter()
-                .flatten()
-                .any(|route| port(route).as_ref() == Some(&target));
+            let address = [part("hostname"), part("path")].map(Option::unwrap_or_default).concat();
+            let routed = routes(found).iter().any(|route| {
+                route_part(route, "port").as_ref() == Some(&target)
+                    && ["host", "path"].map(|key| route_part(route, key).unwrap_or_default()).concat() == address
+            });
             // A rule that applies only inside the stack becomes an alias.
             let aliased = found.is_some_and(|_| self.links(comparison, found.expect("it exists"), self.name));
             let place: &Place = &rule.place;
@@ -297,6 +323,16 @@ impl Service<'_> {
             );
         }
     }
+}
+
+/// Returns the ingress routes of a service of the result.
+fn routes(service: Option<&Node>) -> &[Node] {
+    let ingress = service.and_then(|service| service.get("x-ingress"));
+    ingress.map_or(&[], |node| node.as_list().unwrap_or(std::slice::from_ref(node)))
+}
+
+fn route_part(route: &Node, key: &str) -> Option<String> {
+    route.get(key)?.scalar_text().map(|text| result(&text))
 }
 
 /// Returns a text of the result with the defaults of its variables.

@@ -94,6 +94,15 @@ fn line(place: &Place, distance: usize) -> usize {
         .count()
 }
 
+/// Returns the line of a key, without its value.
+fn bare(entry: &Entry) -> Node {
+    Node {
+        value: Value::Null,
+        place: entry.key.clone(),
+        tag: None,
+    }
+}
+
 fn last_line(node: &Node) -> usize {
     let inner = match &node.value {
         Value::List(list) => list.iter().map(last_line).max(),
