@@ -97,12 +97,12 @@ impl Findings {
         let position = |found: &Diagnostic| match &found.place {
             Some(place) => {
                 let file = files.iter().position(|name| *name == place.source.name);
-                (file.unwrap_or(files.len()), place.start)
+                (file.unwrap_or(files.len()), place.source.name.clone(), place.start)
             }
-            None => (usize::MAX, 0),
+            None => (usize::MAX, String::new(), 0),
         };
-        self.errors.sort_by_key(position);
-        self.warnings.sort_by_key(position);
-        self.refused.sort_by_key(position);
+        self.errors.sort_by_cached_key(position);
+        self.warnings.sort_by_cached_key(position);
+        self.refused.sort_by_cached_key(position);
     }
 }

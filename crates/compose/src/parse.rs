@@ -34,7 +34,7 @@ pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Box<Diagnostic>> {
 }
 
 /// Parses a YAML file of another tool. Keys can be numbers (`80: 8080`), and dates are strings. The
-/// last one of duplicate keys is used.
+/// last one of duplicate keys is used, and empty documents are omitted.
 ///
 /// # Errors
 ///
@@ -79,11 +79,12 @@ fn documents(source: &Arc<Source>, keys: Keys, overridden: &mut Vec<Overridden>)
     let documents = graph.documents.iter().map(|root| {
         let document = decode::document(&graph, *root, source, keys, overridden)?;
         match document.value {
-            Value::Map(_) => Ok(document),
+            Value::Map(_) => Ok(Some(document)),
+            Value::Null if keys == Keys::Scalars => Ok(None),
             _ => Err(no_mapping(&document, graph.documents.len())),
         }
     });
-    documents.collect()
+    documents.filter_map(Result::transpose).collect()
 }
 
 /// Parses a YAML file that is not a Compose file into plain data. An empty file is an empty
@@ -321,7 +322,7 @@ mod tests {
             json("\u{feff}a: 1\r\nb: |\r\n  c\r\n  d\r\n").to_string(),
             r#"{"a":1,"b":"c\nd\n"}"#
         );
-        assert_eq!(failure("\u{feff}a: 1\r\nb: [\r\n").1.0, 3);
+        assert_eq!(failure("\u{feff}a: 1\r\nb: [\r\n").1.0, 2);
     }
 
     #[test]

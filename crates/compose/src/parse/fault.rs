@@ -27,6 +27,8 @@ impl Fault<'_> {
     pub fn explain(&self) -> Box<Diagnostic> {
         self.unclosed_quote()
             .or_else(|| self.text_after_quote())
+            .or_else(|| self.unfinished_collection())
+            .or_else(|| self.missing_dash())
             .or_else(|| self.missing_colon())
             .unwrap_or_else(|| self.as_reported())
     }
@@ -80,6 +82,43 @@ impl Fault<'_> {
         Some(Box::new(found.hint(hint)))
     }
 
+    /// Explains the end of the file directly after an opening bracket or a comma.
+    fn unfinished_collection(&self) -> Option<Box<Diagnostic>> {
+        if self.context != "while parsing a flow node" || self.at < self.text().len() {
+            return None;
+        }
+        let bracket = self.text().trim_end().strip_suffix(['{', '[', ','])?.len();
+        let found = self.finding("the file ends before a bracket is closed", bracket, bracket + 1);
+        Some(Box::new(found.hint("add the missing `]` or `}`")))
+    }
+
+    /// Explains a first entry of a list without `- `, which turns the next entries into text.
+    fn missing_dash(&self) -> Option<Box<Diagnostic>> {
+        if self.problem != "mapping values are not allowed in this context" {
+            return None;
+        }
+        let here = self.line(self.at);
+        let is_entry = |line: &Range<usize>| self.content(line).starts_with("- ");
+        let first = self.lines_above(here.start).find(|line| !is_entry(line))?;
+        let written = self.content(&first);
+        let is_first = match written.strip_prefix('-') {
+            Some(entry) => {
+                entry.starts_with(char::is_alphabetic) && self.indentation(&here) == self.indentation(&first) + 2
+            }
+            None => {
+                is_entry(&here) && !has_key(written) && self.indentation(&here) == self.indentation(&first)
+                // A list can also have the indentation of its key.
+                && self.line_above(here.start) != Some(first.clone())
+            }
+        };
+        let found = self.finding(
+            "this entry of a list does not begin with `- `",
+            first.end - written.len(),
+            first.end,
+        );
+        is_first.then(|| Box::new(found.hint(format!("write `- {}`", written.trim_start_matches('-')))))
+    }
+
     /// Explains a line that should be a key with a colon.
     fn missing_colon(&self) -> Option<Box<Diagnostic>> {
         let begin = match self.problem {
@@ -88,7 +127,7 @@ impl Fault<'_> {
             // A comment ends the string, so that the next line is not a part of it.
             "did not find expected key" => {
                 let above = self.line_without_key()?;
-                self.text()[self.line(above)].contains(" #").then_some(above)?
+                self.text()[above..self.at].contains('#').then_some(above)?
             }
             _ => return None,
         };
@@ -150,7 +189,60 @@ impl Fault<'_> {
             let bracket = place(self.source, begin, begin + 1);
             found.trail.push(("the bracket opens here".to_owned(), bracket));
         }
+        if let Some((why, line)) = self.earlier_cause() {
+            let start = line.start + self.indentation(&line);
+            found.trail.push((why.to_owned(), place(self.source, start, line.end)));
+        }
         found
+    }
+
+    /// Returns an earlier line that can be the mistake. The first entry of a collection determines
+    /// its type and indentation, so the library blames the second one.
+    fn earlier_cause(&self) -> Option<(&'static str, Range<usize>)> {
+        const DEEP: &str = "this line may be indented too much";
+        const SHALLOW: &str = "this line may be indented too little";
+        let here = self.line(self.at);
+        let own = self.indentation(&here);
+        match self.problem {
+            "did not find expected '-' indicator" => return Some(("the list begins here", self.line(self.begin?))),
+            "did not find expected key" | "did not find expected <document start>" if self.at == here.start + own => {}
+            _ => return None,
+        }
+        let mut deeper: Vec<_> = self
+            .lines_above(here.start)
+            .take_while(|line| self.indentation(line) > own)
+            .collect();
+        let first = deeper.pop()?;
+        let Some(parent) = self.line_above(first.start) else {
+            return (own == 0).then_some((DEEP, first));
+        };
+        let (outer, inner, step) = (self.indentation(&parent), self.indentation(&first), self.usual_step());
+        if outer == own || (inner - outer == step && !own.is_multiple_of(step)) {
+            return None;
+        }
+        // A key that is indented too much is level with its own entries.
+        let lost_entries = !has_value(self.content(&first))
+            && deeper
+                .last()
+                .is_some_and(|next| self.indentation(next) <= inner && !self.content(next).starts_with('-'));
+        Some(match own - outer == step && (inner - own != step || lost_entries) {
+            true => (DEEP, first),
+            false => (SHALLOW, parent),
+        })
+    }
+
+    /// Returns the most frequent number of spaces by which the file indents a level.
+    fn usual_step(&self) -> usize {
+        let lines = self.text().lines().filter(|line| !line.trim().is_empty());
+        let widths: Vec<usize> = lines.map(|line| line.len() - line.trim_start().len()).collect();
+        let count = |step: &usize| {
+            widths
+                .windows(2)
+                .filter(|pair| pair[0].abs_diff(pair[1]) == *step)
+                .count()
+        };
+        // The last one wins a tie.
+        [3, 4, 2].into_iter().max_by_key(count).unwrap_or(2)
     }
 
     /// Returns the hint for an error. `rest` is the text that the library could not read.
@@ -203,6 +295,15 @@ impl Fault<'_> {
             start = line.start;
         }
         None
+    }
+
+    /// Returns the lines with content before the line that begins at `start`, nearest first.
+    fn lines_above(&self, start: usize) -> impl Iterator<Item = Range<usize>> {
+        std::iter::successors(self.line_above(start), |line| self.line_above(line.start))
+    }
+
+    fn content(&self, line: &Range<usize>) -> &str {
+        self.text()[line.clone()].trim_start()
     }
 
     fn indentation(&self, line: &Range<usize>) -> usize {

@@ -18,7 +18,7 @@ const OF_SERVICE: [&str; 2] = ["io.rancher.stack_service.name", "io.rancher.proj
 pub fn apply(service: &mut Service, node: &Node, findings: &mut Findings) {
     for (key, entry) in entries(node, "labels") {
         let value = entry.value.scalar_text().unwrap_or_default();
-        if key == GLOBAL && value == "true" && service.deploy.mode == DeployMode::Replicated {
+        if key == GLOBAL && value.eq_ignore_ascii_case("true") && service.deploy.mode == DeployMode::Replicated {
             service.deploy.mode = DeployMode::Global;
         }
         if let Some(rule) = key.strip_prefix(AFFINITY) {
@@ -39,6 +39,11 @@ fn one_rule(service: &mut Service, rule: &str, pair: &str, place: &Place, findin
         .split_once('=')
         .map_or((pair, ""), |(key, value)| (key.trim(), value.trim()));
     let who = match subject {
+        "host_label" if key.is_empty() || value.is_empty() => {
+            let message = format!("the rule `{pair}` lacks a host label or its value: it has no effect");
+            findings.warning_hint(message, place, "write `KEY=VALUE`");
+            return;
+        }
         "host_label" => {
             let constraint = format!("node.labels.{key} {} {value}", if near { "==" } else { "!=" });
             match hard {
@@ -91,6 +96,12 @@ mod tests {
 
     fn affinity(rule: &str, value: &str) -> Service {
         service(&format!("'io.rancher.scheduler.affinity:{rule}': '{value}'"))
+    }
+
+    #[test]
+    fn host_rule_with_an_empty_side_is_no_constraint() {
+        let constraints = affinity("host_label", "disk=, =a, zone=b").deploy.constraints;
+        assert_eq!(constraints, ["node.labels.zone == b"]);
     }
 
     #[test]

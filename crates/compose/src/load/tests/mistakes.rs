@@ -58,6 +58,51 @@ fn quotes_and_colons_are_reported_where_they_are_missing() {
 }
 
 #[test]
+fn mistakes_that_the_parser_notices_later_are_reported_in_their_line() {
+    check(&[
+        (
+            "x-a: {\n",
+            "1:6 not valid YAML: the file ends before a bracket is closed [add the missing `]` or `}`]",
+        ),
+        (
+            "x-a:\n  b\n  - c\n  - d: e\n",
+            "2:3 not valid YAML: this entry of a list does not begin with `- ` [write `- b`]",
+        ),
+        (
+            "x-a:\n  -b: c\n    d: e\n",
+            "2:3 not valid YAML: this entry of a list does not begin with `- ` [write `- b: c`]",
+        ),
+        (
+            "x-a:\n  b c\n  # why\n  d: e\n",
+            "2:3 not valid YAML: `:` is missing after `b` [write `b: c`]",
+        ),
+    ]);
+}
+
+#[test]
+fn wrong_first_entry_is_shown_with_the_error_at_the_second_one() {
+    for (text, line, words) in [
+        ("services:\n web:\n    image: x\n  db:\n    image: x\n", 2, "too little"),
+        ("services:\nweb:\n    image: x\n  db:\n    image: x\n", 2, "too little"),
+        (
+            "services:\n    web:\n    image: x\n  db:\n    image: x\n",
+            2,
+            "too much",
+        ),
+        ("services:\n  web:\n     image: x\n    user: x\n", 3, "too much"),
+        ("  name: a\nservices: {}\n", 1, "too much"),
+        ("services:\n  - web:\n    image: x\n  db:\n", 2, "begins here"),
+    ] {
+        let found = load_texts(&[text]).expect_err(text);
+        let (why, place) = found[0].trail.first().expect(text);
+        assert!(why.ends_with(words), "{text}{why}");
+        assert_eq!(place.line_column().0, line, "{text}");
+    }
+    let found = load_texts(&["services:\n  web:\n    image: x\n   user: x\n"]).expect_err("must not load");
+    assert_eq!(found[0].trail, []);
+}
+
+#[test]
 fn misleading_characters_are_part_of_the_hint() {
     check(&[
         (
