@@ -18,7 +18,18 @@ use hoist_compose::tree::Node;
 use hoist_compose::{Diagnostic, parse, variables};
 
 /// Values that the program tries for a variable that must be set.
-const VALUES: [&str; 9] = ["1", "true", "10.0.0.0/24", "10.0.0.1", "/data", "a=b", "tcp", "always", "a:10.0.0.1"];
+const VALUES: [&str; 10] = [
+    "1",
+    "true",
+    "10.0.0.0/24",
+    "10.0.0.1",
+    "/data",
+    "a=b",
+    "tcp",
+    "always",
+    "affinity",
+    "a:10.0.0.1",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
@@ -53,13 +64,20 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
         let (outcome, reasons) = check(&files)?;
         *counts.entry((kind, outcome)).or_insert(0) += 1;
         if outcome != Outcome::Matches {
-            println!("{} ({kind}): {}\n  {}", files[0].display(), outcome.text(), reasons.join("\n  "));
+            println!(
+                "{} ({kind}): {}\n  {}",
+                files[0].display(),
+                outcome.text(),
+                reasons.join("\n  ")
+            );
         }
     }
     for ((kind, outcome), count) in &counts {
         println!("{count:6} {kind}: {}", outcome.text());
     }
-    let failed = counts.keys().any(|(_, outcome)| matches!(outcome, Outcome::DoesNotLoad | Outcome::Differs));
+    let failed = counts
+        .keys()
+        .any(|(_, outcome)| matches!(outcome, Outcome::DoesNotLoad | Outcome::Differs));
     Ok(ExitCode::from(u8::from(failed)))
 }
 
@@ -70,16 +88,24 @@ fn find(path: &Path, inputs: &mut Vec<(&str, Vec<PathBuf>)>) -> io::Result<()> {
         if files != [path] {
             inputs.push(("Rancher stack", files));
         }
-        let mut below = fs::read_dir(path)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+        let mut below = fs::read_dir(path)?
+            .map(|entry| Ok(entry?.path()))
+            .collect::<io::Result<Vec<_>>>()?;
         below.sort();
         return below.iter().try_for_each(|path| find(path, inputs));
     }
     let end = path.extension().and_then(|end| end.to_str());
     if path.is_file() && matches!(end, Some("yaml" | "yml" | "json" | "template" | "hot")) {
         let text = text_of(path)?;
-        let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        let is_word = |(at, word): (usize, &str)| !text[at + word.len()..].starts_with(char::is_alphabetic);
+        let has = |words: &[&str]| words.iter().any(|word| text.match_indices(word).any(is_word));
         if has(&["heat_template_version", "TemplateFormatVersion"]) {
-            let kind = match has(&["::Server", "::EC2::Instance", "::LaunchConfiguration", "::Docker::Container"]) {
+            let kind = match has(&[
+                "::Server",
+                "::EC2::Instance",
+                "::LaunchConfiguration",
+                "::Docker::Container",
+            ]) {
                 true => "Heat template with servers",
                 false => "other Heat template",
             };
@@ -117,7 +143,14 @@ fn check(files: &[PathBuf]) -> Result<(Outcome, Vec<String>), Box<dyn Error>> {
         return Ok((Outcome::DoesNotLoad, lines(&errors)));
     }
     let found = comparison::differences(&imported.sources, result, &imported.warnings, BTreeMap::new());
-    Ok((if found.is_empty() { Outcome::Matches } else { Outcome::Differs }, found))
+    Ok((
+        if found.is_empty() {
+            Outcome::Matches
+        } else {
+            Outcome::Differs
+        },
+        found,
+    ))
 }
 
 /// Loads a result with values for the variables that it declares as required, and for no others.
@@ -137,7 +170,11 @@ fn load_errors(text: &str, result: &Node, directory: &Path) -> Vec<Diagnostic> {
     };
     let names = variables::of(&result.to_json()).into_keys();
     let required: Vec<String> = names.filter(|name| text.contains(&format!("${{{name}:?"))).collect();
-    let mut environment: BTreeMap<_, _> = required.iter().zip(1..).map(|(name, n)| (name.clone(), n.to_string())).collect();
+    let mut environment: BTreeMap<_, _> = required
+        .iter()
+        .zip(1..)
+        .map(|(name, n)| (name.clone(), n.to_string()))
+        .collect();
     let mut errors = load(&environment);
     // The loader reports some errors only after others are gone.
     for name in required.iter().cycle().take(3 * required.len()) {

@@ -10,32 +10,50 @@ use std::sync::Arc;
 use crate::conversion::At;
 use hoist_compose::load::{self, FileReader, Stages};
 use hoist_compose::print::as_portable_yaml;
-use hoist_compose::source::{Diagnostic, Place, Source};
+use hoist_compose::source::{Diagnostic, Place, Severity, Source};
 use hoist_compose::tree::{Node, Value};
 use hoist_compose::{parse, variables};
 
-/// Value for variables that have none. It is valid as a text and as a number.
-const ANY_VALUE: &str = "1";
+/// Test values for variables that have none. The first one is valid as a text and as a number.
+const TEST_VALUES: [&str; 12] = [
+    "1",
+    "2222",
+    "true",
+    "1s",
+    "/a",
+    "a=b",
+    "192.0.2.1",
+    "192.0.2.0/24",
+    "a:192.0.2.1",
+    "tcp",
+    "always",
+    "affinity",
+];
 const NAME: &str = "the output";
 
-/// Sections whose invalid values the output can do without. The hosts need all of their settings.
+/// Sections whose invalid values the output can do without.
 const OPTIONAL: [&str; 4] = ["services", "volumes", "networks", "secrets"];
+/// Sections that need all of their settings, so that a variable replaces an invalid one.
+const HOSTS: [&str; 2] = ["x-hosts", "x-openstack"];
 
 /// An error in the output.
 pub struct Fault {
     /// The error, with its location in the input.
     pub found: Diagnostic,
-    /// The invalid value, if the output can do without it.
+    /// The invalid value, if Hoist can remove or replace it.
     pub value: Option<Invalid>,
 }
 
 /// A value of the output that Hoist refuses.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Invalid {
     pub at: At,
     /// Index of the invalid item, if the path leads to a list.
     pub item: Option<usize>,
     /// Text of the value for a comment.
     pub shown: String,
+    /// The variable that replaces the value. Without one, the value is removed.
+    pub variable: Option<String>,
 }
 
 /// The output, with the means to read the files that it refers to.
@@ -57,7 +75,7 @@ impl Output<'_> {
             }
         };
         let mut faults: Vec<Fault> = Vec::new();
-        for found in self.load(unset(&output)) {
+        for found in self.load_with_test_values(&output).1 {
             let path = found.place.as_ref().map(|place| KeyPath::to(&output, place.start));
             // The user chooses the value of this variable, so an error about the test value does
             // not count.
@@ -74,13 +92,37 @@ impl Output<'_> {
         faults
     }
 
+    /// Returns warnings for the values that load, but that Hoist cannot deploy.
+    pub fn undeployable(&self, inputs: &[Node]) -> Vec<Diagnostic> {
+        let Ok(output) = self.tree() else { return Vec::new() };
+        let loaded = self.loaded(self.load_with_test_values(&output).0);
+        let warning = |found: Diagnostic| {
+            let path = KeyPath::to(&output, found.place.as_ref()?.start);
+            let message = format!(
+                "`hoist up` refuses `{}` of the output: {}",
+                path.keys.join("."),
+                found.message
+            );
+            let found = Diagnostic {
+                message,
+                severity: Severity::Warning,
+                ..found
+            };
+            unset(path.node).is_empty().then(|| moved(found, Some(&path), inputs))
+        };
+        loaded
+            .into_iter()
+            .flat_map(|loaded| loaded.refused)
+            .filter_map(warning)
+            .collect()
+    }
+
     /// Returns the variables without which the output does not load.
     pub fn needed_variables(&self) -> BTreeSet<String> {
         let Ok(output) = self.tree() else {
             return BTreeSet::new();
         };
-        let mut environment = unset(&output);
-        let usual = self.load(environment.clone());
+        let (mut environment, usual) = self.load_with_test_values(&output);
         for (name, value) in environment.clone() {
             environment.remove(&name);
             let found = self.load(environment.clone());
@@ -91,12 +133,46 @@ impl Output<'_> {
         environment.into_keys().collect()
     }
 
+    /// Returns test values that suit the variables, and the errors that remain with them. An
+    /// unsuitable value would hide the errors that the loader finds in its later stages.
+    fn load_with_test_values(&self, output: &Node) -> (BTreeMap<String, String>, Vec<Diagnostic>) {
+        let node_of = |found: &Diagnostic| Some(KeyPath::to(output, found.place.as_ref()?.start).node);
+        let mut environment = unset(output);
+        let mut errors = self.load(environment.clone());
+        let (mut tried, mut solved) = (BTreeSet::new(), BTreeSet::new());
+        while let Some(node) = errors
+            .iter()
+            .filter_map(node_of)
+            .find(|node| node.as_text().is_some() && tried.insert(node.place.start))
+        {
+            let names = unset(node);
+            let mut candidates = names.keys().flat_map(|name| TEST_VALUES.map(|value| (name, value)));
+            let better = candidates.find_map(|(name, value)| {
+                let mut environment = environment.clone();
+                environment.insert(name.clone(), value.to_owned());
+                let errors = self.load(environment.clone());
+                let mut starts = errors.iter().filter_map(node_of).map(|node| node.place.start);
+                let fails = starts.any(|start| start == node.place.start || solved.contains(&start));
+                (!fails).then_some((environment, errors))
+            });
+            if let Some(better) = better {
+                (environment, errors) = better;
+                solved.insert(node.place.start);
+            }
+        }
+        (environment, errors)
+    }
+
     fn tree(&self) -> Result<Node, Box<Diagnostic>> {
         let source = Arc::new(Source::new(NAME, self.text));
         parse::parse(&source).map(|mut documents| documents.remove(0))
     }
 
     fn load(&self, environment: BTreeMap<String, String>) -> Vec<Diagnostic> {
+        self.loaded(environment).err().unwrap_or_default()
+    }
+
+    fn loaded(&self, environment: BTreeMap<String, String>) -> Result<load::Loaded, Vec<Diagnostic>> {
         let request = load::Request {
             files: vec![(PathBuf::from(NAME), self.text.to_owned())],
             directory: self.directory.to_owned(),
@@ -107,7 +183,7 @@ impl Output<'_> {
             stages: Stages::default(),
             read: self.read,
         };
-        load::load(&request).err().unwrap_or_default()
+        load::load(&request)
     }
 }
 
@@ -115,7 +191,7 @@ impl Output<'_> {
 fn unset(node: &Node) -> BTreeMap<String, String> {
     let all = variables::of(&node.to_json()).into_values();
     all.filter(|variable| variable.default.is_empty() && variable.alternate.is_empty())
-        .map(|variable| (variable.name, ANY_VALUE.to_owned()))
+        .map(|variable| (variable.name, TEST_VALUES[0].to_owned()))
         .collect()
 }
 
@@ -179,18 +255,35 @@ impl<'o> KeyPath<'o> {
         let keys = self
             .keys
             .get(..length)
-            .filter(|keys| keys.len() > 1 && OPTIONAL.contains(&keys[0]))?;
+            .filter(|keys| keys.len() > 1 && (OPTIONAL.contains(&keys[0]) || HOSTS.contains(&keys[0])))?;
         let node = keys.iter().try_fold(root, |node, key| node.get(key))?;
         let node = item.map_or(Some(node), |item| node.as_list()?.get(item))?;
+        let mut variable = None;
+        if HOSTS.contains(&keys[0]) {
+            node.scalar_text()?;
+            let number = item.map(|item| format!("_{}", item + 1)).unwrap_or_default();
+            variable = Some(
+                format!("HOSTS_{}{number}", keys[1..].join("_"))
+                    .to_uppercase()
+                    .replace(|c: char| !c.is_ascii_alphanumeric(), "_"),
+            );
+        }
         Some(Invalid {
+            variable,
             at: keys.iter().map(|key| (*key).to_owned()).collect(),
             item,
             shown: node.scalar_text().unwrap_or_else(|| as_portable_yaml(&node.to_json())),
         })
     }
 
+    /// Returns whether other values than the test values can make the value valid: it is only a
+    /// variable, or it has several.
     fn ends_at_a_variable(&self) -> bool {
-        self.node.scalar_text().is_some() && !unset(self.node).is_empty()
+        let Some(text) = self.node.as_text() else { return false };
+        let names = unset(self.node);
+        let is_whole = text.starts_with('$') && crate::variables::length(text) == text.len();
+        // A malformed expression has no name.
+        !names.contains_key("") && (names.len() > 1 || (names.len() == 1 && is_whole))
     }
 
     /// Returns the location in the input that has most keys in common with this path. If several

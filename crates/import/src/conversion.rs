@@ -9,6 +9,7 @@ use docker_compose_types::{Compose, ComposeVolume, Extension, Labels, MapOrEmpty
 use indexmap::IndexMap;
 use serde_yaml::Value;
 
+use crate::check::Invalid;
 use hoist_compose::source::{Diagnostic, Place};
 
 /// A path of keys in the output, such as `services`, `web`, `deploy`.
@@ -36,7 +37,7 @@ pub struct Conversion {
     pub untyped: Vec<(At, Value)>,
     /// Values that Hoist refuses, by path, and by index if they are items of a list. Each index
     /// applies after the removal of the values before it.
-    pub invalid: Vec<(At, Option<usize>)>,
+    pub invalid: Vec<Invalid>,
     /// Variables that must be set, because the output does not load without their values.
     pub needed: BTreeSet<String>,
     /// Comment at the top of the output, by paragraph.
@@ -137,6 +138,13 @@ impl Conversion {
         if !self.warnings.contains(&found) {
             self.warnings.push(found);
         }
+    }
+
+    /// Reports a key that the format of the input does not have. The comment does not show its
+    /// value, which can be a secret.
+    pub fn unknown_key(&mut self, key: &str, owner: &str, place: &Place, hint: Option<String>) {
+        let hint = hint.map(|hint| format!(": {hint}")).unwrap_or_default();
+        self.not_converted(Vec::new(), key, &format!("{owner} has no such key{hint}"), place);
     }
 
     /// Reports a translated value that the user must check: adds a comment to the output and a

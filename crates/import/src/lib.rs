@@ -18,6 +18,7 @@ mod recognise;
 mod template;
 mod variables;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use hoist_compose::load::FileReader;
@@ -61,7 +62,7 @@ pub struct Imported {
 ///
 /// # Errors
 ///
-/// Returns all errors of the input: invalid YAML, an unknown property, a reference to a missing
+/// Returns all errors of the input: invalid YAML, an invalid template, a reference to a missing
 /// resource, a dependency cycle. If there are none, returns the errors from loading the output.
 pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
     let mut conversion = Conversion::default();
@@ -102,8 +103,14 @@ pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
         leave_out(faults, &documents[0].place, &mut conversion);
         text = print(&conversion)?;
     }
+    conversion
+        .warnings
+        .extend(output(&text, request).undeployable(&documents));
     let needed = output(&text, request).needed_variables();
     if !needed.is_empty() {
+        for document in &documents {
+            warn_of_needed(document, &needed, &text, &mut conversion);
+        }
         conversion.needed = needed;
         text = print(&conversion)?;
     }
@@ -142,15 +149,37 @@ fn leave_out(faults: Vec<Fault>, whole: &Place, conversion: &mut Conversion) {
             _ => key.clone(),
         };
         let place = found.place.as_ref().unwrap_or(whole);
-        let why = format!("{}{hint}", found.message);
+        let set = value
+            .variable
+            .as_ref()
+            .map(|name| format!("; set `{name}` instead"))
+            .unwrap_or_default();
+        let why = format!("{}{hint}{set}", found.message);
         conversion.not_converted_value(parent.to_vec(), &what, Some(&value.shown), &why, place);
-        invalid.push((value.at, value.item));
+        invalid.push(value);
     }
     // The last items of a list go first, so the indexes of the others stay valid.
     invalid.sort();
     invalid.dedup();
     invalid.reverse();
     conversion.invalid.extend(invalid);
+}
+
+/// Warns where the input uses a variable that may be empty there, but must be set in the output.
+fn warn_of_needed(node: &Node, needed: &BTreeSet<String>, output: &str, conversion: &mut Conversion) {
+    let entries = node.as_map().into_iter().flatten().map(|(_, entry)| &entry.value);
+    for inner in entries.chain(node.as_list().unwrap_or_default()) {
+        warn_of_needed(inner, needed, output, conversion);
+    }
+    for name in hoist_compose::variables::of(&node.as_text().into()).into_keys() {
+        if needed.contains(&name) && output.contains(&format!("${{{name}:-}}")) {
+            let message = format!("the answer to `{name}` is empty, but the output does not load without a value");
+            let hint = format!("set `{name}`, or remove the settings that use it");
+            conversion
+                .warnings
+                .push(Diagnostic::warning(message, Some(node.place.clone())).hint(hint));
+        }
+    }
 }
 
 fn file_name(path: &Path) -> String {

@@ -90,8 +90,15 @@ pub fn yaml(conversion: &Conversion) -> Result<String, Box<dyn std::error::Error
             }
         }
     }
-    for (path, item) in &conversion.invalid {
-        remove(&mut root, path, *item);
+    for invalid in &conversion.invalid {
+        match &invalid.variable {
+            Some(name) => {
+                if let Some(value) = value_at(&mut root, &invalid.at, invalid.item) {
+                    *value = Value::from(format!("${{{name}:?must be set}}"));
+                }
+            }
+            None => remove(&mut root, &invalid.at, invalid.item),
+        }
     }
     for (_, value) in root.iter_mut() {
         demand(value, &conversion.needed);
@@ -197,6 +204,18 @@ fn set(mapping: &mut Mapping, path: &[String], value: Value) {
     }
     if let Value::Mapping(inner) = inner {
         set(inner, rest, value);
+    }
+}
+
+/// Returns the value at a path, or one item of the list there.
+fn value_at<'m>(mapping: &'m mut Mapping, path: &[String], item: Option<usize>) -> Option<&'m mut Value> {
+    let (first, rest) = path.split_first()?;
+    let value = rest
+        .iter()
+        .try_fold(mapping.get_mut(first)?, |value, key| value.get_mut(key))?;
+    match item {
+        Some(item) => value.get_mut(item),
+        None => Some(value),
     }
 }
 

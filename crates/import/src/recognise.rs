@@ -60,6 +60,9 @@ fn kind_of(document: &Node) -> Option<Kind> {
     {
         return Some(Kind::Heat);
     }
+    if rancher::is_rancher_compose(document) {
+        return Some(Kind::Rancher);
+    }
     let services = rancher::services_of(document)?;
     services
         .iter()

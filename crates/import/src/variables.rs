@@ -20,3 +20,25 @@ pub fn free(name: &str) -> String {
         false => name.to_owned(),
     }
 }
+
+/// Returns the length in bytes of the variable that starts with this dollar sign.
+pub fn length(form: &str) -> usize {
+    let after = &form[1..];
+    if after.starts_with('$') {
+        return 2;
+    }
+    if !after.starts_with('{') {
+        let name = after.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
+        return 1 + name.unwrap_or(after.len());
+    }
+    let mut depth = 0;
+    for (at, character) in after.char_indices() {
+        match character {
+            '{' => depth += 1,
+            '}' if depth == 1 => return 2 + at,
+            '}' => depth -= 1,
+            _ => {}
+        }
+    }
+    form.len()
+}

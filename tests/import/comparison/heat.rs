@@ -7,7 +7,16 @@ use hoist_compose::tree::Node;
 use super::{Comparison, Values, at, bare, entries, pairs, resolved, texts};
 
 /// Properties of a server, each with its key in `x-openstack`.
-const SERVER: [(&str, &str); 8] = [("image", "image"), ("ImageId", "image"), ("flavor", "flavor"), ("InstanceType", "flavor"), ("key_name", "keypair"), ("KeyName", "keypair"), ("availability_zone", "availability_zone"), ("AvailabilityZone", "availability_zone")];
+const SERVER: [(&str, &str); 8] = [
+    ("image", "image"),
+    ("ImageId", "image"),
+    ("flavor", "flavor"),
+    ("InstanceType", "flavor"),
+    ("key_name", "keypair"),
+    ("KeyName", "keypair"),
+    ("availability_zone", "availability_zone"),
+    ("AvailabilityZone", "availability_zone"),
+];
 
 pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node]) {
     let values = |node: &Node| -> Option<String> {
@@ -36,7 +45,10 @@ pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node
         let Some(properties) = either(definition, "properties", "Properties") else {
             continue;
         };
-        let is_server = matches!(kind, "OS::Nova::Server" | "AWS::EC2::Instance" | "Rackspace::Cloud::Server");
+        let is_server = matches!(
+            kind,
+            "OS::Nova::Server" | "AWS::EC2::Instance" | "Rackspace::Cloud::Server"
+        );
         let (found, copies): (_, &[&str]) = match kind {
             "DockerInc::Docker::Container" => (comparison.service(name).cloned(), &["deploy", "replicas"]),
             _ if is_server => (group(comparison, name), &["count"]),
@@ -46,7 +58,10 @@ pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node
             comparison.require(false, name, &entry.key, &entry.value);
             continue;
         };
-        let count = entry.value.get("properties").and_then(|group| either(group, "count", "desired_capacity"));
+        let count = entry
+            .value
+            .get("properties")
+            .and_then(|group| either(group, "count", "desired_capacity"));
         if let Some((node, count)) = count.and_then(|node| Some((node, values(node)?))) {
             let copies = at(&found, copies).and_then(Node::scalar_text);
             let holds = resolved(copies.as_deref().unwrap_or("1"), &Values::new()) == count;
@@ -93,7 +108,9 @@ fn container(comparison: &mut Comparison<'_>, name: &str, properties: &Node, val
         comparison.require(holds, &format!("image of {name}"), &node.place, node);
     }
     if let Some(node) = properties.get("cmd")
-        && let Some(words) = node.as_list().and_then(|list| list.iter().map(values).collect::<Option<Vec<_>>>())
+        && let Some(words) = node
+            .as_list()
+            .and_then(|list| list.iter().map(values).collect::<Option<Vec<_>>>())
     {
         let command = found.get("command").map(texts).unwrap_or_default();
         let holds = command.iter().map(|word| result(word)).eq(words);

@@ -125,7 +125,13 @@ fn at<'n>(node: &'n Node, path: &[&str]) -> Option<&'n Node> {
 /// Returns the scalars of a list, or a single scalar.
 fn texts(node: &Node) -> Vec<String> {
     match node.as_list() {
-        Some(list) => list.iter().filter_map(Node::scalar_text).collect(),
+        Some(list) => list
+            .iter()
+            .filter_map(|item| match entries(Some(item)).next() {
+                Some((key, entry)) => Some(format!("{key}: {}", entry.value.scalar_text()?)),
+                None => item.scalar_text(),
+            })
+            .collect(),
         None => node.scalar_text().into_iter().collect(),
     }
 }
@@ -136,6 +142,16 @@ struct Pair<'n> {
     value: String,
     place: &'n Place,
     node: &'n Node,
+}
+
+impl Pair<'_> {
+    /// Returns `KEY=value`, or only the key if the value is empty.
+    fn text(&self) -> String {
+        match self.value.is_empty() {
+            true => self.key.clone(),
+            false => format!("{}={}", self.key, self.value),
+        }
+    }
 }
 
 fn pairs(node: &Node) -> Vec<Pair<'_>> {
@@ -196,6 +212,11 @@ fn resolved(text: &str, values: &Values) -> String {
             rest.split_at(end)
         });
         rest = after;
+        // The name of a question can contain `-` and `.`.
+        if let Some(value) = values.get(inside) {
+            output.push_str(value);
+            continue;
+        }
         let (name, operator) = inside.split_at(inside.find(|c| !is_name(c)).unwrap_or(inside.len()));
         let default = operator.strip_prefix(":-").or(operator.strip_prefix('-'));
         // `${NAME-word}` keeps an empty value, `${NAME:-word}` does not.

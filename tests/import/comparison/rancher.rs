@@ -14,7 +14,22 @@ const REPLACED: [&str; 4] = [
 ];
 
 /// Keys whose texts must not change.
-const COPIED: [&str; 14] = ["image", "command", "entrypoint", "user", "working_dir", "hostname", "domainname", "cap_add", "cap_drop", "dns", "dns_search", "security_opt", "mem_limit", "stop_signal"];
+const COPIED: [&str; 14] = [
+    "image",
+    "command",
+    "entrypoint",
+    "user",
+    "working_dir",
+    "hostname",
+    "domainname",
+    "cap_add",
+    "cap_drop",
+    "dns",
+    "dns_search",
+    "security_opt",
+    "mem_limit",
+    "stop_signal",
+];
 
 /// Prefix of the labels with rules of Rancher's scheduler.
 const AFFINITY: &str = "io.rancher.scheduler.affinity:";
@@ -57,7 +72,7 @@ pub fn compare(comparison: &mut Comparison<'_>, sources: &[Node], mut answers: V
                 service.balanced(comparison, &value.value);
             }
         }
-        let Some(found) = comparison.service(name).cloned() else {
+        let Some(found) = comparison.service(&service.source(name)).cloned() else {
             let image = service.source(&image.unwrap_or_default());
             if image.contains(REPLACED[0]) {
                 service.balanced_by_links(comparison, &entry.value);
@@ -81,11 +96,11 @@ fn questions(source: &Node) -> &[Node] {
 }
 
 fn services(source: &Node) -> Vec<(&String, &Entry)> {
-    let others = ["version", "catalog", ".catalog"];
+    let others = ["version", "catalog", ".catalog", "volumes"];
     match source.get("services") {
         Some(services) => entries(Some(services)).collect(),
         None => entries(Some(source))
-            .filter(|(name, _)| !others.contains(&name.as_str()))
+            .filter(|(name, entry)| !others.contains(&name.as_str()) || entry.value.get("image").is_some())
             .collect(),
     }
 }
@@ -136,13 +151,10 @@ impl Service<'_> {
             }
             "environment" => {
                 let given = found.get(key).map(pairs).unwrap_or_default();
-                let given: Vec<_> = given
-                    .iter()
-                    .map(|pair| (result(&pair.key), result(&pair.value)))
-                    .collect();
+                let given: Vec<_> = given.iter().map(|pair| result(&pair.text())).collect();
                 for pair in pairs(node) {
-                    let source = (self.source(&pair.key), self.source(&pair.value));
-                    comparison.require(given.contains(&source), &what(&source.0), pair.place, pair.node);
+                    let source = self.source(&pair.text());
+                    comparison.require(given.contains(&source), &what(&pair.key), pair.place, pair.node);
                 }
             }
             "ports" => {
@@ -198,7 +210,10 @@ impl Service<'_> {
                 for (key, holds) in [
                     ("port", holds),
                     ("request_line", path.is_none_or(|path| words.contains(path))),
-                    ("unhealthy_threshold", retries.map(|texts| texts.concat()) == part("unhealthy_threshold")),
+                    (
+                        "unhealthy_threshold",
+                        retries.map(|texts| texts.concat()) == part("unhealthy_threshold"),
+                    ),
                 ] {
                     // A warning about another key of the check does not count, unless the whole check is missing.
                     match node.get(key) {
@@ -242,13 +257,17 @@ impl Service<'_> {
     fn labelled(&self, found: &Node, key: &str, value: &str) -> bool {
         let (key, value) = (self.source(key), self.source(value));
         let labels = found.get("labels").map(pairs).unwrap_or_default();
-        let same = |pair: &super::Pair<'_>| result(&pair.key) == key && result(&pair.value) == value;
+        let same = |pair: &super::Pair<'_>| {
+            result(&pair.text()).trim_end_matches('=') == format!("{key}={value}").trim_end_matches('=')
+        };
         let text = |path: &[&str]| at(found, path).and_then(Node::scalar_text);
         if labels.iter().any(same) || IMPLIED.contains(&key.as_str()) {
             return true;
         }
         // A variable without a value is neither true nor false.
-        let says = |flag: bool| !value.starts_with('<') && value.eq_ignore_ascii_case("true") == flag;
+        let says = |flag: bool| {
+            !value.starts_with('<') && ["true", "yes", "on"].contains(&value.to_lowercase().as_str()) == flag
+        };
         match (key.strip_prefix(AFFINITY), key.as_str()) {
             (Some(rule), _) => {
                 let constraints = at(found, &["deploy", "placement", "constraints"]);
@@ -291,9 +310,16 @@ impl Service<'_> {
             for (link, item) in all("links") {
                 let link = self.source(&link);
                 let routes = routes(comparison.service(link.split(':').next().unwrap_or_default()));
-                let holds = routes.iter().any(|route| route_part(route, "listen").as_deref() == listen)
+                let holds = routes
+                    .iter()
+                    .any(|route| route_part(route, "listen").as_deref() == listen)
                     || comparison.is_named(&port_node.place, port_node);
-                comparison.require(holds, &format!("port {port} of {} to {link}", self.name), &item.place, item);
+                comparison.require(
+                    holds,
+                    &format!("port {port} of {} to {link}", self.name),
+                    &item.place,
+                    item,
+                );
             }
         }
     }
@@ -310,7 +336,11 @@ impl Service<'_> {
             let address = [part("hostname"), part("path")].map(Option::unwrap_or_default).concat();
             let routed = routes(found).iter().any(|route| {
                 route_part(route, "port").as_ref() == Some(&target)
-                    && ["host", "path"].map(|key| route_part(route, key).unwrap_or_default()).concat() == address
+                    && ["host", "path"]
+                        .map(|key| route_part(route, key).unwrap_or_default())
+                        .concat()
+                        .replacen('/', "", 1)
+                        == address.replacen('/', "", 1)
             });
             // A rule that applies only inside the stack becomes an alias.
             let aliased = found.is_some_and(|_| self.links(comparison, found.expect("it exists"), self.name));
@@ -370,7 +400,7 @@ fn mounts(comparison: &Comparison<'_>, found: &Node, mount: &str) -> bool {
     };
     let same_source = |other: &str| {
         let name = at(&comparison.result, &["volumes", other, "name"]).and_then(Node::scalar_text);
-        other == source || name.is_some_and(|name| result(&name) == source)
+        other == source || other == format!("{source}-volume") || name.is_some_and(|name| result(&name) == source)
     };
     mounts.iter().any(|other| match other.scalar_text() {
         Some(other) => {

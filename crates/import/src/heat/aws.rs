@@ -37,6 +37,11 @@ const GROUP: Names = &[
     ("LaunchConfigurationName", "resource"),
 ];
 const SECURITY_GROUP: Names = &[("GroupDescription", "description"), ("SecurityGroupIngress", "rules")];
+const ASSOCIATION: Names = &[
+    ("InstanceId", "port_id"),
+    ("EIP", "floatingip_id"),
+    ("AllocationId", "floatingip_id"),
+];
 const RULE: Names = &[
     ("IpProtocol", "protocol"),
     ("FromPort", "port_range_min"),
@@ -46,7 +51,7 @@ const RULE: Names = &[
     ("SourceSecurityGroupName", "remote_group_id"),
 ];
 
-/// Renames the servers, groups of servers and security groups of a template.
+/// Renames the servers, groups of servers, addresses and security groups of a template.
 pub fn rename(template: &mut Template, conversion: &mut Conversion) {
     let launches: IndexMap<String, Launch> = template
         .resources
@@ -63,6 +68,14 @@ pub fn rename(template: &mut Template, conversion: &mut Conversion) {
                     *node = mapping("subnet", node.clone());
                 }
                 types::SERVER.clone_into(&mut resource.kind);
+            }
+            "AWS::EC2::EIP" => {
+                properties(resource, name, &[("InstanceId", "port_id")], conversion);
+                types::FLOATING_IP.clone_into(&mut resource.kind);
+            }
+            "AWS::EC2::EIPAssociation" => {
+                properties(resource, name, ASSOCIATION, conversion);
+                types::FLOATING_IP_ASSOCIATION.clone_into(&mut resource.kind);
             }
             "AWS::EC2::SecurityGroup" => {
                 properties(resource, name, SECURITY_GROUP, conversion);

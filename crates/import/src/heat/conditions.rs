@@ -32,7 +32,8 @@ pub fn apply(template: &mut Template, conversion: &mut Conversion) {
         match template.holds(condition) {
             Some(true) => {}
             Some(false) => {
-                conversion.note(at([]), &what, None, "omitted because its condition is false");
+                let why = "its condition is false; for other parameter values, import with an environment file";
+                conversion.not_converted(at([]), &what, why, place);
                 left_out.push(name.clone());
             }
             None => {

@@ -3,65 +3,21 @@
 //! The result consists of pieces: text, variables, and references to resources. It does not depend
 //! on the property that contains the value.
 
+mod repeat;
+mod value;
+
 use indexmap::IndexMap;
 
 use crate::conversion::at;
-use hoist_compose::source::Place;
 use hoist_compose::tree::{Node, Value as Plain};
 
 use super::parameters::ParameterType;
 use super::template::Dialect;
 use super::translator::Translator;
-
-/// A value with its location in the template.
-#[derive(Debug, Clone)]
-pub struct LocatedValue {
-    pub value: Value,
-    pub place: Place,
-}
-
-#[derive(Debug, Clone)]
-pub enum Value {
-    Null,
-    Bool(bool),
-    Number(String),
-    Text(Vec<Piece>),
-    List(Vec<LocatedValue>),
-    /// Each value with the location of its key.
-    Map(IndexMap<String, (Place, LocatedValue)>),
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum Piece {
-    Literal(String),
-    Parameter(String),
-    /// The stack's name, which is the project's name in Compose.
-    StackName,
-    /// Result of `get_file`: the name and the text of the file.
-    File(String, String),
-    /// Result of `get_resource`.
-    Resource(String),
-    /// Result of `get_attr`: the resource, and the path of the attribute.
-    Attribute(String, Vec<String>),
-    /// A marker without text. A function changed the default of this parameter, so the text around
-    /// the marker is fixed and not a variable.
-    Settled(String),
-    /// The index of a copy in a resource group, as the template writes it: `%index%`.
-    Index(String),
-    Unknown(Unknown),
-}
-
-/// Result of a function that cannot be evaluated.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Unknown {
-    /// Short text of the function for messages.
-    pub shown: String,
-    pub why: String,
-}
+pub use value::{LocatedValue, Piece, Unknown, Value};
 
 /// Known functions without an equivalent.
 const OPAQUE: &[&str] = &[
-    "repeat",
     "digest",
     "yaql",
     "filter",
@@ -82,71 +38,6 @@ const OPAQUE: &[&str] = &[
     "Fn::And",
     "Fn::Or",
 ];
-
-impl LocatedValue {
-    pub fn text(text: impl Into<String>, place: &Place) -> LocatedValue {
-        LocatedValue {
-            value: Value::Text(vec![Piece::Literal(text.into())]),
-            place: place.clone(),
-        }
-    }
-
-    /// Returns the result of `get_resource`.
-    pub fn named(resource: &str, place: &Place) -> LocatedValue {
-        LocatedValue {
-            value: Value::Text(vec![Piece::Resource(resource.to_owned())]),
-            place: place.clone(),
-        }
-    }
-
-    /// Returns the pieces of a scalar.
-    pub fn pieces(&self) -> Option<Vec<Piece>> {
-        match &self.value {
-            Value::Text(pieces) => Some(pieces.clone()),
-            Value::Bool(value) => Some(vec![Piece::Literal(value.to_string())]),
-            Value::Number(text) => Some(vec![Piece::Literal(text.clone())]),
-            _ => None,
-        }
-    }
-
-    /// Returns the first part of a text that cannot be evaluated.
-    pub fn unknown(&self) -> Option<&Unknown> {
-        let Value::Text(pieces) = &self.value else { return None };
-        pieces.iter().find_map(|piece| match piece {
-            Piece::Unknown(unknown) => Some(unknown),
-            _ => None,
-        })
-    }
-
-    /// Returns the text of a scalar without variables and resources.
-    pub fn literal(&self) -> Option<String> {
-        self.pieces()?
-            .iter()
-            .map(|piece| match piece {
-                Piece::Literal(text) | Piece::File(_, text) => Some(text.as_str()),
-                _ => None,
-            })
-            .collect()
-    }
-
-    /// Returns the first resource that the value refers to, as a whole or by one of its attributes.
-    pub fn resource(&self) -> Option<&str> {
-        let Value::Text(pieces) = &self.value else { return None };
-        pieces.iter().find_map(|piece| match piece {
-            Piece::Resource(name) | Piece::Attribute(name, _) => Some(name.as_str()),
-            _ => None,
-        })
-    }
-
-    /// Returns the items of a list. A single value is a list with one item.
-    pub fn items(self) -> Vec<LocatedValue> {
-        match self.value {
-            Value::List(list) => list,
-            Value::Null => Vec::new(),
-            _ => vec![self],
-        }
-    }
-}
 
 impl Translator<'_> {
     /// Returns the value of a node, with its functions evaluated.
@@ -190,6 +81,10 @@ impl Translator<'_> {
                 "list_concat_unique",
                 "map_merge",
                 "if",
+                "repeat",
+                "Fn::Join",
+                "Fn::Base64",
+                "Fn::Replace",
                 "Fn::Select",
                 "Fn::Split",
             ],
@@ -211,6 +106,7 @@ impl Translator<'_> {
         let called = match name {
             "get_param" => self.parameter(argument),
             "get_resource" | "get_attr" | "Ref" | "Fn::GetAtt" if self.is_left_out(argument) => Some(Value::Null),
+            "get_resource" | "get_attr" if self.is_missing(argument) => None,
             "get_resource" => argument
                 .as_text()
                 .map(|name| Value::Text(vec![Piece::Resource(name.to_owned())])),
@@ -220,7 +116,8 @@ impl Translator<'_> {
                 }
                 _ => self.parameter(argument),
             },
-            "get_attr" | "Fn::GetAtt" => attribute(argument),
+            "get_attr" | "Fn::GetAtt" => self.stored(argument).or_else(|| attribute(argument)),
+            "repeat" => self.repetitions(argument),
             "get_file" => self.file(argument),
             "Fn::Base64" => Some(self.evaluate(argument).value),
             "str_replace" | "str_replace_strict" | "str_replace_vstrict" | "Fn::Replace" => self.replaced(argument),
@@ -246,6 +143,14 @@ impl Translator<'_> {
             Dialect::Cfn => name.split('.').next().unwrap_or(name),
         };
         self.template.left_out.contains(name)
+    }
+
+    /// Returns whether a function refers to a resource that the template does not have.
+    fn is_missing(&self, argument: &Node) -> bool {
+        let first = argument.as_list().and_then(<[Node]>::first).unwrap_or(argument);
+        first
+            .as_text()
+            .is_some_and(|name| !self.template.resources.contains_key(name))
     }
 
     fn unknown(&self, name: &str, argument: &Node) -> Unknown {
@@ -349,6 +254,17 @@ impl Translator<'_> {
                 Some(marked(marks, self.evaluate(&node.clone()).value))
             }
         }
+    }
+
+    /// Evaluates `[resource, value]` for a resource that only stores a value.
+    fn stored(&mut self, argument: &Node) -> Option<Value> {
+        let [name, _] = argument.as_list()? else { return None };
+        let name = name.as_text()?;
+        if self.template.resources.get(name)?.kind != "OS::Heat::Value" {
+            return None;
+        }
+        self.mark_used(name);
+        Some(self.peek(name, "value")?.value)
     }
 
     fn file(&mut self, argument: &Node) -> Option<Value> {

@@ -4,15 +4,22 @@ use indexmap::IndexMap;
 
 use crate::conversion::Conversion;
 use crate::did_you_mean;
-use hoist_compose::source::Place;
+use hoist_compose::source::{Diagnostic, Place, Severity};
 use hoist_compose::tree::{Node, Value};
 
 use super::template::{Dialect, Resource, Template};
 
 /// Reports references to missing parameters and resources, and dependency cycles between resources.
+/// A missing name is only a warning in the parts that become comments: outputs, and resources without
+/// an equivalent.
 pub fn check(template: &Template, conversion: &mut Conversion) {
     let mut edges: IndexMap<&str, Vec<(String, Place)>> = IndexMap::new();
+    let mut in_comments = Conversion::default();
     for (name, resource) in &template.resources {
+        let conversion = match super::types::known(&resource.kind) {
+            Some(_) => &mut *conversion,
+            None => &mut in_comments,
+        };
         let mut found = Vec::new();
         for (target, place) in &resource.depends_on {
             resource_named(template, target, place, conversion);
@@ -28,8 +35,15 @@ pub fn check(template: &Template, conversion: &mut Conversion) {
         edges.insert(name, found);
     }
     if let Some(outputs) = &template.outputs {
-        references(template, outputs, &mut Vec::new(), conversion);
+        references(template, outputs, &mut Vec::new(), &mut in_comments);
     }
+    let severity = Severity::Warning;
+    conversion.warnings.extend(
+        in_comments
+            .errors
+            .into_iter()
+            .map(|found| Diagnostic { severity, ..found }),
+    );
     cycles(&edges, conversion);
 }
 

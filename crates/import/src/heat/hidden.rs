@@ -19,6 +19,8 @@ pub fn without_secrets(name: &Path, text: &str) -> String {
     let Ok(found) = parse::parse_foreign(&source) else {
         return text.to_owned();
     };
+    // Positions do not count a byte order mark.
+    let text = &*source.text;
     let mut defaults = Vec::new();
     for document in &found.documents {
         let parameters = document.get("parameters").or_else(|| document.get("Parameters"));

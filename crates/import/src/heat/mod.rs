@@ -12,6 +12,7 @@ mod graph;
 mod hidden;
 mod nested;
 mod networks;
+mod older;
 mod other_types;
 mod outputs;
 mod parameters;

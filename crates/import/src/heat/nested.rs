@@ -86,7 +86,7 @@ fn registered(template: &Template, kind: &str) -> String {
             _ => break,
         }
     }
-    kind
+    super::older::current_type(&kind)
 }
 
 /// Returns whether a type is the file name of another template.

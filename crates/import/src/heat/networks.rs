@@ -29,7 +29,14 @@ pub fn of_server(
     };
     let networks = properties.take("networks").map(LocatedValue::items).unwrap_or_default();
     for (number, network) in networks.into_iter().enumerate() {
-        let Value::Map(mut map) = network.value else { continue };
+        let Value::Map(mut map) = network.value else {
+            let shown = translator.shown(&network);
+            let why = network.unknown().map_or("it is not a mapping", |unknown| &unknown.why);
+            translator
+                .conversion
+                .not_converted_value(here.clone(), "networks", Some(&shown), why, &network.place);
+            continue;
+        };
         let mut take = |key: &str| map.shift_remove(key).map(|(_, found)| found);
         let mut named = take("network").or(take("uuid"));
         let (port, floating, mut subnet) = (take("port"), take("floating_ip"), take("subnet"));
@@ -362,7 +369,12 @@ fn floating_address(
         opened.put_back("port_id", port);
     }
     let network = network.and_then(|network| translator.text(&network, &here));
-    settings.extend(network.map(|network| ("floating_ip", Yaml::from(network))));
+    let network = network.unwrap_or_else(|| {
+        let text = format!("the external network of the floating IP `{name}` is unknown: set the variable");
+        translator.conversion.warn(here.clone(), &text, &floating.place);
+        translator.variable_for("floating_ip", "network")
+    });
+    settings.insert("floating_ip", Yaml::from(network));
     translator.leftover(&here, &name, opened);
     translator.stands_for.insert(name, group.to_owned());
 }

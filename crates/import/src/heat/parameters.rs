@@ -89,9 +89,12 @@ impl Parameter {
             Dialect::Cfn => CFN_KEYS,
         };
         for (key, entry) in node.as_map().into_iter().flatten() {
-            if !known.contains(&key.as_str()) {
+            // Early HOT templates could use the attributes of the other format.
+            if !known.contains(&key.as_str()) && !CFN_KEYS.contains(&key.as_str()) {
                 let hint = did_you_mean(key, known.iter().copied());
-                conversion.error(format!("unknown attribute `{key}` of a parameter"), &entry.key, hint);
+                // A misspelling must not put a secret into the output.
+                parameter.hidden |= did_you_mean(key, ["hidden", "NoEcho"]).is_some();
+                conversion.unknown_key(key, "a parameter", &entry.key, hint);
                 continue;
             }
             match key.as_str() {
@@ -102,6 +105,10 @@ impl Parameter {
                 "label" | "Label" => parameter.label = entry.value.scalar_text(),
                 _ => parameter.rest.push((key.clone(), entry.value.clone())),
             }
+        }
+        // Early releases of Heat did not compare the default with the type.
+        if parameter.kind == ParameterType::Scalar && parameter.default.as_ref().and_then(Node::as_list).is_some() {
+            parameter.kind = ParameterType::List;
         }
         if parameter.hidden {
             parameter.default = None;

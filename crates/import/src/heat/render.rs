@@ -280,7 +280,9 @@ impl Translator<'_> {
     /// Returns the entries of a mapping as texts.
     pub fn pairs(&mut self, found: &LocatedValue, at: &At) -> BTreeMap<String, String> {
         let Value::Map(map) = &found.value else {
-            self.conversion.error("this must be a mapping", &found.place, None);
+            let (what, shown) = (self.name_of(&found.place), self.shown(found));
+            self.conversion
+                .not_converted_value(at.clone(), &what, Some(&shown), "it is not a mapping", &found.place);
             return BTreeMap::new();
         };
         map.iter()

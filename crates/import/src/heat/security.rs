@@ -92,10 +92,15 @@ pub fn translate(translator: &mut Translator<'_>) {
 fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors) {
     let here = at(["x-openstack"]);
     let shown = translator.shown(&found);
+    // `if` can yield no rule.
+    if matches!(found.value, Value::Null) {
+        return;
+    }
     let Value::Map(map) = &found.value else {
+        let why = found.unknown().map_or("it is not a mapping", |unknown| &unknown.why);
         return translator
             .conversion
-            .error("a security group rule must be a mapping", &found.place, None);
+            .not_converted_value(here, "security group rule", Some(&shown), why, &found.place);
     };
     for (key, (place, _)) in map {
         if !KEYS.contains(&key.as_str()) && key != "remote_group" {
@@ -115,7 +120,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
     let mut not_converted = |why: &str| {
         translator
             .conversion
-            .note(here.clone(), "security group rule", Some(&shown), why);
+            .not_converted_value(here.clone(), "security group rule", Some(&shown), why, &found.place);
     };
     if literal("direction").as_deref() == Some("egress") {
         return not_converted("Hoist does not restrict outgoing traffic");
@@ -134,7 +139,11 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
             return not_converted("Hoist does not allow incoming ICMP");
         }
         None | Some("" | "tcp" | "6" | "udp" | "17" | "any" | "0" | "-1") => {}
-        Some(_) => return not_converted("Hoist opens only ports of TCP and UDP"),
+        Some(_) => {
+            return not_converted(
+                "Hoist opens only ports of TCP and UDP; put the rule in a group of `security_groups`",
+            );
+        }
     }
     let [Ok(first), Ok(last)] = ports else {
         return not_converted("its ports cannot be evaluated");
@@ -181,7 +190,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
         let why = "Hoist opens published ports itself, and no service publishes a port of this rule";
         translator
             .conversion
-            .note(here, "security group rule", Some(&shown), why);
+            .not_converted_value(here, "security group rule", Some(&shown), why, &found.place);
     }
 }
 

@@ -124,6 +124,10 @@ impl Template {
             true => Dialect::Cfn,
             false => Dialect::Hot,
         };
+        let document = &match dialect {
+            Dialect::Hot => super::older::current_template(document),
+            Dialect::Cfn => document.clone(),
+        };
         let word = |pair: &(&'static str, &'static str)| match dialect {
             Dialect::Hot => pair.0,
             Dialect::Cfn => pair.1,
@@ -143,7 +147,7 @@ impl Template {
         for (name, entry) in document.as_map()? {
             let Some(pair) = SECTIONS.iter().find(|pair| word(pair) == name) else {
                 let hint = did_you_mean(name, SECTIONS.iter().map(word).filter(|word| !word.is_empty()));
-                conversion.error(format!("unknown section `{name}`"), &entry.key, hint);
+                conversion.unknown_key(name, "a template", &entry.key, hint);
                 continue;
             };
             match pair {
@@ -241,7 +245,7 @@ impl Template {
                     .push((key.clone(), entry.key.clone(), entry.value.clone()));
             } else if key != words[0] {
                 let hint = did_you_mean(key, words.into_iter().chain(known_rest.iter().copied()));
-                conversion.error(format!("unknown attribute `{key}` of a resource"), &entry.key, hint);
+                conversion.unknown_key(key, "a resource", &entry.key, hint);
             }
         }
         Some(resource)

@@ -160,7 +160,9 @@ fn hosts(rule: &str, value: &str, place: &Place, name: &str, conversion: &mut Co
         let (key, wanted) = (key.trim(), wanted.unwrap_or_default().trim());
         // Without `=`, a variable must contain both the label and its value.
         let is_complete = match interpolate::expressions(pair).first() {
-            Some(variable) if wanted.is_empty() => variable.word.is_empty() || variable.word.contains('='),
+            Some(variable) if wanted.is_empty() => {
+                variable.operator != "-" || variable.word.is_empty() || variable.word.contains('=')
+            }
             _ => !wanted.is_empty() && !key.is_empty(),
         };
         match sign {

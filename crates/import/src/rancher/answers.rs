@@ -91,7 +91,7 @@ impl Answers {
 
     fn ask(&mut self, question: &Question, given: Option<&(String, Option<Place>)>, conversion: &mut Conversion) {
         let name = &question.variable;
-        let variable = variables::free(name);
+        let variable = variable_of(name);
         let mut line = format!(
             "{variable} is the answer to `{}`",
             question.label.as_ref().unwrap_or(name)
@@ -197,8 +197,7 @@ impl Answers {
     fn look_at(&mut self, document: &Node) {
         self.note(document, false);
         for section in ["volumes", "networks", "secrets"] {
-            for (name, entry) in document.get(section).and_then(Node::as_map).into_iter().flatten() {
-                self.note_text(name, true);
+            for (_, entry) in document.get(section).and_then(Node::as_map).into_iter().flatten() {
                 for key in ["external", "internal", "per_container"] {
                     entry.value.get(key).iter().for_each(|node| self.note(node, true));
                 }
@@ -206,7 +205,7 @@ impl Answers {
         }
         for (_, service) in super::services_of(document).unwrap_or_default() {
             let image = service.value.get("image").and_then(values::text).unwrap_or_default();
-            let balancer = image.starts_with("rancher/l")
+            let balancer = values::repository(&image).starts_with("rancher/l")
                 || ["lb_config", "load_balancer_config"]
                     .iter()
                     .any(|key| service.value.get(key).is_some());
@@ -244,12 +243,23 @@ impl Answers {
         match &node.value {
             Value::Text(text) => self.note_text(text, fixed),
             Value::List(list) => list.iter().for_each(|item| self.note(item, fixed)),
-            Value::Map(mapping) => mapping.values().for_each(|entry| self.note(&entry.value, fixed)),
+            Value::Map(mapping) => {
+                for (key, entry) in mapping.iter() {
+                    // Compose does not replace variables in keys.
+                    self.note_text(key, true);
+                    self.note(&entry.value, fixed);
+                }
+            }
             _ => {}
         }
     }
 
     fn note_text(&mut self, text: &str, fixed: bool) {
+        let braced = text.split("${").skip(1).filter_map(|rest| rest.split_once('}'));
+        for (name, _) in braced.filter(|(name, _)| name.contains(UNUSUAL)) {
+            self.used.insert(name.to_owned());
+            self.fixed.extend(fixed.then(|| name.to_owned()));
+        }
         for expression in interpolate::expressions(text) {
             self.used.insert(expression.name.to_owned());
             // `${NAME:+word}` depends on whether there is an answer. A default cannot express that.
@@ -266,16 +276,13 @@ impl Answers {
         match &mut node.value {
             Value::Text(text) => *text = self.filled(text),
             Value::List(list) => list.iter_mut().for_each(|item| self.fill(item)),
-            Value::Map(mapping) => mapping.values_mut().for_each(|entry| self.fill(&mut entry.value)),
+            Value::Map(mapping) => {
+                for (key, mut entry) in std::mem::take(&mut **mapping) {
+                    self.fill(&mut entry.value);
+                    mapping.insert(self.filled(&key), entry);
+                }
+            }
             _ => {}
-        }
-    }
-
-    /// Inserts the answers into the keys of a section.
-    pub fn fill_names(&self, node: &mut Node) {
-        if let Some(mapping) = node.as_map_mut() {
-            let entries = std::mem::take(mapping);
-            mapping.extend(entries.into_iter().map(|(name, entry)| (self.filled(&name), entry)));
         }
     }
 
@@ -286,14 +293,27 @@ impl Answers {
         while let Some(dollar) = rest.find('$') {
             output.push_str(&rest[..dollar]);
             let form = &rest[dollar..];
-            let length = length(form);
+            let length = variables::length(form);
             match interpolate::expressions(&form[..length]).as_slice() {
+                _ if let Some(answer) = self.with_unusual_name(&form[..length]) => output.push_str(&answer),
                 [expression] => output.push_str(&self.expression(expression, &form[..length])),
                 _ => output.push_str(&form[..length]),
             }
             rest = &form[length..];
         }
         output + rest
+    }
+
+    /// Returns the answer to a question whose name Compose does not allow for a variable. Compose
+    /// would read `${db-name}` as the variable `db` with the default `name`.
+    fn with_unusual_name(&self, written: &str) -> Option<String> {
+        let name = written.strip_prefix("${")?.strip_suffix('}')?;
+        let variable = variable_of(name);
+        Some(match self.known.get(name).filter(|_| name.contains(UNUSUAL))? {
+            Answer::Text(text) if self.fixed.contains(name) => text.replace('$', "$$"),
+            Answer::Text(text) => format!("${{{variable}:-{text}}}"),
+            Answer::Open(what) => required(&variable, what),
+        })
     }
 
     fn expression(&self, expression: &Expression<'_>, written: &str) -> String {
@@ -326,6 +346,14 @@ impl Answers {
     }
 }
 
+/// Characters in the names of questions that variables cannot have.
+const UNUSUAL: [char; 2] = ['-', '.'];
+
+/// Returns the variable of the output for a question.
+fn variable_of(question: &str) -> String {
+    variables::free(&question.replace(UNUSUAL, "_"))
+}
+
 /// Returns whether the translation needs the value of a service key, so that it cannot be a
 /// variable.
 fn deciding(key: &str) -> bool {
@@ -354,28 +382,6 @@ fn deciding(key: &str) -> bool {
         "log_driver",
     ];
     KEYS.contains(&key)
-}
-
-/// Returns the length in bytes of the variable that starts with this dollar sign.
-pub fn length(form: &str) -> usize {
-    let after = &form[1..];
-    if after.starts_with('$') {
-        return 2;
-    }
-    if !after.starts_with('{') {
-        let name = after.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
-        return 1 + name.unwrap_or(after.len());
-    }
-    let mut depth = 0;
-    for (at, character) in after.char_indices() {
-        match character {
-            '{' => depth += 1,
-            '}' if depth == 1 => return 2 + at,
-            '}' => depth -= 1,
-            _ => {}
-        }
-    }
-    form.len()
 }
 
 /// Returns an expression for a variable that must be set, with this text as the error message.

@@ -2,21 +2,22 @@
 //!
 //! Inside the stack, these services also get the balancer's name, if their ports match its ports.
 
+mod ingress;
 mod inside;
 mod older;
 
 use indexmap::IndexMap;
-use serde_yaml::{Mapping, Value as Yaml};
 
-use crate::conversion::{Conversion, at};
+use crate::conversion::Conversion;
 use crate::links::Links;
 use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
 
 use super::labels::{Label, placed};
 use super::service_links::missing;
-use super::stack::{Keys, Role, Stack, place_of};
+use super::stack::{Keys, Role, Stack, place_of, warn_if_variable};
 use super::{health, values};
+pub use ingress::write;
 
 /// One ingress route: from a port, a host and a path to a port of a service.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -74,10 +75,17 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
             certificate(&node, key == "default_cert", name, &mut common, conversion);
         }
     }
+    if let Some(node) = keys.get("ports") {
+        check_ports(node, name, conversion);
+    }
     if stack.role(name) == Role::OldBalancer {
         rules.extend(older::rules(&mut keys, name, conversion));
     } else {
         exposed(&mut keys, &mut rules, name, conversion);
+    }
+    if rules.is_empty() {
+        let why = "it is a balancer without rules; add `x-ingress` to the services that need it";
+        conversion.not_converted(Vec::new(), &format!("service {name}"), why, &keys.place);
     }
     let mut routes = Vec::new();
     for rule in rules {
@@ -123,6 +131,22 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
             }
         }
         (spec.certificate, spec.sticky) = (common.certificate.clone(), common.sticky);
+        let is_same =
+            |other: &RouteSpec| (&other.source, &other.host, &other.path) == (&spec.source, &spec.host, &spec.path);
+        // A selected service can add a host or a path of its own.
+        if route.rule.selector.is_none()
+            && let Some((other, _)) = stack
+                .specs
+                .iter()
+                .find(|(other, specs)| **other != route.service && specs.iter().any(is_same))
+        {
+            let text = format!(
+                "`{other}` and `{}` have the same ingress route, which `hoist up` refuses: give one of them another \
+                 `listen`, `host` or `path`",
+                route.service
+            );
+            conversion.warn(place_of(&route.service), &text, &route.rule.place);
+        }
         stack.specs.entry(route.service).or_default().push(spec);
     }
 }
@@ -179,7 +203,7 @@ fn configured(config: &Node, name: &str, common: &mut RouteSpec, rules: &mut Vec
 /// Sets the certificate of all routes: the default certificate, or else the first one. An ingress
 /// route has only one certificate.
 fn certificate(node: &Node, default: bool, name: &str, common: &mut RouteSpec, conversion: &mut Conversion) {
-    for found in values::texts(node, ':') {
+    for found in values::texts(node, ':').into_iter().filter(|name| !name.is_empty()) {
         let unused = match &common.certificate {
             Some(known) if *known == found => None,
             Some(_) if default => common.certificate.replace(found),
@@ -214,6 +238,7 @@ fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<Rule> {
                 let what = format!("{key} of a port rule of {name}");
                 conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), why, &entry.key);
             }
+            "protocol" => warn_if_variable(conversion, Vec::new(), key, &entry.value, "`http`"),
             _ if !RULE.contains(&key.as_str()) => {
                 let what = format!("{key} of a port rule of {name}");
                 let why = values::unknown(key, &RULE);
@@ -228,8 +253,14 @@ fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<Rule> {
             source: part("source_port"),
             target: part("target_port"),
             host: part("hostname"),
-            path: part("path"),
-            protocol: part("protocol"),
+            path: part("path").map(|path| {
+                if path.starts_with(['/', '$']) {
+                    path
+                } else {
+                    format!("/{path}")
+                }
+            }),
+            protocol: part("protocol").map(|protocol| protocol.to_lowercase()),
             ..RouteSpec::default()
         },
         service: part("service"),
@@ -276,8 +307,9 @@ fn exposed(keys: &mut Keys, rules: &mut [Rule], name: &str, conversion: &mut Con
     }
 }
 
-/// A port of the form `SOURCE[:TARGET][/PROTOCOL]`.
+/// A port of the form `[ADDRESS:]SOURCE[:TARGET][/PROTOCOL]`.
 struct Port<'t> {
+    address: Option<&'t str>,
     source: &'t str,
     target: &'t str,
     protocol: Option<&'t str>,
@@ -285,11 +317,25 @@ struct Port<'t> {
 
 fn port(text: &str) -> Port<'_> {
     let (ports, protocol) = values::cut(text, '/');
-    let (source, target) = values::cut(ports, ':');
+    let mut parts = values::split(ports, ':');
+    let target = parts.pop().unwrap_or_default();
     Port {
-        source,
-        target: target.unwrap_or(source),
+        source: parts.pop().unwrap_or(target),
+        address: parts.pop(),
+        target,
         protocol,
+    }
+}
+
+/// Warns about published ports that the ingress publishes in another way.
+fn check_ports(node: &Node, name: &str, conversion: &mut Conversion) {
+    for (text, item) in values::items(node) {
+        let why = match port(&text).address {
+            Some(address) if address != "0.0.0.0" => "the ingress listens on all addresses of a host",
+            _ if text.starts_with(':') => "it begins with an empty part, so the ingress listens on the next port in it",
+            _ => continue,
+        };
+        conversion.warn(Vec::new(), &format!("port `{text}` of `{name}`: {why}"), &item.place);
     }
 }
 
@@ -308,7 +354,7 @@ fn targets(stack: &Stack, rule: &Rule, name: &str, conversion: &mut Conversion) 
     if rule.spec.protocol.as_deref() == Some("udp") {
         return not_converted(rule.service.as_deref(), "the ingress supports TCP, not UDP");
     }
-    if rule.spec.source.is_none() {
+    if rule.spec.source.as_deref().is_none_or(str::is_empty) {
         return not_converted(rule.service.as_deref(), "it has no `source_port`");
     }
     let Some(service) = rule.service.as_deref() else {
@@ -381,90 +427,5 @@ pub fn selected(keys: &mut Keys, stack: &mut Stack, name: &str, conversion: &mut
     stack.specs.entry(format!("{OWN}{name}")).or_insert(own);
 }
 
-/// Prefix of the service name in [`Stack::ways`], for routes from the service's own `lb_config`.
+/// Prefix of the service name in [`Stack::specs`], for routes from the service's own `lb_config`.
 const OWN: &str = "own:";
-
-/// Writes `x-ingress` of all services, after all balancers are translated.
-pub fn write(stack: &mut Stack, conversion: &mut Conversion) {
-    let specs = std::mem::take(&mut stack.specs);
-    for (service, own) in specs
-        .iter()
-        .filter_map(|(key, specs)| Some((key.strip_prefix(OWN)?, specs)))
-    {
-        if !specs.contains_key(service)
-            && !own.is_empty()
-            && let Some(place) = stack.selectable.get(service)
-        {
-            let why = "no balancer of the stack selects this service";
-            conversion.not_converted(place_of(service), &format!("lb_config of {service}"), why, place);
-        }
-    }
-    for (service, given) in specs.iter().filter(|(key, _)| !key.starts_with(OWN)) {
-        let own = specs.get(&format!("{OWN}{service}")).filter(|own| !own.is_empty());
-        let mut all: Vec<RouteSpec> = Vec::new();
-        for spec in given {
-            match own.filter(|_| spec.target.is_none() || spec.host.is_none()) {
-                None => all.push(spec.clone()),
-                Some(own) => all.extend(own.iter().map(|one| RouteSpec {
-                    target: one.target.clone().or_else(|| spec.target.clone()),
-                    host: one.host.clone().or_else(|| spec.host.clone()),
-                    path: one.path.clone().or_else(|| spec.path.clone()),
-                    ..spec.clone()
-                })),
-            }
-        }
-        let mut entries: Vec<Mapping> = Vec::new();
-        for spec in all {
-            let entry = entry(&spec, service, conversion);
-            if !entries.contains(&entry) {
-                entries.push(entry);
-            }
-        }
-        let mut entries: Vec<Yaml> = entries.into_iter().map(Yaml::Mapping).collect();
-        let value = if entries.len() == 1 {
-            entries.remove(0)
-        } else {
-            Yaml::Sequence(entries)
-        };
-        conversion.extension(Some(service), "x-ingress", value);
-    }
-}
-
-fn entry(spec: &RouteSpec, service: &str, conversion: &mut Conversion) -> Mapping {
-    let number = |text: &str| text.parse::<i64>().map_or_else(|_| Yaml::from(text), Yaml::from);
-    let mut entry = Mapping::new();
-    let target = spec.target.as_deref().or(spec.source.as_deref());
-    entry.extend(target.map(|target| (Yaml::from("port"), number(target))));
-    entry.extend(
-        spec.source
-            .as_deref()
-            .map(|source| (Yaml::from("listen"), number(source))),
-    );
-    // Rancher also accepts a path after the host.
-    let (host, behind) = match spec.host.as_deref().map(|host| host.split_once('/')) {
-        Some(Some((host, path))) => (Some(host.to_owned()), Some(format!("/{path}"))),
-        Some(None) => (spec.host.clone(), None),
-        None => (None, None),
-    };
-    let path = spec.path.clone().or(behind);
-    if spec.is_tcp() {
-        entry.insert(Yaml::from("protocol"), Yaml::from("tcp"));
-    } else {
-        let parts = [("host", host), ("path", path)].into_iter();
-        entry.extend(parts.filter_map(|(key, part)| Some((Yaml::from(key), Yaml::from(part?)))));
-    }
-    if spec.sticky {
-        entry.insert(Yaml::from("sticky"), Yaml::from(true));
-    }
-    if matches!(spec.protocol.as_deref(), Some("https" | "tls")) {
-        let name = spec.certificate.as_deref().unwrap_or(service);
-        let file = |end: &str| Yaml::from(format!("./{name}{end}"));
-        let tls = Mapping::from_iter([(Yaml::from("cert"), file(".crt")), (Yaml::from("key"), file(".key"))]);
-        entry.insert(Yaml::from("tls"), Yaml::Mapping(tls));
-        conversion.add_comment(
-            at(["services", service, "x-ingress"]),
-            "Rancher stored the certificate: put it and its key into these files.",
-        );
-    }
-    entry
-}

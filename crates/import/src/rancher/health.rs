@@ -7,7 +7,7 @@ use serde_yaml::Value as Yaml;
 use crate::conversion::{Conversion, at};
 use hoist_compose::tree::Node;
 
-use super::stack::{Keys, place_of};
+use super::stack::{Keys, place_of, warn_if_variable};
 use super::values;
 
 const KEYS: [&str; 11] = [
@@ -58,7 +58,17 @@ pub fn translate(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
                 }
                 continue;
             }
-            ("port" | "request_line" | "interval" | "response_timeout" | "initializing_timeout", _) => continue,
+            ("request_line", _) => {
+                warn_if_variable(
+                    conversion,
+                    here.clone(),
+                    key,
+                    &entry.value,
+                    "that it has no spaces and does not begin with `/`",
+                );
+                continue;
+            }
+            ("port" | "interval" | "response_timeout" | "initializing_timeout", _) => continue,
             ("healthy_threshold", _) => "one success makes a container healthy",
             ("reinitializing_timeout", _) => "the start period also applies after a restart",
             // Hoist always replaces an unhealthy replica.
@@ -82,8 +92,13 @@ pub fn translate(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
 fn http(line: &str, port: &str) -> String {
     let line = line.replace("\\r\\n", "\n").replace("\\ ", " ");
     let mut lines = line.lines().map(|line| line.trim().trim_matches('"'));
-    let mut words = lines.next().unwrap_or_default().split_whitespace();
-    let mut word = || words.next().map(|word| word.trim_matches('"'));
+    let mut words = values::split(lines.next().unwrap_or_default(), ' ').into_iter();
+    let mut word = || {
+        words
+            .next()
+            .map(|word| word.trim_matches('"'))
+            .filter(|word| !word.starts_with("HTTP/"))
+    };
     let is_method = |word: &&str| !word.is_empty() && word.chars().all(|c| c.is_ascii_uppercase());
     let first = word();
     let (method, path) = match first.filter(is_method) {

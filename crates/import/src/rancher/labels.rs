@@ -73,7 +73,7 @@ pub fn sidekicks(stack: &mut Stack, conversion: &mut Conversion) {
         let labels = said.and_then(|keys| keys.get("labels")).map(placed);
         let mut rules = labels.unwrap_or_default();
         rules.retain(|label| affinity::chooses_hosts(&label.key));
-        for sidekick in sidekicks.split(',').map(str::trim).filter(|name| !name.is_empty()) {
+        for sidekick in values::list(&sidekicks) {
             let role = stack.role(sidekick);
             let Some(keys) = stack.services.get_mut(sidekick) else {
                 if let Some(place) = place_of_label(stack, &primary) {
@@ -140,6 +140,7 @@ fn together(stack: &Stack, one: &str, other: &str) -> bool {
 
 /// Translates the labels of a service. Labels that do not belong to Rancher stay.
 pub fn translate(keys: &mut Keys, stack: &Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
+    keys.drop_collections("labels", name, conversion);
     let mut labels = keys.take("labels").as_ref().map(placed).unwrap_or_default();
     for rule in stack.inherited.get(name).into_iter().flatten() {
         if !labels.iter().any(|label| label.key == rule.key) {
@@ -174,7 +175,15 @@ pub fn translate(keys: &mut Keys, stack: &Stack, name: &str, links: &mut Links, 
     }
     conversion.service(name).labels = match own.keys().any(|key| affinity::varies(key)) {
         // Compose replaces variables in keys only in a list.
-        true => Labels::List(own.iter().map(|(key, value)| format!("{key}={value}")).collect()),
+        true => Labels::List(
+            own.iter()
+                .map(|(key, value)| match value.is_empty() {
+                    // The variable can contain both the key and the value.
+                    true => key.clone(),
+                    false => format!("{key}={value}"),
+                })
+                .collect(),
+        ),
         // The keys of a mapping are literal, so `$$` becomes `$`.
         false => Labels::Map(
             own.into_iter()
@@ -219,7 +228,19 @@ fn is_ranchers(key: &str) -> bool {
 
 /// Translates any other label of Rancher. Returns the reason if it has no equivalent.
 fn rancher(key: &str, value: &str, name: &str, links: &mut Links, conversion: &mut Conversion) -> Option<String> {
+    let value = if values::truth(value) == Some(true) {
+        "true"
+    } else {
+        value
+    };
     let why = match (key, value) {
+        (
+            "io.rancher.container.start_once"
+            | "io.rancher.container.pull_image"
+            | "io.rancher.service.wait_for_healthcheck",
+            _,
+        ) if affinity::varies(value) => "its value depends on a variable: set it in a file for `--answers`",
+        ("io.rancher.container.pull_image", other) if other != "always" => "Rancher reads only the value `always`",
         ("io.rancher.scheduler.global", "true") => {
             conversion.service(name).deploy.get_or_insert_default().mode = Some("global".to_owned());
             return None;

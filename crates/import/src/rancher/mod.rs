@@ -32,7 +32,7 @@ use answers::Answers;
 #[cfg(test)]
 pub use keys::KEYS;
 use stack::{Role, Stack};
-pub use stack::{is_service, services_of};
+pub use stack::{is_rancher_compose, is_service, services_of};
 
 /// Translates the files of one stack. `rendered` has the variables that template actions have used.
 pub fn translate(

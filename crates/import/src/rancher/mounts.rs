@@ -13,7 +13,7 @@ use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
 
 use super::affinity::varies;
-use super::resources::empty_volume;
+use super::resources::{check_driver, empty_volume};
 use super::stack::{Keys, Stack, place_of, warn};
 use super::values;
 
@@ -118,6 +118,10 @@ pub fn translate(conversion: &mut Conversion, stack: &mut Stack, name: &str, nod
 }
 
 fn one(conversion: &mut Conversion, stack: &mut Stack, name: &str, mount: &str, place: &Place) -> Yaml {
+    // `c:\data` is a path of Windows, not the volume `c`.
+    if mount.get(1..3) == Some(":\\") {
+        return Yaml::from(mount);
+    }
     let (text, Some(rest)) = parts(mount) else {
         return Yaml::from(mount);
     };
@@ -132,7 +136,7 @@ fn one(conversion: &mut Conversion, stack: &mut Stack, name: &str, mount: &str, 
         Source::Empty => {
             let why = format!("the mount `{mount}` has no source: it becomes an anonymous volume");
             warn(conversion, here, &why, place, None);
-            Yaml::from(rest)
+            Yaml::from(parts(rest).0)
         }
         Source::Unknown => {
             let why = format!("`{text}` can be a directory or a volume name: the output uses it as a directory");
@@ -156,7 +160,7 @@ fn one(conversion: &mut Conversion, stack: &mut Stack, name: &str, mount: &str, 
             } else {
                 // Rancher passes an undeclared name to the engine, so the volume's name has no
                 // prefix.
-                conversion.volume(&key);
+                conversion.compose.volumes.0.entry(key.clone()).or_insert(named(text));
             }
             Yaml::from(format!("{key}:{rest}"))
         }
@@ -237,6 +241,8 @@ pub fn driver(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
     if named == 0 {
         let why = "the service has no named volume that can use the driver";
         conversion.not_converted_value(place_of(name), "volume_driver", Some(&driver), why, &place);
+    } else {
+        check_driver(&driver, &place, place_of(name), conversion);
     }
 }
 

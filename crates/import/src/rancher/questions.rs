@@ -29,7 +29,9 @@ pub struct Question {
 
 /// Returns the section for Rancher's catalogue.
 pub fn catalogue(document: &Node) -> Option<&Node> {
-    document.get(".catalog").or_else(|| document.get("catalog"))
+    document
+        .get(".catalog")
+        .or_else(|| document.get("catalog").filter(|node| !super::is_service(node)))
 }
 
 /// Returns the questions of a file.
@@ -39,8 +41,8 @@ pub fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Question> 
     };
     let Some(list) = node.as_list() else {
         if !node.is_null() {
-            let message = format!("`questions` must be a list, not {}", node.kind());
-            conversion.error(message, &node.place, None);
+            let why = format!("it must be a list, not {}", node.kind());
+            conversion.not_converted_value(Vec::new(), "questions", Some(&values::shown(node)), &why, &node.place);
         }
         return Vec::new();
     };
@@ -50,7 +52,8 @@ pub fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Question> 
 fn question(node: &Node, conversion: &mut Conversion) -> Option<Question> {
     let part = |key: &str| node.get(key).and_then(as_written);
     let Some(variable) = part("variable").filter(|name| !name.is_empty()) else {
-        conversion.error("a question requires a `variable`", &node.place, None);
+        let why = "it has no `variable`";
+        conversion.not_converted_value(Vec::new(), "a question", Some(&values::shown(node)), why, &node.place);
         return None;
     };
     let mut question = Question {
@@ -88,7 +91,10 @@ pub fn as_written(node: &Node) -> Option<String> {
             let place = &node.place;
             let written = place.source.text.get(place.start..place.start + place.length);
             let written = written.map(|text| text.trim().trim_matches(['"', '\'']).to_owned());
-            written.filter(|text| !text.is_empty()).or_else(|| node.scalar_text())
+            // The place of a rendered value is its template action.
+            written
+                .filter(|text| !text.is_empty() && !text.contains("{{"))
+                .or_else(|| node.scalar_text())
         }
         _ => node.scalar_text(),
     }

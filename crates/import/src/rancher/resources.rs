@@ -6,10 +6,11 @@ use docker_compose_types::{
 use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::{Conversion, at};
+use crate::conversion::{At, Conversion, at};
+use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Node};
 
-use super::stack::Stack;
+use super::stack::{Stack, warn_if_variable};
 use super::values;
 
 /// Translates both sections.
@@ -18,12 +19,23 @@ pub fn translate(stack: &mut Stack, conversion: &mut Conversion) {
         for (text, entry) in nodes.iter().filter_map(Node::as_map).flatten() {
             let name = &stack.key(section, text);
             // A name with a variable cannot be a key.
-            let called = Some(text.clone()).filter(|text| text != name);
+            let called = Some(text.clone()).filter(|text| text.contains('$'));
+            if let Some(node) = entry.value.get("external").filter(|node| node.as_map().is_none()) {
+                warn_if_variable(conversion, at([section, name]), "external", node, "`true`");
+            }
             match section {
                 "volumes" => volume(name, called, entry, conversion),
                 _ => secret(name, called, entry, conversion),
             }
         }
+    }
+}
+
+/// Warns about a volume driver that runs as a service of Rancher.
+pub fn check_driver(driver: &str, place: &Place, at: At, conversion: &mut Conversion) {
+    if ["rancher-", "convoy-"].iter().any(|prefix| driver.contains(prefix)) {
+        let text = format!("the volume driver `{driver}` requires Rancher: use `local`, or a plugin of your hosts");
+        conversion.warn(at, &text, place);
     }
 }
 
@@ -50,7 +62,11 @@ fn external(node: &Node) -> (bool, Option<String>) {
     let named = node.get("name").and_then(values::text);
     match values::flag(node) {
         Some(flag) => (flag, None),
-        None => (true, named.or_else(|| values::text(node))),
+        None if values::shown(node).is_empty() => (false, None),
+        None => (
+            true,
+            named.or_else(|| values::text(node).filter(|text| !super::affinity::varies(text))),
+        ),
     }
 }
 
@@ -65,7 +81,15 @@ fn volume(name: &str, called: Option<String>, entry: &Entry, conversion: &mut Co
     for (key, entry) in entry.value.as_map().into_iter().flatten() {
         match key.as_str() {
             "driver" | "driver_opts" | "labels" if exists => made_already(conversion, name, key, entry),
-            "driver" => volume.driver = values::text(&entry.value),
+            "driver" => {
+                volume.driver = values::text(&entry.value);
+                check_driver(
+                    &values::shown(&entry.value),
+                    &entry.value.place,
+                    at(["volumes", name]),
+                    conversion,
+                );
+            }
             "driver_opts" => volume.driver_opts = options(&entry.value),
             "external" => {
                 let (is, named) = external(&entry.value);

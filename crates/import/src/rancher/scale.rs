@@ -7,7 +7,8 @@ use serde_yaml::Value as Yaml;
 use crate::conversion::{Conversion, at};
 use hoist_compose::tree::Node;
 
-use super::stack::{Keys, place_of};
+use super::affinity::varies;
+use super::stack::{Keys, place_of, warn_if_variable};
 use super::values;
 
 /// Translates these keys to `deploy`.
@@ -59,6 +60,12 @@ fn replicas(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
     let stopped = keys
         .get("start_on_create")
         .is_some_and(|node| values::flag(node) == Some(false));
+    if !stopped && let Some(node) = keys.get("start_on_create") {
+        warn_if_variable(conversion, place_of(name), "start_on_create", node, "`true`");
+        if values::flag(node).is_some() || values::text(node).is_some_and(|text| varies(&text)) {
+            keys.take("start_on_create");
+        }
+    }
     let global = conversion
         .service(name)
         .deploy
@@ -136,6 +143,7 @@ fn upgrade(node: &Node, name: &str, conversion: &mut Conversion) {
             },
             "interval_millis" => config.delay = values::milliseconds(&entry.value),
             "start_first" => {
+                warn_if_variable(conversion, place_of(name), key, &entry.value, "`false`");
                 let order = if values::flag(&entry.value) == Some(true) {
                     "start-first"
                 } else {

@@ -11,6 +11,7 @@ use crate::conversion::{Conversion, at};
 use crate::links::Links;
 use hoist_compose::tree::{Node, Value};
 
+use super::affinity::varies;
 use super::stack::{Keys, Stack, place_of};
 use super::{health, labels, mounts, scale, service_links, shared, values};
 
@@ -19,6 +20,7 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
     let Some(mut keys) = stack.services.shift_remove(name) else {
         return;
     };
+    keys.drop_collections("environment", name, conversion);
     for key in keys.names() {
         let Some(node) = keys.take(&key) else { continue };
         if !plain(conversion, name, &key, &node) && !special(conversion, stack, name, &key, &node) {
@@ -84,7 +86,6 @@ fn list(conversion: &mut Conversion, name: &str, key: &str, node: &Node) -> bool
         "devices" => &mut service.devices,
         "dns" => &mut service.dns,
         "dns_opt" => &mut service.dns_opt,
-        "expose" => &mut service.expose,
         "extra_hosts" => &mut service.extra_hosts,
         "security_opt" => &mut service.security_opt,
         _ => return false,
@@ -136,36 +137,32 @@ fn unknown_to_the_types(conversion: &mut Conversion, name: &str, key: &str, node
 /// Translates keys whose syntax changed. Returns `false` for all other keys.
 fn special(conversion: &mut Conversion, stack: &mut Stack, name: &str, key: &str, node: &Node) -> bool {
     match key {
+        "command" | "entrypoint" if node.as_map().is_some() => return false,
         "command" => {
             let command = match &node.value {
-                Value::List(_) => Some(Command::Args(values::texts(node, '='))),
+                Value::List(_) => Some(Command::Args(words(node))),
                 _ => values::text(node).map(Command::Simple),
             };
             conversion.service(name).command = command;
         }
         "entrypoint" => {
             let entrypoint = match &node.value {
-                Value::List(_) => Some(Entrypoint::List(values::texts(node, '='))),
+                Value::List(_) => Some(Entrypoint::List(words(node))),
                 _ => values::text(node).map(Entrypoint::Simple),
             };
             conversion.service(name).entrypoint = entrypoint;
         }
-        "environment" => {
-            for (variable, entry) in node.as_map().into_iter().flatten() {
-                if matches!(entry.value.value, Value::Map(_) | Value::List(_)) {
-                    let what = format!("environment.{variable}");
-                    let shown = values::shown(&entry.value);
-                    let why = "the value of a variable must be a text";
-                    conversion.not_converted_value(place_of(name), &what, Some(&shown), why, &entry.key);
-                }
-            }
-            conversion.service(name).environment = environment(node);
-        }
+        "environment" => conversion.service(name).environment = environment(node),
         "env_file" => conversion.service(name).env_file = Some(StringOrList::List(values::texts(node, ':'))),
         "ports" if node.as_list().is_some_and(|list| list.iter().any(values::is_long)) => {
             conversion.untyped(at(["services", name, key]), values::yaml(node));
         }
         "ports" => conversion.service(name).ports = Ports::Short(values::texts(node, ':')),
+        "expose" => {
+            // Rancher also accepts `SOURCE:TARGET`, of which only balancers use the first port.
+            let target = |text: &String| values::cut(text, ':').1.unwrap_or(text).to_owned();
+            conversion.service(name).expose = values::texts(node, ':').iter().map(target).collect();
+        }
         "tmpfs" => conversion.service(name).tmpfs = Some(Tmpfs::List(values::texts(node, ':'))),
         "group_add" => {
             conversion.service(name).group_add = values::texts(node, ':').into_iter().map(Group::Named).collect();
@@ -190,15 +187,27 @@ fn special(conversion: &mut Conversion, stack: &mut Stack, name: &str, key: &str
     true
 }
 
+/// Returns the words of a command. YAML reads a word that contains `: ` as a mapping.
+fn words(node: &Node) -> Vec<String> {
+    let word = |item: &Node| match item.as_map() {
+        Some(mapping) => mapping
+            .iter()
+            .map(|(key, entry)| format!("{key}: {}", values::shown(&entry.value)).trim_end().to_owned())
+            .collect(),
+        None => values::texts(item, ':'),
+    };
+    node.as_list().unwrap_or_default().iter().flat_map(word).collect()
+}
+
 fn environment(node: &Node) -> Environment {
-    let Some(mapping) = node.as_map() else {
+    // Compose replaces variables in names only in a list.
+    let Some(mapping) = node.as_map().filter(|mapping| !mapping.keys().any(|key| varies(key))) else {
         return Environment::List(values::texts(node, '='));
     };
     let value = |node: &Node| node.scalar_text().map(SingleValue::String);
     Environment::KvPair(
         mapping
             .iter()
-            .filter(|(_, entry)| !matches!(entry.value.value, Value::Map(_) | Value::List(_)))
             .map(|(key, entry)| (key.clone(), value(&entry.value)))
             .collect(),
     )
@@ -222,11 +231,11 @@ fn ulimits(conversion: &mut Conversion, name: &str, node: &Node) -> bool {
             Some(value) => {
                 limits.insert(key.clone(), value);
             }
-            None => conversion.error(
-                format!("`{key}` must be a number, or have `soft` and `hard`"),
-                &entry.value.place,
-                None,
-            ),
+            None => {
+                let (what, shown) = (format!("ulimits.{key}"), values::shown(&entry.value));
+                let why = "it must be a number, or have `soft` and `hard`";
+                conversion.not_converted_value(place_of(name), &what, Some(&shown), why, &entry.key);
+            }
         }
     }
     conversion.service(name).ulimits.0 = limits;

@@ -94,6 +94,20 @@ impl Link<'_> {
             return self.other_stack(stack, name, (other, service, alias), conversion);
         }
         if stack.writes(to) {
+            // A service in the network of another container resolves names, but has none itself.
+            let is_apart = |service: &str| match stack.network_modes.get(service).map(String::as_str) {
+                Some("host" | "none") => true,
+                Some(mode) => service == to && ["container:", "service:"].iter().any(|of| mode.starts_with(of)),
+                None => false,
+            };
+            if let Some(apart) = [name, to].into_iter().find(|service| is_apart(service)) {
+                let text = format!(
+                    "the link `{}` only orders the start: `{apart}` is not on the project's network, so use an \
+                     address instead of the name",
+                    self.text
+                );
+                conversion.warn(place_of(name), &text, self.place);
+            }
             return links.link(name, to, alias.unwrap_or(to));
         }
         let Some(behind) = stack.behind.get(to).cloned() else {
@@ -199,6 +213,12 @@ pub fn alias(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut 
     }
     if behind.services.is_empty() && behind.elsewhere.is_empty() && behind.addresses.is_empty() {
         behind.nothing = Some(format!("the alias `{name}` has no target service"));
+        conversion.not_converted(
+            Vec::new(),
+            &format!("service {name}"),
+            "it is an alias without a target service",
+            &keys.place,
+        );
     }
     stack.behind.insert(name.to_owned(), behind);
     keys.leftover(
@@ -226,6 +246,7 @@ pub fn external(stack: &mut Stack, name: &str, conversion: &mut Conversion) {
     let mut behind = AliasTarget::default();
     if let Some(node) = keys.take("external_ips") {
         behind.addresses = values::texts(&node, ':');
+        behind.addresses.retain(|address| !address.is_empty());
         everywhere(conversion, name, &behind.addresses);
     }
     let hostname = keys.take("rancher:hostname");

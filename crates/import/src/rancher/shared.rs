@@ -9,7 +9,7 @@ use indexmap::IndexMap;
 use crate::conversion::Conversion;
 use hoist_compose::tree::Node;
 
-use super::stack::{Role, Stack, place_of};
+use super::stack::{Role, Stack, place_of, warn_if_variable};
 use super::values;
 
 /// Target of `container:NAME` or `service:NAME`.
@@ -26,6 +26,7 @@ fn owner(stack: &Stack, text: &str) -> Option<Owner> {
         .strip_prefix("container:")
         .or_else(|| text.strip_prefix("service:"))?;
     Some(match stack.role(name) {
+        _ if name.is_empty() => Owner::Gone("the name of the container is empty".to_owned()),
         _ if !stack.labels.contains_key(name) => Owner::Container(format!("container:{name}")),
         Role::Normal => Owner::Service(name.to_owned()),
         _ => Owner::Gone(format!("the service `{name}` is not in the output")),
@@ -35,6 +36,13 @@ fn owner(stack: &Stack, text: &str) -> Option<Owner> {
 /// Translates `net` and `network_mode`. Returns `false` if the value is not a text.
 pub fn network_mode(conversion: &mut Conversion, stack: &Stack, name: &str, key: &str, node: &Node) -> bool {
     let Some(mode) = node.as_text() else { return false };
+    warn_if_variable(
+        conversion,
+        place_of(name),
+        key,
+        node,
+        "a network mode of Docker, not `managed` or a service",
+    );
     let mode = match owner(stack, mode) {
         Some(Owner::Service(service)) => format!("service:{service}"),
         Some(Owner::Container(container)) => container,
@@ -80,6 +88,13 @@ pub fn namespace(conversion: &mut Conversion, stack: &Stack, name: &str, key: &s
 
 /// Translates `volumes_from`, which refers to services or to other containers.
 pub fn volumes_from(conversion: &mut Conversion, stack: &Stack, name: &str, node: &Node) {
+    warn_if_variable(
+        conversion,
+        place_of(name),
+        "volumes_from",
+        node,
+        "that it names a container, not a service",
+    );
     let mut kept = Vec::new();
     for text in values::texts(node, ':') {
         let plain = text.strip_prefix("container:").unwrap_or(&text);

@@ -1,7 +1,8 @@
 //! Merges the two files of a stack: `docker-compose.yml`, and `rancher-compose.yml`, which adds
 //! keys to its services.
 
-use std::cmp::Reverse;
+mod files;
+
 use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
@@ -10,19 +11,18 @@ use crate::conversion::{At, Conversion, at};
 use crate::did_you_mean;
 use hoist_compose::interpolate;
 use hoist_compose::source::{Diagnostic, Place};
-use hoist_compose::tree::{Entry, Mapping, Node};
+use hoist_compose::tree::{Mapping, Node};
 
-use super::answers::{self, Answers};
+use super::answers::Answers;
 use super::balancer::RouteSpec;
 use super::keys::{self, KEYS};
 use super::labels::Label;
 use super::service_links::AliasTarget;
 use super::{affinity, mounts, values};
+pub use files::{is_rancher_compose, is_service, services_of};
 
 const EXTENSION: &str = "it extends a service that is not in the output";
 const SIDEKICK: &str = "it is a sidekick of a service that is not in the output";
-/// Sections next to `services`.
-const SECTIONS: [&str; 3] = ["volumes", "networks", "secrets"];
 
 pub struct Stack {
     pub services: IndexMap<String, Keys>,
@@ -43,6 +43,8 @@ pub struct Stack {
     pub wanted: BTreeSet<String>,
     /// Container names by service.
     pub container_names: IndexMap<String, String>,
+    /// Values of `net` or `network_mode` by service.
+    pub network_modes: IndexMap<String, String>,
     /// Networks that Rancher's drivers create.
     pub networks_of_drivers: Vec<String>,
     /// Keys in the output, by section and name of the resource. They differ from the name if it
@@ -97,6 +99,22 @@ impl Keys {
         self.values.keys().cloned().collect()
     }
 
+    /// Removes and reports the entries of a mapping whose values are not scalars.
+    pub fn drop_collections(&mut self, key: &str, service: &str, conversion: &mut Conversion) {
+        let Some(mapping) = self.values.get_mut(key).and_then(|(_, node)| node.as_map_mut()) else {
+            return;
+        };
+        mapping.retain(|name, entry| {
+            let is_scalar = entry.value.is_null() || entry.value.scalar_text().is_some();
+            if !is_scalar {
+                let (what, shown) = (format!("{key}.{name}"), values::shown(&entry.value));
+                let why = "its value must be a text; put it in quotes";
+                conversion.not_converted_value(place_of(service), &what, Some(&shown), why, &entry.key);
+            }
+            is_scalar
+        });
+    }
+
     /// Reports a service that is not in the output, with all its keys.
     pub fn dropped(self, name: &str, why: &str, conversion: &mut Conversion) {
         let line = |(key, (_, node)): (&String, &(Place, Node))| {
@@ -134,12 +152,6 @@ impl Stack {
         let mut documents = documents.to_vec();
         for document in &mut documents {
             answers.fill(document);
-            for section in SECTIONS {
-                document
-                    .get_mut(section)
-                    .into_iter()
-                    .for_each(|node| answers.fill_names(node));
-            }
         }
         let mut stack = Stack {
             services: IndexMap::new(),
@@ -152,22 +164,19 @@ impl Stack {
             resources: IndexMap::new(),
             wanted: BTreeSet::new(),
             container_names: IndexMap::new(),
+            network_modes: IndexMap::new(),
             networks_of_drivers: Vec::new(),
             keys: IndexMap::new(),
         };
-        for (number, document) in in_order(&documents, conversion).into_iter().enumerate() {
-            stack.read_document(document, number > 0 || images(document) == 0, conversion);
-        }
-        if stack.services.is_empty() {
-            conversion.error("the stack has no services", &documents.first()?.place, None);
-            return None;
-        }
+        stack.read_files(&documents, conversion)?;
         for (name, keys) in &stack.services {
-            stack.roles.insert(name.clone(), role(keys));
+            stack.roles.insert(name.clone(), role(name, keys));
             let labels = keys.get("labels").map(values::pairs).unwrap_or_default();
             stack.labels.insert(name.clone(), labels);
             let own = keys.get("container_name").and_then(values::text);
             stack.container_names.extend(own.map(|own| (name.clone(), own)));
+            let mode = keys.get("net").or(keys.get("network_mode")).and_then(values::text);
+            stack.network_modes.extend(mode.map(|mode| (name.clone(), mode)));
             let made = keys
                 .get("network_driver")
                 .and_then(|node| node.get("default_network")?.get("name"));
@@ -246,8 +255,13 @@ impl Stack {
     }
 
     /// Returns the key of a resource in the output. It is the name itself, unless that contains a
-    /// dollar sign.
+    /// dollar sign, or is a single letter.
     pub fn key(&mut self, section: &'static str, name: &str) -> String {
+        // Compose reads a volume with a name of one letter as a drive of Windows.
+        let is_drive = |key: &str| section == "volumes" && key.len() == 1;
+        if is_drive(name) {
+            return format!("{name}-volume");
+        }
         if !name.contains('$') {
             return name.to_owned();
         }
@@ -267,7 +281,7 @@ impl Stack {
         while let Some(dollar) = rest.find('$') {
             words.push_str(&rest[..dollar]);
             let form = &rest[dollar..];
-            let length = answers::length(form);
+            let length = crate::variables::length(form);
             let expression = interpolate::expressions(&form[..length]);
             words.extend(expression.first().map(|expression| expression.name));
             rest = &form[length..];
@@ -278,7 +292,7 @@ impl Stack {
         let taken = |key: &String| self.keys.iter().any(|((of, _), known)| *of == section && known == key);
         let mut key = base.clone();
         let mut number = 2;
-        while key.is_empty() || taken(&key) {
+        while key.is_empty() || is_drive(&key) || taken(&key) {
             key = format!("{base}-{number}");
             number += 1;
         }
@@ -300,123 +314,9 @@ impl Stack {
     pub fn role(&self, service: &str) -> Role {
         self.roles.get(service).copied().unwrap_or(Role::Normal)
     }
-
-    fn read_document(&mut self, document: &Node, adding: bool, conversion: &mut Conversion) {
-        let Some(mapping) = document.as_map() else {
-            return conversion.error(
-                format!("a stack must be a mapping, not {}", document.kind()),
-                &document.place,
-                None,
-            );
-        };
-        let newer = document.get("services").is_some();
-        for (name, entry) in mapping.iter().filter(|_| newer) {
-            match name.as_str() {
-                "version" | "services" => {}
-                "volumes" => self.resources.entry("volumes").or_default().push(entry.value.clone()),
-                "networks" if entry.value.as_map().is_none_or(Mapping::is_empty) => {}
-                "networks" => {
-                    let shown = values::shown(&entry.value);
-                    conversion.not_converted_value(Vec::new(), name, Some(&shown), keys::ONE_NETWORK, &entry.key);
-                }
-                "secrets" => self.resources.entry("secrets").or_default().push(entry.value.clone()),
-                "catalog" | ".catalog" => {}
-                "hosts" | "dependencies" | "kubernetes" | "stacks" => {
-                    let why = "only Rancher's catalogue and hosts use it";
-                    conversion.not_converted_value(
-                        Vec::new(),
-                        name,
-                        Some(&values::shown(&entry.value)),
-                        why,
-                        &entry.key,
-                    );
-                }
-                _ => {
-                    let known = ["version", "services", "volumes", "networks", "secrets", "catalog"];
-                    let shown = values::shown(&entry.value);
-                    let why = values::unknown(name, &known);
-                    conversion.not_converted_value(Vec::new(), name, Some(&shown), &why, &entry.key);
-                }
-            }
-        }
-        for name in [".catalog", "catalog"] {
-            if let Some(entry) = mapping.get(name) {
-                catalogue(name, entry, conversion);
-            }
-        }
-        for (name, entry) in services_of(document).unwrap_or_default() {
-            if !newer && SECTIONS.contains(&name.as_str()) && !is_service(&entry.value) {
-                let message = format!("`{name}` is read as a service, because a file without `services` has version 1");
-                let hint = "put `version: '2'` at the top, and the services below `services`";
-                conversion.error(message, &entry.key, Some(hint.to_owned()));
-                continue;
-            }
-            self.read_service(&name, &entry.key, &entry.value, adding, conversion);
-        }
-    }
-
-    fn read_service(&mut self, name: &str, place: &Place, node: &Node, adding: bool, conversion: &mut Conversion) {
-        let keys = self.services.entry(name.to_owned()).or_insert_with(|| Keys {
-            place: place.clone(),
-            values: IndexMap::new(),
-        });
-        let Some(mapping) = node.as_map() else {
-            if !node.is_null() {
-                conversion.error(
-                    format!("the service `{name}` must be a mapping, not {}", node.kind()),
-                    place,
-                    None,
-                );
-            }
-            return;
-        };
-        for (key, entry) in mapping {
-            // `hostname` belongs to the container in the first file, and is an external address in
-            // the second.
-            let own = if adding && key == "hostname" {
-                format!("{}{key}", keys::SECOND)
-            } else {
-                key.clone()
-            };
-            let new = (entry.key.clone(), entry.value.clone());
-            if let Some((place, old)) = keys.values.insert(own, new)
-                && old.to_json() != entry.value.to_json()
-            {
-                let shown = values::shown(&old);
-                let why = "the other file of the stack has another value, which replaces it";
-                conversion.not_converted_value(place_of(name), key, Some(&shown), why, &place);
-            }
-        }
-    }
 }
 
-/// Counts the services of a file that have an image or a build.
-fn images(document: &Node) -> usize {
-    let services = services_of(document).unwrap_or_default();
-    let has_image = |entry: &&Entry| entry.value.get("image").or(entry.value.get("build")).is_some();
-    services.values().filter(has_image).count()
-}
-
-/// Sorts the files, whose order on the command line does not matter: first the file that defines
-/// the services, then the files that add to it.
-fn in_order<'d>(documents: &'d [Node], conversion: &mut Conversion) -> Vec<&'d Node> {
-    let additions = |document: &Node| {
-        let services = services_of(document).unwrap_or_default();
-        services.values().filter(|entry| adds(&entry.value)).count()
-    };
-    let mut ordered: Vec<&Node> = documents.iter().collect();
-    ordered.sort_by_key(|document| (Reverse(images(document)), additions(document)));
-    for other in ordered.iter().skip(1) {
-        // An image in `rancher-compose.yml` replaces the image of the other file.
-        if images(other) > 0 && additions(other) == 0 {
-            let hint = "import one `docker-compose.yml` and one `rancher-compose.yml`".to_owned();
-            conversion.error("a second file defines images", &other.place, Some(hint));
-        }
-    }
-    ordered
-}
-
-fn role(keys: &Keys) -> Role {
+fn role(name: &str, keys: &Keys) -> Role {
     let image = keys.get("image").and_then(Node::scalar_text).unwrap_or_default();
     let base = values::repository(&image);
     let rules = keys
@@ -436,6 +336,8 @@ fn role(keys: &Keys) -> Role {
         Role::OldBalancer
     } else if base == "rancher/lb-service-haproxy" || rules.is_some_and(|rules| rules.iter().any(has_source)) {
         Role::Balancer
+    } else if affinity::varies(name) {
+        Role::Other("its name depends on a variable: set it in a file for `--answers`, or rename the service")
     } else if base == "rancher/dns-service" {
         Role::Alias
     } else if keys.get("type").and_then(Node::as_text) == Some("virtualMachine") || keys.get("disks").is_some() {
@@ -447,58 +349,6 @@ fn role(keys: &Keys) -> Role {
     }
 }
 
-/// Returns the services of a file. They are below `services` in version 2, and at the top level in
-/// version 1.
-pub fn services_of(document: &Node) -> Option<Mapping> {
-    let mapping = document.as_map()?;
-    if let Some(services) = document.get("services") {
-        return services.as_map().cloned();
-    }
-    let others = ["version", "catalog", ".catalog"];
-    Some(
-        mapping
-            .iter()
-            .filter(|(name, _)| !others.contains(&name.as_str()))
-            .map(|(n, e)| (n.clone(), e.clone()))
-            .collect(),
-    )
-}
-
-/// Returns whether a node looks like a service of one of the two files.
-pub fn is_service(node: &Node) -> bool {
-    node.get("image").or(node.get("build")).is_some() || adds(node)
-}
-
-/// Returns whether a service has keys that belong in `rancher-compose.yml`.
-fn adds(node: &Node) -> bool {
-    const TELLING: [&str; 10] = [
-        "scale",
-        "lb_config",
-        "load_balancer_config",
-        "health_check",
-        "external_ips",
-        "upgrade_strategy",
-        "start_on_create",
-        "retain_ip",
-        "scale_policy",
-        "metadata",
-    ];
-    TELLING.iter().any(|key| node.get(key).is_some())
-}
-
-/// Reports the catalogue section without its questions, which are already answered.
-fn catalogue(name: &str, entry: &Entry, conversion: &mut Conversion) {
-    let mut rest = entry.value.clone();
-    if let Some(mapping) = rest.as_map_mut() {
-        mapping.shift_remove("questions");
-        if mapping.is_empty() {
-            return;
-        }
-    }
-    let why = "it belongs to Rancher's catalogue";
-    conversion.not_converted_value(Vec::new(), name, Some(&values::shown(&rest)), why, &entry.value.place);
-}
-
 /// Adds a comment and a warning about a translated value.
 pub fn warn(conversion: &mut Conversion, at: At, text: &str, place: &Place, hint: Option<&str>) {
     conversion.add_comment(at, text);
@@ -506,6 +356,21 @@ pub fn warn(conversion: &mut Conversion, at: At, text: &str, place: &Place, hint
     found.hint = hint.map(str::to_owned);
     if !conversion.warnings.contains(&found) {
         conversion.warnings.push(found);
+    }
+}
+
+/// Warns if a value decides how to translate, but contains a variable without an answer. `assumed`
+/// completes the sentence "the output assumes".
+pub fn warn_if_variable(conversion: &mut Conversion, at: At, key: &str, node: &Node, assumed: &str) {
+    if values::texts(node, ':').iter().any(|text| affinity::varies(text)) {
+        let text = format!("`{key}` depends on a variable without an answer: the output assumes {assumed}");
+        warn(
+            conversion,
+            at,
+            &text,
+            &node.place,
+            Some("set the variable in a file for `--answers`"),
+        );
     }
 }
 

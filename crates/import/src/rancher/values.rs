@@ -4,7 +4,6 @@ use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
 use crate::did_you_mean;
-use hoist_compose::interpolate;
 use hoist_compose::tree::{Node, Value};
 
 /// Returns the text of a scalar.
@@ -55,10 +54,15 @@ pub fn cut(text: &str, separator: char) -> (&str, Option<&str>) {
 
 /// Splits a text at the commas outside of variables.
 pub fn list(text: &str) -> Vec<&str> {
+    split(text, ',')
+}
+
+/// Splits a text at a separator outside of variables. Omits empty parts.
+pub fn split(text: &str, separator: char) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut rest = Some(text);
     while let Some(text) = rest {
-        let (part, more) = cut(text, ',');
+        let (part, more) = cut(text, separator);
         parts.push(part.trim());
         rest = more;
     }
@@ -76,18 +80,23 @@ pub fn unknown(key: &str, known: &[&str]) -> String {
 
 /// Returns the entries of a mapping, or of a list of `key=value`.
 pub fn pairs(node: &Node) -> IndexMap<String, String> {
-    let split = |text: String| match text.split_once('=') {
-        Some((key, value)) => (key.to_owned(), value.to_owned()),
-        None => (text, String::new()),
+    let split = |text: String| {
+        let (key, value) = cut(&text, '=');
+        (key.to_owned(), value.unwrap_or_default().to_owned())
     };
     texts(node, '=').into_iter().map(split).collect()
 }
 
 /// Returns a boolean, which can also be written as a text.
 pub fn flag(node: &Node) -> Option<bool> {
-    match node.scalar_text()?.as_str() {
-        "true" => Some(true),
-        "false" => Some(false),
+    truth(&node.scalar_text()?)
+}
+
+/// Reads the words for a boolean in YAML 1.1, the version that Rancher reads.
+pub fn truth(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" => Some(true),
+        "false" | "no" | "off" => Some(false),
         _ => None,
     }
 }
@@ -97,16 +106,12 @@ pub fn yaml(node: &Node) -> Yaml {
     serde_yaml::to_value(node.to_json()).unwrap_or(Yaml::Null)
 }
 
-/// Returns the repository of an image on Docker Hub, without its tag and digest. If the whole image
-/// is a variable, its default counts.
+/// Returns the repository of one of Rancher's images, without registry, tag and digest. The default
+/// of a variable counts. Returns an empty text for other images.
 pub fn repository(image: &str) -> &str {
-    let image = match interpolate::expressions(image).first() {
-        Some(variable) if image.starts_with('$') && variable.operator == "-" => variable.word,
-        _ => image,
-    };
-    let base = cut(cut(image, '@').0, ':').0;
-    let hub = ["docker.io/", "index.docker.io/"];
-    hub.iter().find_map(|hub| base.strip_prefix(hub)).unwrap_or(base)
+    let begins = |at: &usize| *at == 0 || ["/", "}", ":-"].iter().any(|end| image[..*at].ends_with(end));
+    let start = image.rfind("rancher/").filter(begins).unwrap_or(image.len());
+    image[start..].split([':', '@', '}']).next().unwrap_or_default()
 }
 
 /// Returns whether an item is in the long syntax for mounts and ports, which is newer than Rancher.
@@ -124,7 +129,7 @@ pub fn number(node: &Node) -> Yaml {
 
 /// Returns a number of milliseconds as a duration, such as `2s` or `1m30s`.
 pub fn milliseconds(node: &Node) -> Option<String> {
-    let text = node.scalar_text()?;
+    let text = node.scalar_text().filter(|text| !text.is_empty())?;
     match text.parse::<u64>() {
         Ok(number) => Some(hoist_compose::units::duration_text(std::time::Duration::from_millis(
             number,

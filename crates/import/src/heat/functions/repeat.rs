@@ -1,0 +1,65 @@
+//! Evaluates the function `repeat`.
+
+use hoist_compose::tree::Node;
+
+use super::{LocatedValue, Piece, Translator, Value, substitute, within};
+use crate::heat::template::truth;
+
+/// Maximum number of copies.
+const LIMIT: usize = 1000;
+
+impl Translator<'_> {
+    /// Returns a copy of `template` for each combination of the lists in `for_each`. With
+    /// `permutations: false`, only items at the same position are combined.
+    pub(super) fn repetitions(&mut self, argument: &Node) -> Option<Value> {
+        let all_pairs = argument.get("permutations").map_or(Some(true), truth)?;
+        let mut copies = vec![self.evaluate(argument.get("template")?)];
+        for (number, (name, entry)) in argument.get("for_each")?.as_map()?.iter().enumerate() {
+            let Value::List(items) = self.evaluate(&entry.value).value else {
+                return None;
+            };
+            if name.is_empty() || copies.len() * items.len() > LIMIT {
+                return None;
+            }
+            let filled = |(copy, item): (&LocatedValue, &LocatedValue)| {
+                let mut copy = copy.clone();
+                fill(&mut copy, name, item).map(|()| copy)
+            };
+            copies = match all_pairs || number == 0 {
+                true => copies
+                    .iter()
+                    .flat_map(|copy| items.iter().map(move |item| (copy, item)))
+                    .map(filled)
+                    .collect::<Option<_>>()?,
+                false => copies.iter().zip(&items).map(filled).collect::<Option<_>>()?,
+            };
+        }
+        Some(Value::List(copies))
+    }
+}
+
+/// Replaces a placeholder in all texts and keys. Returns `None` if a key would contain a variable.
+fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue) -> Option<()> {
+    match &mut found.value {
+        Value::List(list) => list.iter_mut().try_for_each(|inner| fill(inner, name, item))?,
+        Value::Map(map) => {
+            for (mut key, (place, mut inner)) in std::mem::take(map) {
+                fill(&mut inner, name, item)?;
+                if key.contains(name) {
+                    key = key.replace(name, &item.literal()?);
+                }
+                map.insert(key, (place, inner));
+            }
+        }
+        Value::Text(pieces) => {
+            for piece in std::mem::take(pieces) {
+                match piece {
+                    Piece::Literal(text) => substitute(&text, &[(name.to_owned(), within(item))], pieces),
+                    other => pieces.push(other),
+                }
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+    Some(())
+}

@@ -1,0 +1,116 @@
+//! The result of evaluating a value of a template.
+
+use indexmap::IndexMap;
+
+use hoist_compose::source::Place;
+
+/// A value with its location in the template.
+#[derive(Debug, Clone)]
+pub struct LocatedValue {
+    pub value: Value,
+    pub place: Place,
+}
+
+#[derive(Debug, Clone)]
+pub enum Value {
+    Null,
+    Bool(bool),
+    Number(String),
+    Text(Vec<Piece>),
+    List(Vec<LocatedValue>),
+    /// Each value with the location of its key.
+    Map(IndexMap<String, (Place, LocatedValue)>),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Piece {
+    Literal(String),
+    Parameter(String),
+    /// The stack's name, which is the project's name in Compose.
+    StackName,
+    /// Result of `get_file`: the name and the text of the file.
+    File(String, String),
+    /// Result of `get_resource`.
+    Resource(String),
+    /// Result of `get_attr`: the resource, and the path of the attribute.
+    Attribute(String, Vec<String>),
+    /// A marker without text. A function changed the default of this parameter, so the text around
+    /// the marker is fixed and not a variable.
+    Settled(String),
+    /// The index of a copy in a resource group, as the template writes it: `%index%`.
+    Index(String),
+    Unknown(Unknown),
+}
+
+/// Result of a function that cannot be evaluated.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Unknown {
+    /// Short text of the function for messages.
+    pub shown: String,
+    pub why: String,
+}
+
+impl LocatedValue {
+    pub fn text(text: impl Into<String>, place: &Place) -> LocatedValue {
+        LocatedValue {
+            value: Value::Text(vec![Piece::Literal(text.into())]),
+            place: place.clone(),
+        }
+    }
+
+    /// Returns the result of `get_resource`.
+    pub fn named(resource: &str, place: &Place) -> LocatedValue {
+        LocatedValue {
+            value: Value::Text(vec![Piece::Resource(resource.to_owned())]),
+            place: place.clone(),
+        }
+    }
+
+    /// Returns the pieces of a scalar.
+    pub fn pieces(&self) -> Option<Vec<Piece>> {
+        match &self.value {
+            Value::Text(pieces) => Some(pieces.clone()),
+            Value::Bool(value) => Some(vec![Piece::Literal(value.to_string())]),
+            Value::Number(text) => Some(vec![Piece::Literal(text.clone())]),
+            _ => None,
+        }
+    }
+
+    /// Returns the first part of a text that cannot be evaluated.
+    pub fn unknown(&self) -> Option<&Unknown> {
+        let Value::Text(pieces) = &self.value else { return None };
+        pieces.iter().find_map(|piece| match piece {
+            Piece::Unknown(unknown) => Some(unknown),
+            _ => None,
+        })
+    }
+
+    /// Returns the text of a scalar without variables and resources.
+    pub fn literal(&self) -> Option<String> {
+        self.pieces()?
+            .iter()
+            .map(|piece| match piece {
+                Piece::Literal(text) | Piece::File(_, text) => Some(text.as_str()),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// Returns the first resource that the value refers to, as a whole or by one of its attributes.
+    pub fn resource(&self) -> Option<&str> {
+        let Value::Text(pieces) = &self.value else { return None };
+        pieces.iter().find_map(|piece| match piece {
+            Piece::Resource(name) | Piece::Attribute(name, _) => Some(name.as_str()),
+            _ => None,
+        })
+    }
+
+    /// Returns the items of a list. A single value is a list with one item.
+    pub fn items(self) -> Vec<LocatedValue> {
+        match self.value {
+            Value::List(list) => list,
+            Value::Null => Vec::new(),
+            _ => vec![self],
+        }
+    }
+}
