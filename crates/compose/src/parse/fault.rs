@@ -217,7 +217,7 @@ impl Fault<'_> {
             return (own == 0).then_some((DEEP, first));
         };
         let (outer, inner, step) = (self.indentation(&parent), self.indentation(&first), self.usual_step());
-        if outer == own || (inner - outer == step && !own.is_multiple_of(step)) {
+        if outer == own || (inner - outer == step && (own == outer + 1 || own + 1 == inner)) {
             return None;
         }
         // A key that is indented too much is level with its own entries.

@@ -15,12 +15,25 @@ const MOST: usize = 3;
 /// The maximum depth at which a misplaced key is looked up.
 const DEPTH: usize = 4;
 
+/// Keys of a service in version 1 of the file format, each with its replacement.
+const VERSION_1: [(&str, &str); 4] = [
+    ("net", "`network_mode`"),
+    ("log_driver", "`driver` under `logging`"),
+    ("log_opt", "`options` under `logging`"),
+    ("volume_driver", "`driver` of the volume under the top-level `volumes:`"),
+];
+
 /// Returns the hint for an unknown key of an object. `name` is the name of the object in messages.
 pub fn unknown(key: &str, entry: &Entry, object: &'static Object, name: &str, above: &Above) -> Option<String> {
     if is_service(above) && ROOT.key(name.trim_matches('`')).is_some() {
         return Some(format!(
             "{name} is a service here: give it the indentation of `services`"
         ));
+    }
+    if is_service(above)
+        && let Some((_, new)) = VERSION_1.iter().find(|(old, _)| *old == key)
+    {
+        return Some(format!("`{key}` is from version 1 of the file format: use {new}"));
     }
     let is_defined = |key: &str| entry.value.get(key).is_some();
     if above.is_empty() && (is_defined("image") || is_defined("build")) {

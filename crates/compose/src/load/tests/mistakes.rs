@@ -260,6 +260,14 @@ fn misplaced_keys_get_the_right_place() {
 }
 
 #[test]
+fn keys_of_version_1_get_their_replacement() {
+    check(&[(
+        "services: {web: {image: x, log_opt: {a: b}}}",
+        "1:28 unknown key `log_opt` [`log_opt` is from version 1 of the file format: use `options` under `logging`]",
+    )]);
+}
+
+#[test]
 fn volume_name_of_one_letter_causes_warning() {
     for mount in ["v:/data", "v:/data:ro"] {
         let text = format!("services: {{web: {{image: x, volumes: ['{mount}']}}}}\n");
