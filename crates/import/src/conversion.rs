@@ -30,6 +30,15 @@ pub struct Comment {
     pub text: String,
 }
 
+/// A value of the input that refers to a service, such as a link or a port rule.
+#[derive(Debug)]
+pub struct Reference {
+    pub service: String,
+    /// Name of the value for messages.
+    pub what: String,
+    pub place: Place,
+}
+
 #[derive(Debug, Default)]
 pub struct Conversion {
     pub compose: Compose,
@@ -38,6 +47,8 @@ pub struct Conversion {
     /// Values that Hoist refuses, by path, and by index if they are items of a list. Each index
     /// applies after the removal of the values before it.
     pub invalid: Vec<Invalid>,
+    /// References to report if the check of the output removes their service.
+    pub references: Vec<Reference>,
     /// Variables that must be set, because the output does not load without their values.
     pub needed: BTreeSet<String>,
     /// Comment at the top of the output, by paragraph.
@@ -55,6 +66,31 @@ impl Conversion {
             .entry(name.to_owned())
             .or_default()
             .get_or_insert_with(Service::default)
+    }
+
+    /// Records that a value of the input refers to a service of the output.
+    pub fn refer(&mut self, service: &str, what: String, place: &Place) {
+        self.references.push(Reference {
+            service: service.to_owned(),
+            what,
+            place: place.clone(),
+        });
+    }
+
+    /// Reports the references to a service that is no longer in the output.
+    pub fn report_references(&mut self, service: &str) {
+        let references = std::mem::take(&mut self.references);
+        let why = format!("the service `{service}` is not in the output");
+        for reference in references.iter().filter(|reference| reference.service == service) {
+            self.not_converted(Vec::new(), &reference.what, &why, &reference.place);
+        }
+        self.references = references;
+    }
+
+    /// Returns whether a service is removed from the output, and references to it are reported.
+    pub fn has_reported(&self, service: &str) -> bool {
+        self.invalid.iter().any(|value| value.at == ["services", service])
+            && self.references.iter().any(|reference| reference.service == service)
     }
 
     /// Adds a volume if it is missing. It has an explicit `name`, so its name on the host has no

@@ -155,7 +155,12 @@ fn leave_out(faults: Vec<Fault>, whole: &Place, conversion: &mut Conversion) {
             .map(|name| format!("; set `{name}` instead"))
             .unwrap_or_default();
         let why = format!("{}{hint}{set}", found.message);
-        conversion.not_converted_value(parent.to_vec(), &what, Some(&value.shown), &why, place);
+        if !(key == "depends_on" && conversion.has_reported(&value.shown)) {
+            conversion.not_converted_value(parent.to_vec(), &what, Some(&value.shown), &why, place);
+        }
+        if parent == ["services"] {
+            conversion.report_references(key);
+        }
         invalid.push(value);
     }
     // The last items of a list go first, so the indexes of the others stay valid.

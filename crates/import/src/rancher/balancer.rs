@@ -90,6 +90,7 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
     let mut routes = Vec::new();
     for rule in rules {
         for service in targets(stack, &rule, name, conversion) {
+            conversion.refer(&service, format!("a port rule of {name}"), &rule.place);
             let rule = rule.clone();
             routes.push(Route { service, rule });
         }

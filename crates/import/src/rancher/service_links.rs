@@ -55,7 +55,10 @@ pub fn links(keys: &mut Keys, stack: &mut Stack, name: &str, links: &mut Links, 
         for (needed, item) in needed {
             match stack.behind.get(&needed) {
                 _ if needed.is_empty() => {}
-                _ if stack.writes(&needed) => links.depend(name, &needed),
+                _ if stack.writes(&needed) => {
+                    conversion.refer(&needed, format!("depends_on of {name}"), &item.place);
+                    links.depend(name, &needed);
+                }
                 Some(behind) => behind.services.iter().for_each(|needed| links.depend(name, needed)),
                 None => {
                     let why = missing(stack, &needed);
@@ -108,6 +111,7 @@ impl Link<'_> {
                 );
                 conversion.warn(place_of(name), &text, self.place);
             }
+            conversion.refer(to, format!("{} of {name}", self.key), self.place);
             return links.link(name, to, alias.unwrap_or(to));
         }
         let Some(behind) = stack.behind.get(to).cloned() else {
@@ -115,6 +119,9 @@ impl Link<'_> {
         };
         if let Some(why) = &behind.nothing {
             return self.not_converted(name, why, conversion);
+        }
+        for service in &behind.services {
+            conversion.refer(service, format!("{} of {name}", self.key), self.place);
         }
         if !behind.services.is_empty() {
             links.link_all(name, &behind.services, alias.unwrap_or(to));
@@ -189,6 +196,7 @@ pub fn alias(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut 
             if values::cut(target, '/').1.is_some() {
                 behind.elsewhere.push(target.to_owned());
             } else if stack.writes(target) {
+                conversion.refer(target, format!("{key} of {name}"), &item.place);
                 behind.services.push(target.to_owned());
             } else if let Some(other) = stack.behind.get(target).filter(|other| other.nothing.is_none()) {
                 behind.services.extend(other.services.iter().cloned());
