@@ -52,8 +52,11 @@ pub fn read(request: &Request<'_>, conversion: &mut Conversion) -> Result<Input,
         .iter()
         .map(|(name, text)| File::new(name, text, request.from))
         .collect();
-    let drafts: Vec<Node> = files.iter().filter_map(File::without_answers).collect();
-    let mut renderer = Renderer::new(&drafts, request.answers.as_ref());
+    let previews =
+        |renderer: &Renderer| -> Vec<Node> { files.iter().filter_map(|file| file.preview(renderer)).collect() };
+    let mut renderer = Renderer::new(&previews(&Renderer::default()), request.answers.as_ref());
+    // A question for a password can be in a branch that only the answers select.
+    while renderer.hide_passwords(&previews(&renderer)) {}
     let (mut documents, mut errors) = (Vec::new(), Vec::new());
     for file in files {
         let parsed = match file {
@@ -108,10 +111,11 @@ impl File {
     }
 
     /// Returns the document for reading its questions, which can be in a template themselves.
-    fn without_answers(&self) -> Option<Node> {
+    fn preview(&self, renderer: &Renderer) -> Option<Node> {
         match self {
             File::Yaml(parsed) => parsed.as_ref().ok()?.documents.first().cloned(),
-            File::GoTemplate(source) => Renderer::default()
+            File::GoTemplate(source) => renderer
+                .clone()
                 .parse(source, &mut Conversion::default())
                 .ok()?
                 .documents

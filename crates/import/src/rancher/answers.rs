@@ -55,15 +55,12 @@ impl Answers {
             .flat_map(|document| questions(document, conversion))
             .collect();
         answers.used.extend(rendered.iter().cloned());
-        let is_secret = |name: &String| {
-            asked
-                .iter()
-                .any(|question| question.secret && question.variable == *name)
-        };
-        answers
-            .fixed
-            .extend(rendered.iter().filter(|name| !is_secret(name)).cloned());
-        for question in asked {
+        let secrets = asked.iter().filter(|question| question.secret);
+        let secrets: BTreeSet<String> = secrets.map(|question| question.variable.clone()).collect();
+        answers.fixed.extend(rendered.difference(&secrets).cloned());
+        for mut question in asked {
+            // Several questions can have the same variable.
+            question.secret = secrets.contains(&question.variable);
             let given = given.get(&question.variable);
             answers.ask(&question, given, conversion);
         }

@@ -8,7 +8,7 @@ use indexmap::IndexMap;
 use crate::conversion::Conversion;
 use hoist_compose::dotenv::{self, Variables};
 use hoist_compose::parse;
-use hoist_compose::source::{Place, Source};
+use hoist_compose::source::{Diagnostic, Place, Source};
 use hoist_compose::tree::{Node, Value};
 
 use super::values;
@@ -102,7 +102,35 @@ pub fn as_written(node: &Node) -> Option<String> {
 
 /// Reads a file of answers: lines of `NAME=value`, or a mapping in YAML or JSON. Only answers from
 /// a mapping have a location.
+///
+/// Locations refer to a masked copy of the file, because a message shows the lines around its
+/// location, and these can contain passwords.
 pub fn answers_of(file: &(PathBuf, String), conversion: &mut Conversion) -> IndexMap<String, (String, Option<Place>)> {
+    let mut messages = Conversion::default();
+    let mut answers = parse_answers(file, &mut messages);
+    let source = Source::new(file.0.display().to_string(), &file.1);
+    let mask = |byte: u8| {
+        if byte.is_ascii_whitespace() {
+            char::from(byte)
+        } else {
+            '*'
+        }
+    };
+    let masked = Arc::new(Source::new(
+        &source.name,
+        source.text.bytes().map(mask).collect::<String>(),
+    ));
+    let found = messages.errors.iter_mut().chain(&mut messages.warnings);
+    let places = found.flat_map(|found| found.trail.iter_mut().map(|(_, place)| place).chain(&mut found.place));
+    for place in places.chain(answers.values_mut().flat_map(|(_, place)| place)) {
+        place.source = Arc::clone(&masked);
+    }
+    conversion.errors.append(&mut messages.errors);
+    conversion.warnings.append(&mut messages.warnings);
+    answers
+}
+
+fn parse_answers(file: &(PathBuf, String), conversion: &mut Conversion) -> IndexMap<String, (String, Option<Place>)> {
     let (name, text) = (file.0.display().to_string(), &file.1);
     let mut lines = text.lines().map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with('#') && *line != "---");
@@ -130,6 +158,11 @@ pub fn answers_of(file: &(PathBuf, String), conversion: &mut Conversion) -> Inde
             found.documents
         }
         Err(found) => {
+            // The message of the parser can quote the text.
+            let found = Diagnostic {
+                syntax: found.syntax,
+                ..Diagnostic::error("the answers are not valid YAML", found.place)
+            };
             conversion
                 .errors
                 .push(found.hint("write the answers as lines of `NAME=value`, or as a mapping"));

@@ -3,6 +3,7 @@
 //! A value that is unknown or secret is rendered as its variable, `${NAME}`.
 
 mod functions;
+mod limits;
 mod program;
 mod rendered;
 #[cfg(test)]
@@ -24,7 +25,7 @@ use super::questions::{answers_of, as_written, catalogue, questions};
 use program::Program;
 
 /// The values for the templates of a stack.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Renderer {
     /// Answers by variable. `None` if the user sets the variable later.
     answers: BTreeMap<String, Option<String>>,
@@ -40,35 +41,51 @@ impl Renderer {
         // The translation reads questions and answers again, and reports their errors.
         let unreported = &mut Conversion::default();
         let given = file.map(|file| answers_of(file, unreported)).unwrap_or_default();
-        let mut answers: BTreeMap<_, _> = given.into_iter().map(|(name, (text, _))| (name, Some(text))).collect();
+        let mut answers: BTreeMap<_, _> = given
+            .iter()
+            .map(|(name, (text, _))| (name.clone(), Some(text.clone())))
+            .collect();
         for question in documents.iter().flat_map(|document| questions(document, unreported)) {
-            let given = answers.remove(&question.variable).flatten();
+            let given = given.get(&question.variable).map(|(text, _)| text.clone());
             let default = Some(question.default.unwrap_or_default());
             let answer = given.or(default.filter(|text| !(text.is_empty() && question.required)));
-            answers.insert(
-                question.variable,
-                answer.filter(|text| text.is_empty() || !question.secret),
-            );
+            answers.insert(question.variable, answer);
         }
         let version = documents
             .iter()
             .find_map(|document| as_written(catalogue(document)?.get("version")?));
-        Renderer {
+        let mut renderer = Renderer {
             answers,
             version: version.unwrap_or_default(),
             used: BTreeSet::new(),
-        }
+        };
+        renderer.hide_passwords(documents);
+        renderer
+    }
+
+    /// Forgets the answers to the documents' questions for passwords. Returns whether there were any.
+    pub fn hide_passwords(&mut self, documents: &[Node]) -> bool {
+        let asked = documents
+            .iter()
+            .flat_map(|document| questions(document, &mut Conversion::default()));
+        let hidden = asked.filter(|question| question.secret).filter_map(|question| {
+            self.answers
+                .get_mut(&question.variable)?
+                .take_if(|text| !text.is_empty())
+        });
+        hidden.count() > 0
     }
 
     /// Renders a template and parses the result. All locations refer to the template.
     pub fn parse(&mut self, source: &Arc<Source>, conversion: &mut Conversion) -> Result<Foreign, Box<Diagnostic>> {
         let program = Program::parse(source)?;
         let rendered = program.execute(&self.data(&program))?;
+        let executed = rendered.executed();
         let mut remarks = program.remarks;
         for found in program
             .uses
             .into_iter()
-            .filter(|found| rendered.has_executed(&found.action))
+            .filter(|found| executed.contains(&found.action.start))
         {
             let name = &found.name;
             let why = match (found.object.as_str(), self.answers.get(name)) {

@@ -4,13 +4,14 @@
 //! Functions that use the clock, the environment or random numbers are missing on purpose: an
 //! import always has the same result.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use gotmpl::{Template, TemplateError, Value};
 
-use super::rendered::LIMIT;
+use super::limits::LIMIT;
 
 /// Returns `None` for invalid arguments.
 type Function = fn(&[Value]) -> Option<Value>;
@@ -29,8 +30,8 @@ const FUNCTIONS: &[(&str, RangeInclusive<usize>, Function)] = &[
     ("upper", 1..=1, |a| text(a[0].as_str()?.to_uppercase())),
     ("trim", 1..=1, |a| text(a[0].as_str()?.trim())),
     ("trimAll", 2..=2, |a| {
-        let characters = a[0].as_str()?;
-        text(a[1].as_str()?.trim_matches(|c| characters.contains(c)))
+        let characters: BTreeSet<char> = a[0].as_str()?.chars().collect();
+        text(a[1].as_str()?.trim_matches(|c| characters.contains(&c)))
     }),
     ("trimPrefix", 2..=2, |a| text(a[1].as_str()?.strip_prefix(a[0].as_str()?).or(a[1].as_str())?)),
     ("trimSuffix", 2..=2, |a| text(a[1].as_str()?.strip_suffix(a[0].as_str()?).or(a[1].as_str())?)),
@@ -40,7 +41,7 @@ const FUNCTIONS: &[(&str, RangeInclusive<usize>, Function)] = &[
     ("contains", 2..=2, |a| flag(a[1].as_str()?.contains(a[0].as_str()?))),
     ("hasPrefix", 2..=2, |a| flag(a[1].as_str()?.starts_with(a[0].as_str()?))),
     ("hasSuffix", 2..=2, |a| flag(a[1].as_str()?.ends_with(a[0].as_str()?))),
-    ("replace", 3..=3, |a| text(a[2].as_str()?.replace(a[0].as_str()?, a[1].as_str()?))),
+    ("replace", 3..=3, |a| text(replaced(a[2].as_str()?, a[0].as_str()?, a[1].as_str()?)?)),
     ("quote", 1..=1, |a| text(serde_json::to_string(&a[0].to_string()).ok()?)),
     ("squote", 1..=1, |a| text(format!("'{}'", a[0]))),
     ("cat", 1..=MANY, |a| joined(a, " ")),
@@ -93,8 +94,7 @@ fn flag(value: bool) -> Option<Value> {
 }
 
 fn text(text: impl AsRef<str>) -> Option<Value> {
-    let text = text.as_ref();
-    (text.len() <= LIMIT).then(|| Value::String(text.into()))
+    Some(Value::String(text.as_ref().into()))
 }
 
 fn texts<'t>(parts: impl Iterator<Item = &'t str>) -> Option<Value> {
@@ -113,7 +113,15 @@ fn items(value: &Value) -> &[Value] {
     }
 }
 
+/// Returns `None` instead of allocating a text that is too large.
+fn replaced(whole: &str, old: &str, new: &str) -> Option<String> {
+    (whole.matches(old).count().checked_mul(new.len())? <= LIMIT).then(|| whole.replace(old, new))
+}
+
 fn joined(values: &[Value], separator: &str) -> Option<Value> {
+    if values.len().checked_mul(separator.len())? > LIMIT {
+        return None;
+    }
     text(values.iter().map(Value::to_string).collect::<Vec<_>>().join(separator))
 }
 
@@ -127,7 +135,7 @@ fn part(value: &Value, start: i64, end: i64) -> Option<Value> {
 /// Returns a text with a line break and an indentation before each line.
 fn on_new_lines(width: &Value, value: &Value) -> Option<String> {
     let start = format!("\n{}", " ".repeat(u8::try_from(number(width)).ok()?.into()));
-    Some(format!("{start}{}", value.as_str()?.replace('\n', &start)))
+    Some(format!("{start}{}", replaced(value.as_str()?, "\n", &start)?))
 }
 
 fn computed(values: &[Value], operation: fn(i64, i64) -> Option<i64>) -> Option<Value> {

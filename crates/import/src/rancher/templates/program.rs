@@ -10,13 +10,11 @@ use gotmpl::{Template, TemplateError, Value};
 
 use hoist_compose::source::{Diagnostic, Place, Source};
 
-use super::functions;
 use super::rendered::{Origin, Rendered, mark};
+use super::{functions, limits};
 
 /// Name of the template for the whole file, as opposed to those of `define`.
 const MAIN: &str = "the file";
-/// Maximum number of iterations of all loops together.
-const ITERATIONS: u64 = 100_000;
 
 /// A parsed template.
 pub struct Program {
@@ -40,6 +38,16 @@ pub struct Use {
 
 impl Program {
     pub fn parse(source: &Arc<Source>) -> Result<Self, Box<Diagnostic>> {
+        if let Some(offset) = limits::excess_branch(&source.text) {
+            let message = format!(
+                "the template is too large: it has more than {} `else if`",
+                limits::BRANCHES
+            );
+            return Err(Box::new(Diagnostic::error(
+                message,
+                Some(action_around(source, offset)),
+            )));
+        }
         let parsed = Parser::new(&source.text, "{{", "}}").and_then(Parser::parse);
         let (main, defined) = parsed.map_err(|error| syntax_error(source, error))?;
         let mut program = Program {
@@ -58,7 +66,7 @@ impl Program {
     }
 
     pub fn execute(&self, data: &Value) -> Result<Rendered, Box<Diagnostic>> {
-        let mut template = functions::add(Template::new(MAIN).max_range_iters(ITERATIONS));
+        let mut template = functions::add(limits::add(Template::new(MAIN)));
         for (name, tree) in &self.trees {
             template = template.add_parse_tree(name, tree.clone());
         }
@@ -143,6 +151,7 @@ impl Program {
                 }
             }
         }
+        limits::add_checks(pipe);
     }
 }
 

@@ -1,5 +1,6 @@
 //! Collects the output of a template, and maps positions in it back to the template.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -7,10 +8,10 @@ use hoist_compose::parse::{self, Foreign};
 use hoist_compose::source::{Diagnostic, Place, Source};
 use hoist_compose::tree::{Node, Value};
 
+use super::limits::LIMIT;
+
 /// First character of a mark. YAML does not allow it in a file.
 const MARK: char = '\0';
-/// Maximum size of the output in bytes, and maximum number of executed nodes.
-pub const LIMIT: usize = 1 << 20;
 
 /// Returns the text that announces the output of the node with this number.
 pub fn mark(number: usize) -> String {
@@ -69,8 +70,9 @@ impl Rendered {
         self.parts.last().map(|(_, origin)| origin.place.clone())
     }
 
-    pub fn has_executed(&self, action: &Place) -> bool {
-        self.parts.iter().any(|(_, origin)| origin.place.start == action.start)
+    /// Returns the byte offsets of the executed nodes in the template.
+    pub fn executed(&self) -> BTreeSet<usize> {
+        self.parts.iter().map(|(_, origin)| origin.place.start).collect()
     }
 
     /// Parses the output as YAML. Documents and messages have locations in the template.
