@@ -3,17 +3,19 @@
 //! The result consists of pieces: text, variables, and references to resources. It does not depend
 //! on the property that contains the value.
 
+mod file;
+mod limits;
 mod repeat;
 mod value;
 
 use indexmap::IndexMap;
 
-use crate::conversion::at;
 use hoist_compose::tree::{Node, Value as Plain};
 
 use super::parameters::ParameterType;
 use super::template::Dialect;
 use super::translator::Translator;
+pub use limits::Usage;
 pub use value::{LocatedValue, Piece, Unknown, Value};
 
 /// Known functions without an equivalent.
@@ -42,6 +44,7 @@ const OPAQUE: &[&str] = &[
 impl Translator<'_> {
     /// Returns the value of a node, with its functions evaluated.
     pub fn evaluate(&mut self, node: &Node) -> LocatedValue {
+        self.usage.depth += 1;
         let value = match &node.value {
             Plain::Null | Plain::Invalid => Value::Null,
             Plain::Bool(value) => Value::Bool(*value),
@@ -50,7 +53,7 @@ impl Translator<'_> {
             Plain::Text(text) => Value::Text(vec![Piece::Literal(text.clone())]),
             Plain::List(list) => Value::List(list.iter().map(|node| self.evaluate(node)).collect()),
             Plain::Map(mapping) => match mapping.first().filter(|_| mapping.len() == 1) {
-                Some((name, entry)) if self.is_function(name) => self.call(name, &entry.value),
+                Some((name, entry)) if self.is_function(name) => self.call_within_limits(name, &entry.value),
                 _ => Value::Map(
                     mapping
                         .iter()
@@ -59,6 +62,7 @@ impl Translator<'_> {
                 ),
             },
         };
+        self.usage.depth -= 1;
         LocatedValue {
             value,
             place: node.place.clone(),
@@ -267,25 +271,6 @@ impl Translator<'_> {
         Some(self.peek(name, "value")?.value)
     }
 
-    fn file(&mut self, argument: &Node) -> Option<Value> {
-        let name = argument.as_text()?;
-        if name.contains("://") {
-            return None;
-        }
-        match (self.read)(std::path::Path::new(name)) {
-            Ok(bytes) => {
-                let text = String::from_utf8_lossy(&bytes).into_owned();
-                Some(Value::Text(vec![Piece::File(name.to_owned(), text)]))
-            }
-            Err(error) => {
-                let why = format!("the file `{name}` cannot be read ({error}); put it next to the template");
-                self.conversion.warn(at([]), &why, &argument.place);
-                let shown = format!("{{get_file: {name}}}");
-                Some(Value::Text(vec![Piece::Unknown(Unknown { shown, why })]))
-            }
-        }
-    }
-
     fn replaced(&mut self, argument: &Node) -> Option<Value> {
         let (template, params) = match argument.as_list() {
             // CloudFormation's syntax: `[params, template]`.
@@ -301,14 +286,14 @@ impl Translator<'_> {
         // If several names match at the same position, the longest one wins.
         params.sort_by_key(|(key, _)| std::cmp::Reverse(key.len()));
         let is_alone = pieces.len() == 1;
-        let mut replaced = Vec::new();
+        let (mut replaced, mut free) = (Vec::new(), limits::SIZE);
         for piece in pieces {
             match piece {
-                Piece::Literal(text) | Piece::File(_, text) => substitute(&text, &params, &mut replaced),
+                Piece::Literal(text) | Piece::File(_, text) => substitute(&text, &params, &mut replaced, &mut free)?,
                 Piece::Parameter(name) => match self.template.parameters[&name].default_text() {
                     Some(text) if params.iter().any(|(key, _)| text.contains(key.as_str())) => {
                         replaced.push(Piece::Settled(name));
-                        substitute(&text, &params, &mut replaced);
+                        substitute(&text, &params, &mut replaced, &mut free)?;
                     }
                     None if is_alone && !params.is_empty() => {
                         let why = format!("a function changes the parameter `{name}`, which has no default");
@@ -389,10 +374,11 @@ impl Translator<'_> {
     fn joined(&mut self, argument: &Node) -> Option<Value> {
         let (delimiter, lists) = argument.as_list()?.split_first()?;
         let delimiter = Piece::Literal(delimiter.scalar_text()?);
-        let mut pieces = Vec::new();
+        let (mut pieces, mut free) = (Vec::new(), limits::SIZE);
         for list in lists {
             for item in self.evaluate(list).items() {
                 if !pieces.is_empty() {
+                    free = free.checked_sub(limits::text_size(std::slice::from_ref(&delimiter)))?;
                     pieces.push(delimiter.clone());
                 }
                 pieces.extend(within(&item));
@@ -466,12 +452,15 @@ fn attribute(argument: &Node) -> Option<Value> {
     Some(Value::Text(vec![Piece::Attribute(resource.clone(), path.to_vec())]))
 }
 
-fn substitute(text: &str, params: &[(String, Vec<Piece>)], pieces: &mut Vec<Piece>) {
+/// Appends a text with its placeholders replaced. Returns `None` if the inserted values need more
+/// than `free` bytes.
+fn substitute(text: &str, params: &[(String, Vec<Piece>)], pieces: &mut Vec<Piece>, free: &mut usize) -> Option<()> {
     let mut literal = String::new();
     let mut rest = text;
     while let Some(character) = rest.chars().next() {
         match params.iter().find(|(key, _)| rest.starts_with(key.as_str())) {
             Some((key, value)) => {
+                *free = free.checked_sub(limits::text_size(value))?;
                 pieces.push(Piece::Literal(std::mem::take(&mut literal)));
                 pieces.extend(value.iter().cloned());
                 rest = &rest[key.len()..];
@@ -483,4 +472,5 @@ fn substitute(text: &str, params: &[(String, Vec<Piece>)], pieces: &mut Vec<Piec
         }
     }
     pieces.push(Piece::Literal(literal));
+    Some(())
 }

@@ -311,11 +311,12 @@ fn gateway(translator: &mut Translator<'_>, router: &LocatedValue, here: &At) ->
             } else if !(key == "enable_snat" && found.literal().as_deref() == Some("true")) {
                 let shown = translator.shown(&found);
                 let what = format!("external_gateway_info.{key}");
-                translator.conversion.note(
+                translator.conversion.not_converted_value(
                     here.clone(),
                     &what,
                     Some(&shown),
-                    "Hoist does not set it; the cloud's default applies",
+                    types::CLOUD,
+                    &found.place,
                 );
             }
         }

@@ -17,6 +17,8 @@ pub struct Published {
     pub service: String,
     /// The port in the container.
     pub container: String,
+    /// `tcp`, `udp` or `sctp`.
+    pub protocol: String,
 }
 
 /// One binding: the port in the container with its protocol, and the address and port on the host.

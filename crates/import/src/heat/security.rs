@@ -29,7 +29,7 @@ const KEYS: [&str; 9] = [
 ];
 
 #[derive(Default)]
-struct Doors {
+struct Access {
     allow: Vec<String>,
     publish_to: Vec<String>,
     /// Location of a rule that opens SSH or the Docker API to all addresses.
@@ -39,7 +39,7 @@ struct Doors {
 /// Translates the security groups of the servers.
 pub fn translate(translator: &mut Translator<'_>) {
     let here = at(["x-openstack"]);
-    let mut doors = Doors::default();
+    let mut access = Access::default();
     for name in translator.guards.clone() {
         if translator
             .template
@@ -51,7 +51,7 @@ pub fn translate(translator: &mut Translator<'_>) {
         }
         let mut opened = translator.open(&name);
         for found in opened.take("rules").map(LocatedValue::items).unwrap_or_default() {
-            rule(translator, found, &mut doors);
+            rule(translator, found, &mut access);
         }
         translator.leftover(&here, &name, opened);
     }
@@ -83,13 +83,13 @@ pub fn translate(translator: &mut Translator<'_>) {
         let tcp = LocatedValue::text("tcp", &place);
         map.entry("protocol".to_owned()).or_insert((place.clone(), tcp));
         let value = Value::Map(map);
-        rule(translator, LocatedValue { value, place }, &mut doors);
+        rule(translator, LocatedValue { value, place }, &mut access);
         translator.leftover(&here, &name, opened);
     }
-    write(translator, doors);
+    write(translator, access);
 }
 
-fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors) {
+fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Access) {
     let here = at(["x-openstack"]);
     let shown = translator.shown(&found);
     // `if` can yield no rule.
@@ -117,6 +117,10 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
         let text = text.filter(|text| !text.is_empty() && text != "-1");
         text.map(|text| text.trim().parse::<u16>()).transpose()
     });
+    let protocol = map
+        .get("protocol")
+        .filter(|(_, found)| !matches!(found.value, Value::Null));
+    let protocol = protocol.map(|(_, found)| translator.shown(found).to_lowercase());
     let mut not_converted = |why: &str| {
         translator
             .conversion
@@ -133,18 +137,17 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
     {
         return not_converted("Hoist opens the cluster ports between the hosts of a pool");
     }
-    let protocol = literal("protocol").map(|protocol| protocol.to_lowercase());
-    match protocol.as_deref() {
-        Some(protocol) if protocol.contains("icmp") || protocol == "1" || protocol == "58" => {
-            return not_converted("Hoist does not allow incoming ICMP");
-        }
-        None | Some("" | "tcp" | "6" | "udp" | "17" | "any" | "0" | "-1") => {}
+    let protocol = match protocol.as_deref() {
+        None | Some("" | "any" | "0" | "-1") => None,
+        Some("tcp" | "6") => Some("tcp"),
+        Some("udp" | "17") => Some("udp"),
+        Some("sctp" | "132") => Some("sctp"),
         Some(_) => {
             return not_converted(
-                "Hoist opens only ports of TCP and UDP; put the rule in a group of `security_groups`",
+                "Hoist opens only ports of TCP, UDP and SCTP; put the rule in a group of `security_groups`",
             );
         }
-    }
+    };
     let [Ok(first), Ok(last)] = ports else {
         return not_converted("its ports cannot be evaluated");
     };
@@ -164,26 +167,25 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
     };
     let Some(prefix) = prefix else { return };
     let within = |port: u16| (first..=last).contains(&port);
-    // SSH and the Docker API use TCP.
-    let is_tcp = !matches!(protocol.as_deref(), Some("udp" | "17"));
+    let covers = |other: &str| protocol.is_none_or(|protocol| protocol == other);
     let everybody = prefix == "0.0.0.0/0" || prefix == "::/0";
     let mut used = false;
-    if is_tcp && MANAGEMENT.into_iter().any(within) {
+    if covers("tcp") && MANAGEMENT.into_iter().any(within) {
         used = true;
         if everybody {
-            doors.open.get_or_insert(found.place.clone());
-        } else if !doors.allow.contains(&prefix) {
-            doors.allow.push(prefix.clone());
+            access.open.get_or_insert(found.place.clone());
+        } else if !access.allow.contains(&prefix) {
+            access.allow.push(prefix.clone());
         }
     }
     let published = translator
         .published
         .iter()
-        .any(|one| one.host.parse().is_ok_and(within));
+        .any(|one| covers(&one.protocol) && one.host.parse().is_ok_and(within));
     if published {
         used = true;
-        if !doors.publish_to.contains(&prefix) {
-            doors.publish_to.push(prefix);
+        if !access.publish_to.contains(&prefix) {
+            access.publish_to.push(prefix);
         }
     }
     if !used {
@@ -194,14 +196,14 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, doors: &mut Doors)
     }
 }
 
-fn write(translator: &mut Translator<'_>, doors: Doors) {
+fn write(translator: &mut Translator<'_>, access: Access) {
     let here = at(["x-openstack", "allow"]);
     let list = |texts: Vec<String>| texts.into_iter().map(Yaml::from).collect::<Yaml>();
-    let Doors {
+    let Access {
         mut allow,
         publish_to,
         open,
-    } = doors;
+    } = access;
     if let Some(place) = open {
         let why = match allow.is_empty() {
             true => {

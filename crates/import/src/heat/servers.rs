@@ -193,7 +193,9 @@ fn waiting(translator: &mut Translator<'_>) -> Option<Yaml> {
                     let shown = translator.shown(&found);
                     let why = "a pool has only one timeout, that of the first wait condition";
                     let what = format!("{timeout} of {name}");
-                    translator.conversion.note(here.clone(), &what, Some(&shown), why);
+                    translator
+                        .conversion
+                        .not_converted_value(here.clone(), &what, Some(&shown), why, &found.place);
                 }
                 longest = longest.or(value);
             }
@@ -306,7 +308,9 @@ fn server_group(translator: &mut Translator<'_>, properties: &mut Properties, se
             let shown = translator.shown(value);
             let why = "Hoist supports only the scheduler hint `group`";
             let what = format!("scheduler_hints.{hint}");
-            translator.conversion.note(here.clone(), &what, Some(&shown), why);
+            translator
+                .conversion
+                .not_converted_value(here.clone(), &what, Some(&shown), why, &value.place);
             continue;
         }
         let Some(group) = value.resource().map(str::to_owned) else {
@@ -350,11 +354,12 @@ fn block_devices(
             for (key, (_, value)) in map {
                 let shown = translator.shown(&value);
                 let what = format!("{property}.{key}");
-                translator.conversion.note(
+                translator.conversion.not_converted_value(
                     here.clone(),
                     &what,
                     Some(&shown),
-                    "Hoist does not set it; the cloud's default applies",
+                    types::CLOUD,
+                    &value.place,
                 );
             }
         } else {

@@ -13,7 +13,7 @@ use hoist_compose::load::FileReader;
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Node, Value as Plain};
 
-use super::functions::{LocatedValue, Piece, Value};
+use super::functions::{LocatedValue, Piece, Usage, Value};
 use super::parameters::variable_name;
 use super::template::{Resource, Template};
 use super::types;
@@ -35,6 +35,7 @@ pub struct Translator<'a> {
     pub has_servers: bool,
     /// Parameters that have a variable in the output.
     pub used_parameters: BTreeSet<String>,
+    pub usage: Usage,
     /// Variables for values that only Heat knows, by description of the value.
     invented: IndexMap<String, String>,
     used: BTreeSet<String>,
@@ -114,6 +115,7 @@ impl<'a> Translator<'a> {
             guards: BTreeSet::new(),
             has_servers: false,
             used_parameters: BTreeSet::new(),
+            usage: Usage::default(),
             invented: IndexMap::new(),
             used: BTreeSet::new(),
         };
@@ -204,7 +206,8 @@ impl<'a> Translator<'a> {
             let found = self.evaluate(metadata);
             let shown = self.shown(&found);
             let what = format!("metadata of {name}");
-            self.conversion.note(place, &what, Some(&shown), types::NO_METADATA);
+            self.conversion
+                .not_converted_value(place, &what, Some(&shown), types::NO_METADATA, &metadata.place);
         }
         let count = count.unwrap_or(LocatedValue {
             value: Value::Number("1".to_owned()),
@@ -347,8 +350,11 @@ impl<'a> Translator<'a> {
             }
             let value = (!types::is_secret(&name)).then(|| self.outline(&found));
             let what = format!("{name} of {owner}");
-            if types::needs_action(&name, why) {
-                let why = found.unknown().map_or(why, |unknown| unknown.why.as_str());
+            if name != "description" {
+                let why = found
+                    .unknown()
+                    .filter(|_| why == types::TAKEN)
+                    .map_or(why, |unknown| unknown.why.as_str());
                 self.conversion
                     .not_converted_value(at.clone(), &what, value.as_deref(), why, &place);
             } else {

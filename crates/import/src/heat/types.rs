@@ -2,14 +2,18 @@
 //!
 //! Each property has the reason to report if no translation step takes it.
 
+mod reasons;
+
+pub use reasons::{why_no_attribute, why_no_counterpart};
+
 pub struct ResourceType {
     pub name: &'static str,
     pub properties: &'static [(&'static str, &'static str)],
 }
 
 /// Reason for properties that are translated unless their value prevents it.
-const TAKEN: &str = "this value cannot be translated";
-const CLOUD: &str = "Hoist does not set it; the cloud's default applies";
+pub const TAKEN: &str = "this value cannot be translated";
+pub const CLOUD: &str = "Hoist does not set it; the cloud's default applies";
 const NAME: &str = "Hoist chooses the names of the resources that it creates";
 pub const USER_DATA: &str = "cloud-init runs user data, not Heat's agent";
 pub const NO_METADATA: &str = "only Heat's agent reads it, and Hoist does not install that agent";
@@ -456,76 +460,9 @@ pub const TYPES: &[ResourceType] = &[
     },
 ];
 
-/// Properties without an equivalent that the user must replace.
-const TO_REPLACE: [&str; 5] = [
-    "allowed_address_pairs",
-    "backup_id",
-    "personality",
-    "snapshot_id",
-    "source_volid",
-];
-
-/// Returns whether the user must act if a property is not translated. Other properties only cause a
-/// comment.
-pub fn needs_action(property: &str, why: &str) -> bool {
-    why == TAKEN || TO_REPLACE.contains(&property)
-}
-
 /// Returns whether a property contains a secret, which comments must not show.
 pub fn is_secret(property: &str) -> bool {
     ["admin_pass", "password", "payload", "private_key", "secret_key"].contains(&property)
-}
-
-/// Returns the reason why an attribute outside of a resource's `properties` has no equivalent.
-pub fn why_no_attribute(key: &str) -> &'static str {
-    match key {
-        "metadata" | "Metadata" => NO_METADATA,
-        "deletion_policy" | "DeletionPolicy" => "Hoist deletes volumes only with `hoist down -v`",
-        "external_id" => EXISTS,
-        "update_policy" | "UpdatePolicy" => "`deploy.update_config` of a service configures its updates",
-        _ => "it describes the resource",
-    }
-}
-
-/// Returns the reason why a resource type has no equivalent, or the alternative in Hoist.
-pub fn why_no_counterpart(kind: &str) -> &'static str {
-    const BALANCING: [&str; 7] = [
-        "OS::Octavia::",
-        "OS::Neutron::LBaaS::",
-        "OS::Neutron::Pool",
-        "OS::Neutron::LoadBalancer",
-        "OS::Neutron::HealthMonitor",
-        "AWS::ElasticLoadBalancing::",
-        "OS::Neutron::VIP",
-    ];
-    const AGENT: [&str; 5] = [
-        "OS::Heat::Software",
-        "OS::Heat::Structured",
-        "OS::Heat::SwiftSignal",
-        "AWS::CloudFormation::Init",
-        "OS::Heat::DeployedServer",
-    ];
-    const SCALING: [&str; 9] = [
-        "OS::Aodh::",
-        "OS::Ceilometer::",
-        "OS::Heat::CWLiteAlarm",
-        "OS::Metering::",
-        "AWS::CloudWatch::",
-        "OS::Heat::Scal",
-        "OS::Heat::HARestarter",
-        "AWS::AutoScaling::",
-        "OS::Senlin::",
-    ];
-    let begins = |known: &[&str]| known.iter().any(|begin| kind.starts_with(begin));
-    if begins(&BALANCING) {
-        "use `x-ingress` of the services; Hoist balances the load between their replicas"
-    } else if begins(&AGENT) {
-        "only Heat's agent uses it; add it to the `user_data` file, or convert it to a service"
-    } else if begins(&SCALING) {
-        "Hoist does not scale automatically; change `count` or `replicas`"
-    } else {
-        "Hoist does not create it"
-    }
 }
 
 /// Used for all types that cannot be translated.

@@ -112,9 +112,13 @@ fn configuration_of(translator: &mut Translator<'_>, name: &str, here: &At) {
             for (key, (_, value)) in map.iter().filter(|(key, _)| *key != "config") {
                 let shown = translator.shown(value);
                 let what = format!("parts.{key} of {name}");
-                translator
-                    .conversion
-                    .note(here.clone(), &what, Some(&shown), types::USER_DATA);
+                translator.conversion.not_converted_value(
+                    here.clone(),
+                    &what,
+                    Some(&shown),
+                    types::USER_DATA,
+                    &value.place,
+                );
             }
         }
     }

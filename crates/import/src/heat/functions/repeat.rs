@@ -2,7 +2,7 @@
 
 use hoist_compose::tree::Node;
 
-use super::{LocatedValue, Piece, Translator, Value, substitute, within};
+use super::{LocatedValue, Piece, Translator, Value, limits, substitute, within};
 use crate::heat::template::truth;
 
 /// Maximum number of copies.
@@ -21,9 +21,11 @@ impl Translator<'_> {
             if name.is_empty() || copies.len() * items.len() > LIMIT {
                 return None;
             }
+            let mut free = limits::SIZE;
             let filled = |(copy, item): (&LocatedValue, &LocatedValue)| {
+                free = free.checked_sub(limits::size(&copy.value))?;
                 let mut copy = copy.clone();
-                fill(&mut copy, name, item).map(|()| copy)
+                fill(&mut copy, name, item, &mut free).map(|()| copy)
             };
             copies = match all_pairs || number == 0 {
                 true => copies
@@ -38,15 +40,18 @@ impl Translator<'_> {
     }
 }
 
-/// Replaces a placeholder in all texts and keys. Returns `None` if a key would contain a variable.
-fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue) -> Option<()> {
+/// Replaces a placeholder in all texts and keys. Returns `None` if a key would contain a variable,
+/// or if the inserted values need more than `free` bytes.
+fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue, free: &mut usize) -> Option<()> {
     match &mut found.value {
-        Value::List(list) => list.iter_mut().try_for_each(|inner| fill(inner, name, item))?,
+        Value::List(list) => list.iter_mut().try_for_each(|inner| fill(inner, name, item, free))?,
         Value::Map(map) => {
             for (mut key, (place, mut inner)) in std::mem::take(map) {
-                fill(&mut inner, name, item)?;
+                fill(&mut inner, name, item, free)?;
                 if key.contains(name) {
-                    key = key.replace(name, &item.literal()?);
+                    let text = item.literal()?;
+                    *free = free.checked_sub(key.matches(name).count().checked_mul(text.len())?)?;
+                    key = key.replace(name, &text);
                 }
                 map.insert(key, (place, inner));
             }
@@ -54,7 +59,7 @@ fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue) -> Option<()>
         Value::Text(pieces) => {
             for piece in std::mem::take(pieces) {
                 match piece {
-                    Piece::Literal(text) => substitute(&text, &[(name.to_owned(), within(item))], pieces),
+                    Piece::Literal(text) => substitute(&text, &[(name.to_owned(), within(item))], pieces, free)?,
                     other => pieces.push(other),
                 }
             }

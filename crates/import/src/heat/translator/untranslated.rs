@@ -36,7 +36,7 @@ impl Translator<'_> {
                 let found = self.evaluate(node);
                 let value = self.outline(&found);
                 let why = types::why_no_attribute(key);
-                if why == types::EXISTS {
+                if !key.eq_ignore_ascii_case("description") {
                     let what = format!("{key} of {name}");
                     self.conversion
                         .not_converted_value(place.clone(), &what, Some(&value), why, key_place);
