@@ -59,7 +59,11 @@ pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) 
         .first()
         .and_then(|(file, _)| here.join(file).parent().map(Path::to_path_buf));
     let directory = folder.unwrap_or_else(|| here.clone());
-    let read = |path: &Path| std::fs::read(directory.join(path));
+    // The input chooses these paths, and reading a device or a pipe may never end.
+    let read = |path: &Path| match std::fs::metadata(directory.join(path))?.is_file() {
+        true => std::fs::read(directory.join(path)),
+        false => Err(std::io::Error::other("not a regular file")),
+    };
     let request = Request {
         files,
         from: arguments.from.map(|from| match from {
