@@ -119,7 +119,6 @@ struct Attachments {
 fn port_behind(translator: &mut Translator<'_>, found: &LocatedValue) -> Option<String> {
     if translator.names(found, "OS::Neutron::Trunk") {
         let trunk = found.resource()?;
-        translator.mark_used(trunk);
         let parent = translator.peek(trunk, "port")?;
         return port_behind(translator, &parent);
     }

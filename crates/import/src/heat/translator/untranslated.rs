@@ -96,7 +96,7 @@ impl Translator<'_> {
         if let Some(why) = self.template.unread.get(kind) {
             return why.clone();
         }
-        if resource.definition().is_some() {
+        if resource.definition().is_some() && (types::known(kind).is_some() || OTHER_TYPES.contains(&kind)) {
             return "import supports only groups of servers and groups of containers".to_owned();
         }
         if OTHER_TYPES.contains(&kind) {
@@ -121,7 +121,7 @@ impl Translator<'_> {
         let unread = |resource: &&Resource| template.unread.contains_key(resource.repeated_kind());
         let of_a_file = template.resources.values().find(unread);
         let unknown = template.resources.values().find(|resource| {
-            let kind = resource.kind.as_str();
+            let kind = resource.repeated_kind();
             let is_known = types::known(kind).is_some() || OTHER_TYPES.contains(&kind);
             !is_known && (nearest_type(kind).is_some() || !kind.starts_with("OS::"))
         });
