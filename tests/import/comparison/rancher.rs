@@ -42,7 +42,8 @@ const IMPLIED: [&str; 3] = [
 ];
 
 pub fn compare(comparison: &mut Comparison<'_>, sources: &[Node], mut answers: Values) {
-    for question in sources.iter().flat_map(questions) {
+    // The last question for a variable applies.
+    for question in sources.iter().flat_map(questions).rev() {
         let text = |key: &str| question.get(key).and_then(written);
         let Some(name) = text("variable") else { continue };
         let default = text("default").unwrap_or_default();

@@ -7,6 +7,7 @@ mod affinity;
 mod answers;
 mod balancer;
 mod health;
+mod internal_names;
 mod keys;
 mod labels;
 mod mounts;
@@ -52,6 +53,7 @@ pub fn translate(
             conversion.service(name);
         }
     }
+    internal_names::check(&stack, conversion);
     labels::sidekicks(&mut stack, conversion);
     // The targets of all names must be known before the services that use these names are
     // translated.

@@ -102,7 +102,10 @@ impl Renderer {
                     "the name of the stack is unknown, so the template computes with the text `{PROJECT}`: check the \
                      result"
                 )),
-                _ => None,
+                ("Values" | "Stack" | "Release", _) => None,
+                (object, _) => Some(format!(
+                    "only Rancher knows `.{object}.{name}`, so the template computes without a value: check the result"
+                )),
             };
             remarks.extend(why.map(|why| (why, found.action)));
             if found.object == "Values" {
