@@ -10,6 +10,7 @@
 mod check;
 mod conversion;
 mod heat;
+mod input;
 mod links;
 mod print;
 mod rancher;
@@ -17,17 +18,18 @@ mod recognise;
 mod template;
 mod variables;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use hoist_compose::load::FileReader;
 use hoist_compose::nearest;
-use hoist_compose::parse::{self, Foreign};
-use hoist_compose::source::{Diagnostic, Place, Source};
+use hoist_compose::source::{Diagnostic, Place};
 use hoist_compose::tree::Node;
 
 use check::Fault;
 use conversion::Conversion;
+use input::Input;
+pub use input::files_for;
 pub use recognise::Kind;
 
 /// Input of an import.
@@ -52,27 +54,19 @@ pub struct Imported {
     pub text: String,
     /// Warnings only, mostly about values without an equivalent.
     pub warnings: Vec<Diagnostic>,
+    /// The input files as YAML documents, after templates are rendered and before any translation.
+    pub sources: Vec<Node>,
 }
 
 /// Translates the files to one Compose file.
 ///
 /// # Errors
 ///
-/// Returns all errors of the input: invalid YAML, an unknown property, a reference to a missing
+/// Returns all errors of the input: invalid YAML, an invalid template, a reference to a missing
 /// resource, a dependency cycle. If there are none, returns the errors from loading the output.
 pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
-    let mut documents = Vec::new();
-    let mut errors = Vec::new();
     let mut conversion = Conversion::default();
-    for (name, text) in &request.files {
-        match document(name, heat::without_secrets(name, text), &mut conversion) {
-            Ok(node) => documents.push(node),
-            Err(found) => errors.push(*found),
-        }
-    }
-    if !errors.is_empty() {
-        return Err(errors);
-    }
+    let Input { documents, rendered } = input::read(request, &mut conversion)?;
     let kind = match request.from {
         Some(kind) => kind,
         None => recognise::kind(&documents).map_err(|found| vec![*found])?,
@@ -88,7 +82,7 @@ pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
             conversion.errors.push(Diagnostic::error(message, None).hint(hint));
         }
         Kind::Heat => heat::translate(&documents, request.read, &mut conversion),
-        Kind::Rancher => rancher::translate(&documents, request.answers.as_ref(), &mut conversion),
+        Kind::Rancher => rancher::translate(&documents, request.answers.as_ref(), &rendered, &mut conversion),
     }
     if !conversion.errors.is_empty() {
         return Err(conversion.errors);
@@ -109,14 +103,21 @@ pub fn import(request: &Request<'_>) -> Result<Imported, Vec<Diagnostic>> {
         leave_out(faults, &documents[0].place, &mut conversion);
         text = print(&conversion)?;
     }
+    conversion
+        .warnings
+        .extend(output(&text, request).undeployable(&documents));
     let needed = output(&text, request).needed_variables();
     if !needed.is_empty() {
+        for document in &documents {
+            warn_of_needed(document, &needed, &text, &mut conversion);
+        }
         conversion.needed = needed;
         text = print(&conversion)?;
     }
     Ok(Imported {
         text,
         warnings: conversion.warnings,
+        sources: documents,
     })
 }
 
@@ -148,9 +149,19 @@ fn leave_out(faults: Vec<Fault>, whole: &Place, conversion: &mut Conversion) {
             _ => key.clone(),
         };
         let place = found.place.as_ref().unwrap_or(whole);
-        let why = format!("{}{hint}", found.message);
-        conversion.not_converted_value(parent.to_vec(), &what, Some(&value.shown), &why, place);
-        invalid.push((value.at, value.item));
+        let set = value
+            .variable
+            .as_ref()
+            .map(|name| format!("; set `{name}` instead"))
+            .unwrap_or_default();
+        let why = format!("{}{hint}{set}", found.message);
+        if !(key == "depends_on" && conversion.has_reported(&value.shown)) {
+            conversion.not_converted_value(parent.to_vec(), &what, Some(&value.shown), &why, place);
+        }
+        if parent == ["services"] {
+            conversion.report_references(key);
+        }
+        invalid.push(value);
     }
     // The last items of a list go first, so the indexes of the others stay valid.
     invalid.sort();
@@ -159,26 +170,20 @@ fn leave_out(faults: Vec<Fault>, whole: &Place, conversion: &mut Conversion) {
     conversion.invalid.extend(invalid);
 }
 
-fn document(name: &Path, text: String, conversion: &mut Conversion) -> Result<Node, Box<Diagnostic>> {
-    let source = Arc::new(Source::new(name.display().to_string(), text));
-    let parsed = parse::parse_foreign(&source);
-    if let Some(found) = template::action(name, &source.text, parsed.as_ref().err().map(Box::as_ref)) {
-        return Err(Box::new(found));
+/// Warns where the input uses a variable that may be empty there, but must be set in the output.
+fn warn_of_needed(node: &Node, needed: &BTreeSet<String>, output: &str, conversion: &mut Conversion) {
+    let entries = node.as_map().into_iter().flatten().map(|(_, entry)| &entry.value);
+    for inner in entries.chain(node.as_list().unwrap_or_default()) {
+        warn_of_needed(inner, needed, output, conversion);
     }
-    let Foreign {
-        mut documents,
-        overridden,
-    } = parsed?;
-    conversion
-        .warnings
-        .extend(overridden.into_iter().map(|one| one.warning));
-    match documents.len() {
-        1 => Ok(documents.remove(0)),
-        0 => Err(Box::new(Diagnostic::error(format!("`{}` is empty", source.name), None))),
-        _ => Err(Box::new(Diagnostic::error(
-            "a template or a stack must be a single YAML document",
-            Some(documents[1].place.clone()),
-        ))),
+    for name in hoist_compose::variables::of(&node.as_text().into()).into_keys() {
+        if needed.contains(&name) && output.contains(&format!("${{{name}:-}}")) {
+            let message = format!("the answer to `{name}` is empty, but the output does not load without a value");
+            let hint = format!("set `{name}`, or remove the settings that use it");
+            conversion
+                .warnings
+                .push(Diagnostic::warning(message, Some(node.place.clone())).hint(hint));
+        }
     }
 }
 

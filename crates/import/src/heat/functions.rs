@@ -3,65 +3,23 @@
 //! The result consists of pieces: text, variables, and references to resources. It does not depend
 //! on the property that contains the value.
 
+mod file;
+mod limits;
+mod repeat;
+mod value;
+
 use indexmap::IndexMap;
 
-use crate::conversion::at;
-use hoist_compose::source::Place;
 use hoist_compose::tree::{Node, Value as Plain};
 
 use super::parameters::ParameterType;
 use super::template::Dialect;
 use super::translator::Translator;
-
-/// A value with its location in the template.
-#[derive(Debug, Clone)]
-pub struct LocatedValue {
-    pub value: Value,
-    pub place: Place,
-}
-
-#[derive(Debug, Clone)]
-pub enum Value {
-    Null,
-    Bool(bool),
-    Number(String),
-    Text(Vec<Piece>),
-    List(Vec<LocatedValue>),
-    /// Each value with the location of its key.
-    Map(IndexMap<String, (Place, LocatedValue)>),
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub enum Piece {
-    Literal(String),
-    Parameter(String),
-    /// The stack's name, which is the project's name in Compose.
-    StackName,
-    /// Result of `get_file`: the name and the text of the file.
-    File(String, String),
-    /// Result of `get_resource`.
-    Resource(String),
-    /// Result of `get_attr`: the resource, and the path of the attribute.
-    Attribute(String, Vec<String>),
-    /// A marker without text. A function changed the default of this parameter, so the text around
-    /// the marker is fixed and not a variable.
-    Settled(String),
-    /// The index of a copy in a resource group, as the template writes it: `%index%`.
-    Index(String),
-    Unknown(Unknown),
-}
-
-/// Result of a function that cannot be evaluated.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Unknown {
-    /// Short text of the function for messages.
-    pub shown: String,
-    pub why: String,
-}
+pub use limits::Usage;
+pub use value::{LocatedValue, Piece, Unknown, Value};
 
 /// Known functions without an equivalent.
 const OPAQUE: &[&str] = &[
-    "repeat",
     "digest",
     "yaql",
     "filter",
@@ -83,74 +41,10 @@ const OPAQUE: &[&str] = &[
     "Fn::Or",
 ];
 
-impl LocatedValue {
-    pub fn text(text: impl Into<String>, place: &Place) -> LocatedValue {
-        LocatedValue {
-            value: Value::Text(vec![Piece::Literal(text.into())]),
-            place: place.clone(),
-        }
-    }
-
-    /// Returns the result of `get_resource`.
-    pub fn named(resource: &str, place: &Place) -> LocatedValue {
-        LocatedValue {
-            value: Value::Text(vec![Piece::Resource(resource.to_owned())]),
-            place: place.clone(),
-        }
-    }
-
-    /// Returns the pieces of a scalar.
-    pub fn pieces(&self) -> Option<Vec<Piece>> {
-        match &self.value {
-            Value::Text(pieces) => Some(pieces.clone()),
-            Value::Bool(value) => Some(vec![Piece::Literal(value.to_string())]),
-            Value::Number(text) => Some(vec![Piece::Literal(text.clone())]),
-            _ => None,
-        }
-    }
-
-    /// Returns the first part of a text that cannot be evaluated.
-    pub fn unknown(&self) -> Option<&Unknown> {
-        let Value::Text(pieces) = &self.value else { return None };
-        pieces.iter().find_map(|piece| match piece {
-            Piece::Unknown(unknown) => Some(unknown),
-            _ => None,
-        })
-    }
-
-    /// Returns the text of a scalar without variables and resources.
-    pub fn literal(&self) -> Option<String> {
-        self.pieces()?
-            .iter()
-            .map(|piece| match piece {
-                Piece::Literal(text) | Piece::File(_, text) => Some(text.as_str()),
-                _ => None,
-            })
-            .collect()
-    }
-
-    /// Returns the first resource that the value refers to, as a whole or by one of its attributes.
-    pub fn resource(&self) -> Option<&str> {
-        let Value::Text(pieces) = &self.value else { return None };
-        pieces.iter().find_map(|piece| match piece {
-            Piece::Resource(name) | Piece::Attribute(name, _) => Some(name.as_str()),
-            _ => None,
-        })
-    }
-
-    /// Returns the items of a list. A single value is a list with one item.
-    pub fn items(self) -> Vec<LocatedValue> {
-        match self.value {
-            Value::List(list) => list,
-            Value::Null => Vec::new(),
-            _ => vec![self],
-        }
-    }
-}
-
 impl Translator<'_> {
     /// Returns the value of a node, with its functions evaluated.
     pub fn evaluate(&mut self, node: &Node) -> LocatedValue {
+        self.usage.depth += 1;
         let value = match &node.value {
             Plain::Null | Plain::Invalid => Value::Null,
             Plain::Bool(value) => Value::Bool(*value),
@@ -159,7 +53,7 @@ impl Translator<'_> {
             Plain::Text(text) => Value::Text(vec![Piece::Literal(text.clone())]),
             Plain::List(list) => Value::List(list.iter().map(|node| self.evaluate(node)).collect()),
             Plain::Map(mapping) => match mapping.first().filter(|_| mapping.len() == 1) {
-                Some((name, entry)) if self.is_function(name) => self.call(name, &entry.value),
+                Some((name, entry)) if self.is_function(name) => self.call_within_limits(name, &entry.value),
                 _ => Value::Map(
                     mapping
                         .iter()
@@ -168,6 +62,7 @@ impl Translator<'_> {
                 ),
             },
         };
+        self.usage.depth -= 1;
         LocatedValue {
             value,
             place: node.place.clone(),
@@ -190,6 +85,10 @@ impl Translator<'_> {
                 "list_concat_unique",
                 "map_merge",
                 "if",
+                "repeat",
+                "Fn::Join",
+                "Fn::Base64",
+                "Fn::Replace",
                 "Fn::Select",
                 "Fn::Split",
             ],
@@ -211,6 +110,7 @@ impl Translator<'_> {
         let called = match name {
             "get_param" => self.parameter(argument),
             "get_resource" | "get_attr" | "Ref" | "Fn::GetAtt" if self.is_left_out(argument) => Some(Value::Null),
+            "get_resource" | "get_attr" if self.is_missing(argument) => None,
             "get_resource" => argument
                 .as_text()
                 .map(|name| Value::Text(vec![Piece::Resource(name.to_owned())])),
@@ -220,7 +120,8 @@ impl Translator<'_> {
                 }
                 _ => self.parameter(argument),
             },
-            "get_attr" | "Fn::GetAtt" => attribute(argument),
+            "get_attr" | "Fn::GetAtt" => self.stored(argument).or_else(|| attribute(argument)),
+            "repeat" => self.repetitions(argument),
             "get_file" => self.file(argument),
             "Fn::Base64" => Some(self.evaluate(argument).value),
             "str_replace" | "str_replace_strict" | "str_replace_vstrict" | "Fn::Replace" => self.replaced(argument),
@@ -246,6 +147,14 @@ impl Translator<'_> {
             Dialect::Cfn => name.split('.').next().unwrap_or(name),
         };
         self.template.left_out.contains(name)
+    }
+
+    /// Returns whether a function refers to a resource that the template does not have.
+    fn is_missing(&self, argument: &Node) -> bool {
+        let first = argument.as_list().and_then(<[Node]>::first).unwrap_or(argument);
+        first
+            .as_text()
+            .is_some_and(|name| !self.template.resources.contains_key(name))
     }
 
     fn unknown(&self, name: &str, argument: &Node) -> Unknown {
@@ -351,23 +260,15 @@ impl Translator<'_> {
         }
     }
 
-    fn file(&mut self, argument: &Node) -> Option<Value> {
-        let name = argument.as_text()?;
-        if name.contains("://") {
+    /// Evaluates `[resource, value]` for a resource that only stores a value.
+    fn stored(&mut self, argument: &Node) -> Option<Value> {
+        let [name, _] = argument.as_list()? else { return None };
+        let name = name.as_text()?;
+        if self.template.resources.get(name)?.kind != "OS::Heat::Value" {
             return None;
         }
-        match (self.read)(std::path::Path::new(name)) {
-            Ok(bytes) => {
-                let text = String::from_utf8_lossy(&bytes).into_owned();
-                Some(Value::Text(vec![Piece::File(name.to_owned(), text)]))
-            }
-            Err(error) => {
-                let why = format!("the file `{name}` cannot be read ({error}); put it next to the template");
-                self.conversion.warn(at([]), &why, &argument.place);
-                let shown = format!("{{get_file: {name}}}");
-                Some(Value::Text(vec![Piece::Unknown(Unknown { shown, why })]))
-            }
-        }
+        self.mark_used(name);
+        Some(self.peek(name, "value")?.value)
     }
 
     fn replaced(&mut self, argument: &Node) -> Option<Value> {
@@ -385,14 +286,14 @@ impl Translator<'_> {
         // If several names match at the same position, the longest one wins.
         params.sort_by_key(|(key, _)| std::cmp::Reverse(key.len()));
         let is_alone = pieces.len() == 1;
-        let mut replaced = Vec::new();
+        let (mut replaced, mut free) = (Vec::new(), limits::SIZE);
         for piece in pieces {
             match piece {
-                Piece::Literal(text) | Piece::File(_, text) => substitute(&text, &params, &mut replaced),
+                Piece::Literal(text) | Piece::File(_, text) => substitute(&text, &params, &mut replaced, &mut free)?,
                 Piece::Parameter(name) => match self.template.parameters[&name].default_text() {
                     Some(text) if params.iter().any(|(key, _)| text.contains(key.as_str())) => {
                         replaced.push(Piece::Settled(name));
-                        substitute(&text, &params, &mut replaced);
+                        substitute(&text, &params, &mut replaced, &mut free)?;
                     }
                     None if is_alone && !params.is_empty() => {
                         let why = format!("a function changes the parameter `{name}`, which has no default");
@@ -473,10 +374,11 @@ impl Translator<'_> {
     fn joined(&mut self, argument: &Node) -> Option<Value> {
         let (delimiter, lists) = argument.as_list()?.split_first()?;
         let delimiter = Piece::Literal(delimiter.scalar_text()?);
-        let mut pieces = Vec::new();
+        let (mut pieces, mut free) = (Vec::new(), limits::SIZE);
         for list in lists {
             for item in self.evaluate(list).items() {
                 if !pieces.is_empty() {
+                    free = free.checked_sub(limits::text_size(std::slice::from_ref(&delimiter)))?;
                     pieces.push(delimiter.clone());
                 }
                 pieces.extend(within(&item));
@@ -550,12 +452,15 @@ fn attribute(argument: &Node) -> Option<Value> {
     Some(Value::Text(vec![Piece::Attribute(resource.clone(), path.to_vec())]))
 }
 
-fn substitute(text: &str, params: &[(String, Vec<Piece>)], pieces: &mut Vec<Piece>) {
+/// Appends a text with its placeholders replaced. Returns `None` if the inserted values need more
+/// than `free` bytes.
+fn substitute(text: &str, params: &[(String, Vec<Piece>)], pieces: &mut Vec<Piece>, free: &mut usize) -> Option<()> {
     let mut literal = String::new();
     let mut rest = text;
     while let Some(character) = rest.chars().next() {
         match params.iter().find(|(key, _)| rest.starts_with(key.as_str())) {
             Some((key, value)) => {
+                *free = free.checked_sub(limits::text_size(value))?;
                 pieces.push(Piece::Literal(std::mem::take(&mut literal)));
                 pieces.extend(value.iter().cloned());
                 rest = &rest[key.len()..];
@@ -567,4 +472,5 @@ fn substitute(text: &str, params: &[(String, Vec<Piece>)], pieces: &mut Vec<Piec
         }
     }
     pieces.push(Piece::Literal(literal));
+    Some(())
 }

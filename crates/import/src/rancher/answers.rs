@@ -6,18 +6,16 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 use indexmap::IndexMap;
 
 use crate::conversion::Conversion;
 use crate::variables;
-use hoist_compose::dotenv::{self, Variables};
 use hoist_compose::interpolate::{self, Expression};
-use hoist_compose::parse;
-use hoist_compose::source::{Diagnostic, Place, Source};
+use hoist_compose::source::{Diagnostic, Place};
 use hoist_compose::tree::{Node, Value};
 
+use super::questions::{Question, answers_of, questions};
 use super::{mounts, values};
 
 /// The variables of a stack and their answers.
@@ -38,23 +36,15 @@ enum Answer {
     Open(String),
 }
 
-/// One question of the catalogue.
-struct Question {
-    variable: String,
-    place: Place,
-    label: Option<String>,
-    description: Option<String>,
-    secret: bool,
-    required: bool,
-    default: Option<String>,
-    options: Vec<String>,
-    /// All other keys, such as limits for the answer. Nothing checks them in the output.
-    rest: Vec<String>,
-}
-
 impl Answers {
-    /// Reads the questions of the documents, and the file of answers.
-    pub fn read(documents: &[Node], file: Option<&(PathBuf, String)>, conversion: &mut Conversion) -> Answers {
+    /// Reads the questions of the documents, and the file of answers. `rendered` has the variables
+    /// that template actions have used.
+    pub fn read(
+        documents: &[Node],
+        file: Option<&(PathBuf, String)>,
+        rendered: &BTreeSet<String>,
+        conversion: &mut Conversion,
+    ) -> Answers {
         let given = file.map(|file| answers_of(file, conversion)).unwrap_or_default();
         let mut answers = Answers::default();
         for document in documents {
@@ -64,7 +54,13 @@ impl Answers {
             .iter()
             .flat_map(|document| questions(document, conversion))
             .collect();
-        for question in asked {
+        answers.used.extend(rendered.iter().cloned());
+        let secrets = asked.iter().filter(|question| question.secret);
+        let secrets: BTreeSet<String> = secrets.map(|question| question.variable.clone()).collect();
+        answers.fixed.extend(rendered.difference(&secrets).cloned());
+        for mut question in asked {
+            // Several questions can have the same variable.
+            question.secret = secrets.contains(&question.variable);
             let given = given.get(&question.variable);
             answers.ask(&question, given, conversion);
         }
@@ -92,7 +88,7 @@ impl Answers {
 
     fn ask(&mut self, question: &Question, given: Option<&(String, Option<Place>)>, conversion: &mut Conversion) {
         let name = &question.variable;
-        let variable = variables::free(name);
+        let variable = variable_of(name);
         let mut line = format!(
             "{variable} is the answer to `{}`",
             question.label.as_ref().unwrap_or(name)
@@ -198,8 +194,7 @@ impl Answers {
     fn look_at(&mut self, document: &Node) {
         self.note(document, false);
         for section in ["volumes", "networks", "secrets"] {
-            for (name, entry) in document.get(section).and_then(Node::as_map).into_iter().flatten() {
-                self.note_text(name, true);
+            for (_, entry) in document.get(section).and_then(Node::as_map).into_iter().flatten() {
                 for key in ["external", "internal", "per_container"] {
                     entry.value.get(key).iter().for_each(|node| self.note(node, true));
                 }
@@ -207,7 +202,7 @@ impl Answers {
         }
         for (_, service) in super::services_of(document).unwrap_or_default() {
             let image = service.value.get("image").and_then(values::text).unwrap_or_default();
-            let balancer = image.starts_with("rancher/l")
+            let balancer = values::repository(&image).starts_with("rancher/l")
                 || ["lb_config", "load_balancer_config"]
                     .iter()
                     .any(|key| service.value.get(key).is_some());
@@ -245,12 +240,23 @@ impl Answers {
         match &node.value {
             Value::Text(text) => self.note_text(text, fixed),
             Value::List(list) => list.iter().for_each(|item| self.note(item, fixed)),
-            Value::Map(mapping) => mapping.values().for_each(|entry| self.note(&entry.value, fixed)),
+            Value::Map(mapping) => {
+                for (key, entry) in mapping.iter() {
+                    // Compose does not replace variables in keys.
+                    self.note_text(key, true);
+                    self.note(&entry.value, fixed);
+                }
+            }
             _ => {}
         }
     }
 
     fn note_text(&mut self, text: &str, fixed: bool) {
+        let braced = text.split("${").skip(1).filter_map(|rest| rest.split_once('}'));
+        for (name, _) in braced.filter(|(name, _)| name.contains(UNUSUAL)) {
+            self.used.insert(name.to_owned());
+            self.fixed.extend(fixed.then(|| name.to_owned()));
+        }
         for expression in interpolate::expressions(text) {
             self.used.insert(expression.name.to_owned());
             // `${NAME:+word}` depends on whether there is an answer. A default cannot express that.
@@ -267,16 +273,13 @@ impl Answers {
         match &mut node.value {
             Value::Text(text) => *text = self.filled(text),
             Value::List(list) => list.iter_mut().for_each(|item| self.fill(item)),
-            Value::Map(mapping) => mapping.values_mut().for_each(|entry| self.fill(&mut entry.value)),
+            Value::Map(mapping) => {
+                for (key, mut entry) in std::mem::take(&mut **mapping) {
+                    self.fill(&mut entry.value);
+                    mapping.insert(self.filled(&key), entry);
+                }
+            }
             _ => {}
-        }
-    }
-
-    /// Inserts the answers into the keys of a section.
-    pub fn fill_names(&self, node: &mut Node) {
-        if let Some(mapping) = node.as_map_mut() {
-            let entries = std::mem::take(mapping);
-            mapping.extend(entries.into_iter().map(|(name, entry)| (self.filled(&name), entry)));
         }
     }
 
@@ -287,14 +290,27 @@ impl Answers {
         while let Some(dollar) = rest.find('$') {
             output.push_str(&rest[..dollar]);
             let form = &rest[dollar..];
-            let length = length(form);
+            let length = variables::length(form);
             match interpolate::expressions(&form[..length]).as_slice() {
+                _ if let Some(answer) = self.with_unusual_name(&form[..length]) => output.push_str(&answer),
                 [expression] => output.push_str(&self.expression(expression, &form[..length])),
                 _ => output.push_str(&form[..length]),
             }
             rest = &form[length..];
         }
         output + rest
+    }
+
+    /// Returns the answer to a question whose name Compose does not allow for a variable. Compose
+    /// would read `${db-name}` as the variable `db` with the default `name`.
+    fn with_unusual_name(&self, written: &str) -> Option<String> {
+        let name = written.strip_prefix("${")?.strip_suffix('}')?;
+        let variable = variable_of(name);
+        Some(match self.known.get(name).filter(|_| name.contains(UNUSUAL))? {
+            Answer::Text(text) if self.fixed.contains(name) => text.replace('$', "$$"),
+            Answer::Text(text) => format!("${{{variable}:-{text}}}"),
+            Answer::Open(what) => required(&variable, what),
+        })
     }
 
     fn expression(&self, expression: &Expression<'_>, written: &str) -> String {
@@ -327,6 +343,14 @@ impl Answers {
     }
 }
 
+/// Characters in the names of questions that variables cannot have.
+const UNUSUAL: [char; 2] = ['-', '.'];
+
+/// Returns the variable of the output for a question.
+fn variable_of(question: &str) -> String {
+    variables::free(&question.replace(UNUSUAL, "_"))
+}
+
 /// Returns whether the translation needs the value of a service key, so that it cannot be a
 /// variable.
 fn deciding(key: &str) -> bool {
@@ -357,150 +381,11 @@ fn deciding(key: &str) -> bool {
     KEYS.contains(&key)
 }
 
-/// Returns the length in bytes of the variable that starts with this dollar sign.
-pub fn length(form: &str) -> usize {
-    let after = &form[1..];
-    if after.starts_with('$') {
-        return 2;
-    }
-    if !after.starts_with('{') {
-        let name = after.find(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
-        return 1 + name.unwrap_or(after.len());
-    }
-    let mut depth = 0;
-    for (at, character) in after.char_indices() {
-        match character {
-            '{' => depth += 1,
-            '}' if depth == 1 => return 2 + at,
-            '}' => depth -= 1,
-            _ => {}
-        }
-    }
-    form.len()
-}
-
 /// Returns an expression for a variable that must be set, with this text as the error message.
 fn required(name: &str, what: &str) -> String {
     let words = what.replace(['$', '{', '}', '\n'], " ");
     let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
     format!("${{{name}:?{words}}}")
-}
-
-/// Returns the section for Rancher's catalogue.
-pub fn catalogue(document: &Node) -> Option<&Node> {
-    document.get(".catalog").or_else(|| document.get("catalog"))
-}
-
-fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Question> {
-    let Some(node) = catalogue(document).and_then(|catalogue| catalogue.get("questions")) else {
-        return Vec::new();
-    };
-    let Some(list) = node.as_list() else {
-        if !node.is_null() {
-            let message = format!("`questions` must be a list, not {}", node.kind());
-            conversion.error(message, &node.place, None);
-        }
-        return Vec::new();
-    };
-    list.iter().filter_map(|node| question(node, conversion)).collect()
-}
-
-fn question(node: &Node, conversion: &mut Conversion) -> Option<Question> {
-    let part = |key: &str| node.get(key).and_then(as_written);
-    let Some(variable) = part("variable").filter(|name| !name.is_empty()) else {
-        conversion.error("a question requires a `variable`", &node.place, None);
-        return None;
-    };
-    let mut question = Question {
-        variable,
-        place: node
-            .get("variable")
-            .map_or(node.place.clone(), |node| node.place.clone()),
-        label: part("label").filter(|label| !label.is_empty()),
-        description: part("description"),
-        secret: part("type").as_deref() == Some("password"),
-        required: node.get("required").and_then(values::flag) == Some(true),
-        default: part("default"),
-        options: Vec::new(),
-        rest: Vec::new(),
-    };
-    for (key, entry) in node.as_map().into_iter().flatten() {
-        match key.as_str() {
-            "variable" | "label" | "description" | "type" | "required" | "default" | "group" => {}
-            "options" => {
-                let options = entry.value.as_list().unwrap_or_default();
-                question.options = options.iter().filter_map(as_written).collect();
-            }
-            _ => question.rest.push(format!("{key}: {}", values::shown(&entry.value))),
-        }
-    }
-    Some(question)
-}
-
-/// Returns the text of a scalar as written. Answers are texts, so `0640` and `1.10` must not
-/// change.
-fn as_written(node: &Node) -> Option<String> {
-    match &node.value {
-        Value::Null => Some(String::new()),
-        Value::Bool(_) | Value::Integer(_) | Value::Float(_) | Value::Timestamp(_) => {
-            let place = &node.place;
-            let written = place.source.text.get(place.start..place.start + place.length);
-            let written = written.map(|text| text.trim().trim_matches(['"', '\'']).to_owned());
-            written.filter(|text| !text.is_empty()).or_else(|| node.scalar_text())
-        }
-        _ => node.scalar_text(),
-    }
-}
-
-/// Reads a file of answers: lines of `NAME=value`, or a mapping in YAML or JSON. Only answers from
-/// a mapping have a location.
-fn answers_of(file: &(PathBuf, String), conversion: &mut Conversion) -> IndexMap<String, (String, Option<Place>)> {
-    let (name, text) = (file.0.display().to_string(), &file.1);
-    let mut lines = text.lines().map(str::trim);
-    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#') && *line != "---");
-    let is_variable = |name: &str| {
-        let name = name.trim().trim_start_matches("export ");
-        !name.is_empty()
-            && name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.'))
-    };
-    let Some(first) = first else { return IndexMap::new() };
-    if first.split_once('=').is_some_and(|(name, _)| is_variable(name)) {
-        let mut variables = Variables::new();
-        if let Err(found) = dotenv::parse(&name, text, &|_| None, &mut variables) {
-            conversion.errors.push(*found);
-        }
-        return variables.into_iter().map(|(name, text)| (name, (text, None))).collect();
-    }
-    let source = Arc::new(Source::new(name, text.clone()));
-    let documents = match parse::parse_foreign(&source) {
-        Ok(found) => {
-            conversion
-                .warnings
-                .extend(found.overridden.into_iter().map(|one| one.warning));
-            found.documents
-        }
-        Err(found) => {
-            conversion
-                .errors
-                .push(found.hint("write the answers as lines of `NAME=value`, or as a mapping"));
-            return IndexMap::new();
-        }
-    };
-    let mut answers = IndexMap::new();
-    for (name, entry) in documents.iter().filter_map(Node::as_map).flatten() {
-        match as_written(&entry.value) {
-            Some(text) => {
-                answers.insert(name.clone(), (text, Some(entry.key.clone())));
-            }
-            None => {
-                let message = format!("the answer to `{name}` must be a scalar, not {}", entry.value.kind());
-                conversion.error(message, &entry.value.place, None);
-            }
-        }
-    }
-    answers
 }
 
 #[cfg(test)]

@@ -7,17 +7,21 @@ mod affinity;
 mod answers;
 mod balancer;
 mod health;
+mod internal_names;
 mod keys;
 mod labels;
 mod mounts;
+mod questions;
 mod resources;
 mod scale;
 mod service;
 mod service_links;
 mod shared;
 mod stack;
+pub mod templates;
 mod values;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use super::conversion::Conversion;
@@ -29,11 +33,16 @@ use answers::Answers;
 #[cfg(test)]
 pub use keys::KEYS;
 use stack::{Role, Stack};
-pub use stack::{is_service, services_of};
+pub use stack::{is_rancher_compose, is_service, services_of};
 
-/// Translates the files of one stack.
-pub fn translate(documents: &[Node], answers: Option<&(PathBuf, String)>, conversion: &mut Conversion) {
-    let answers = Answers::read(documents, answers, conversion);
+/// Translates the files of one stack. `rendered` has the variables that template actions have used.
+pub fn translate(
+    documents: &[Node],
+    answers: Option<&(PathBuf, String)>,
+    rendered: &BTreeSet<String>,
+    conversion: &mut Conversion,
+) {
+    let answers = Answers::read(documents, answers, rendered, conversion);
     let Some(mut stack) = Stack::read(documents, &answers, conversion) else {
         return;
     };
@@ -44,6 +53,7 @@ pub fn translate(documents: &[Node], answers: Option<&(PathBuf, String)>, conver
             conversion.service(name);
         }
     }
+    internal_names::check(&stack, conversion);
     labels::sidekicks(&mut stack, conversion);
     // The targets of all names must be known before the services that use these names are
     // translated.

@@ -55,7 +55,10 @@ pub fn links(keys: &mut Keys, stack: &mut Stack, name: &str, links: &mut Links, 
         for (needed, item) in needed {
             match stack.behind.get(&needed) {
                 _ if needed.is_empty() => {}
-                _ if stack.writes(&needed) => links.depend(name, &needed),
+                _ if stack.writes(&needed) => {
+                    conversion.refer(&needed, format!("depends_on of {name}"), &item.place);
+                    links.depend(name, &needed);
+                }
                 Some(behind) => behind.services.iter().for_each(|needed| links.depend(name, needed)),
                 None => {
                     let why = missing(stack, &needed);
@@ -94,6 +97,21 @@ impl Link<'_> {
             return self.other_stack(stack, name, (other, service, alias), conversion);
         }
         if stack.writes(to) {
+            // A service in the network of another container resolves names, but has none itself.
+            let is_apart = |service: &str| match stack.network_modes.get(service).map(String::as_str) {
+                Some("host" | "none") => true,
+                Some(mode) => service == to && ["container:", "service:"].iter().any(|of| mode.starts_with(of)),
+                None => false,
+            };
+            if let Some(apart) = [name, to].into_iter().find(|service| is_apart(service)) {
+                let text = format!(
+                    "the link `{}` only orders the start: `{apart}` is not on the project's network, so use an \
+                     address instead of the name",
+                    self.text
+                );
+                conversion.warn(place_of(name), &text, self.place);
+            }
+            conversion.refer(to, format!("{} of {name}", self.key), self.place);
             return links.link(name, to, alias.unwrap_or(to));
         }
         let Some(behind) = stack.behind.get(to).cloned() else {
@@ -101,6 +119,9 @@ impl Link<'_> {
         };
         if let Some(why) = &behind.nothing {
             return self.not_converted(name, why, conversion);
+        }
+        for service in &behind.services {
+            conversion.refer(service, format!("{} of {name}", self.key), self.place);
         }
         if !behind.services.is_empty() {
             links.link_all(name, &behind.services, alias.unwrap_or(to));
@@ -175,6 +196,7 @@ pub fn alias(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut 
             if values::cut(target, '/').1.is_some() {
                 behind.elsewhere.push(target.to_owned());
             } else if stack.writes(target) {
+                conversion.refer(target, format!("{key} of {name}"), &item.place);
                 behind.services.push(target.to_owned());
             } else if let Some(other) = stack.behind.get(target).filter(|other| other.nothing.is_none()) {
                 behind.services.extend(other.services.iter().cloned());
@@ -199,6 +221,12 @@ pub fn alias(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut 
     }
     if behind.services.is_empty() && behind.elsewhere.is_empty() && behind.addresses.is_empty() {
         behind.nothing = Some(format!("the alias `{name}` has no target service"));
+        conversion.not_converted(
+            Vec::new(),
+            &format!("service {name}"),
+            "it is an alias without a target service",
+            &keys.place,
+        );
     }
     stack.behind.insert(name.to_owned(), behind);
     keys.leftover(
@@ -226,6 +254,7 @@ pub fn external(stack: &mut Stack, name: &str, conversion: &mut Conversion) {
     let mut behind = AliasTarget::default();
     if let Some(node) = keys.take("external_ips") {
         behind.addresses = values::texts(&node, ':');
+        behind.addresses.retain(|address| !address.is_empty());
         everywhere(conversion, name, &behind.addresses);
     }
     let hostname = keys.take("rancher:hostname");
