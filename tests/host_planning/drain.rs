@@ -1,5 +1,7 @@
 //! Tests which replicas can leave a drained host, and whether they can do so without a gap.
 
+use std::collections::BTreeMap;
+
 use hoist::plan::operations::draining::{Draining, draining};
 use hoist_engine::observation::{
     MountedVolume, ObservedContainer, ObservedNode, ObservedService, ObservedTask, TaskState,

@@ -49,6 +49,14 @@ fn engines_are_upgraded_while_a_service_answers() {
     let up = up.wait();
     println!("{up}\nno machine answered {unanswered} of {probes} probes");
     up.succeeds();
+    for machine in &machines.all {
+        assert!(
+            up.stderr
+                .contains(&format!("port {PUBLISHED} of `{}` stops answering", machine.name))
+        );
+        // `up` has waited for the routing mesh.
+        page(machine, PUBLISHED).unwrap();
+    }
     assert_all_serve(&machines, "26.");
 
     println!("the manager answers {:.0?} after a reboot", manager(&machines).reboot());

@@ -90,6 +90,12 @@ async fn one(
 ) -> Result<(), HostFailure> {
     let tell = |progress| operator.tell_host(&host.name, progress);
     let steps = async {
+        // If the manager does not answer, the drain reports it.
+        if let Some(manager) = engines.manager.as_ref().filter(|_| host.running)
+            && let Ok(ports) = super::serving::mesh_ports(manager).await
+        {
+            super::serving::announce_ports(&host.name, &ports, operator);
+        }
         drain(&host.name, engines, operator, Purpose::Leave).await?;
         tell(HostProgress::Removing);
         let remaining = remaining_engine(host, engines).await;

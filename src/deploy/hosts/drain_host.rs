@@ -15,7 +15,6 @@
 
 mod replicas;
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
@@ -91,7 +90,7 @@ pub async fn drain(
     put_numbers_back(manager).await.map_err(draining_it)?;
     let found = plan_drain(host, engines, manager).await.map_err(draining_it)?;
     announce(host, &found, operator);
-    announce_ports(
+    serving::announce_ports(
         host,
         &serving::ports(manager, &node.id).await.map_err(draining_it)?,
         operator,
@@ -255,17 +254,6 @@ fn announce(host: &str, found: &Draining, operator: &Operator) {
     }
     let here = found.moves.iter().map(|one| one.here).sum();
     operator.tell_host(host, HostProgress::Draining { left: here });
-}
-
-/// Warns that ports of the host stop answering, so that operators can redirect clients first.
-fn announce_ports(host: &str, ports: &BTreeSet<u16>, operator: &Operator) {
-    let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
-    let message = match &numbers[..] {
-        [] => return,
-        [port] => format!("port {port} of `{host}` stops answering"),
-        ports => format!("ports {} of `{host}` stop answering", ports.join(", ")),
-    };
-    operator.events.emit(Event::Warning { message, hint: None });
 }
 
 fn gap(host: &str, service: &str, reason: &str, operator: &Operator) {

@@ -14,7 +14,7 @@ use crate::deploy::operator::Operator;
 use crate::plan::placement;
 use crate::plan::resources::images;
 use crate::plan::swarm::replicas;
-use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum};
+use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum as PublishMode};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::transfer::transfer;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
@@ -33,12 +33,34 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// A call to the manager failed.
 pub(in crate::deploy) async fn ports(manager: &Engine, node: &str) -> Result<BTreeSet<u16>, EngineError> {
     let (services, tasks) = tokio::try_join!(manager.services(&[]), manager.tasks_on(node))?;
-    Ok(ports_of(&services, &tasks))
+    Ok(ports_of(&services, &tasks, PublishMode::HOST))
+}
+
+/// Returns the TCP ports of the routing mesh. They answer on every host, also on a drained one, until
+/// its engine stops or leaves the cluster.
+///
+/// # Errors
+///
+/// A call to the manager failed.
+pub(in crate::deploy) async fn mesh_ports(manager: &Engine) -> Result<BTreeSet<u16>, EngineError> {
+    let (services, tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
+    Ok(ports_of(&services, &tasks, PublishMode::INGRESS))
+}
+
+/// Warns that ports of the host stop answering, so that operators can redirect clients first.
+pub(in crate::deploy) fn announce_ports(host: &str, ports: &BTreeSet<u16>, operator: &Operator) {
+    let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
+    let message = match &numbers[..] {
+        [] => return,
+        [port] => format!("port {port} of `{host}` stops answering"),
+        ports => format!("ports {} of `{host}` stop answering", ports.join(", ")),
+    };
+    operator.events.emit(Event::Warning { message, hint: None });
 }
 
 /// Reads the ports from the services, because the port list of a task is lost when the cluster
 /// changes its leader.
-fn ports_of(services: &[ObservedService], tasks: &[ObservedTask]) -> BTreeSet<u16> {
+fn ports_of(services: &[ObservedService], tasks: &[ObservedTask], mode: PublishMode) -> BTreeSet<u16> {
     let runs = |service: &&ObservedService| {
         let mut own = tasks.iter().filter(|task| task.service_id == service.id);
         own.any(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
@@ -48,11 +70,11 @@ fn ports_of(services: &[ObservedService], tasks: &[ObservedTask]) -> BTreeSet<u1
         .filter(runs)
         .filter_map(|service| service.spec.endpoint_spec.as_ref());
     let ports = endpoints.flat_map(|endpoint| endpoint.ports.iter().flatten());
-    let of_host = ports.filter(|port| {
-        port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST)
+    let of_mode = ports.filter(|port| {
+        port.publish_mode.unwrap_or(PublishMode::INGRESS) == mode
             && port.protocol != Some(EndpointPortConfigProtocolEnum::UDP)
     });
-    of_host
+    of_mode
         .filter_map(|port| u16::try_from(port.published_port?).ok())
         .collect()
 }

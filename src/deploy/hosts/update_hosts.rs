@@ -157,6 +157,7 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
         manager: Some(manager.clone()),
         hosts: pool.engines.hosts.clone(),
     };
+    let mesh_ports = serving::mesh_ports(&manager).await?;
     let mut closed = Vec::new();
     for host in hosts {
         let Some(node) = ObservedNode::of_host(&nodes, &host.name) else {
@@ -168,7 +169,9 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
             mark(&manager, &node.id).await?;
             closed.push(node.id.clone());
         }
+        serving::announce_ports(&host.name, &mesh_ports, operator);
         if !(ours && work.project.pool.host_updates.drain && empties(&manager, node, &nodes).await?) {
+            serving::announce_ports(&host.name, &serving::ports(&manager, &node.id).await?, operator);
             continue;
         }
         if let Err(error) = drain_host::drain(&host.name, &engines, operator, Purpose::Update).await {

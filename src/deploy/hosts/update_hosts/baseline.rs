@@ -22,7 +22,7 @@ pub(super) struct Baseline {
     services: Vec<(String, String, u64)>,
     /// The nodes of the turn, each with the global services that did not run there before. For a
     /// drained node, the list is empty: all of them must run afterwards.
-    hosts_without_image: Vec<(String, Vec<String>)>,
+    missing_globals: Vec<(String, Vec<String>)>,
     /// Node id, address and ports of each host of the turn. Contains only ports that answered this
     /// machine.
     ports: Vec<(String, String, BTreeSet<u16>)>,
@@ -41,17 +41,17 @@ impl Baseline {
             let running = Replicas::of(&service.spec, own).running;
             (service.id.clone(), service.name.clone(), running)
         });
-        let (mut ports, mut hosts_without_image) = (Vec::new(), Vec::new());
+        let (mut ports, mut missing_globals) = (Vec::new(), Vec::new());
         for host in hosts {
             let Some(node) = ObservedNode::of_host(nodes, &host.name) else {
                 continue;
             };
-            let published = serving::ports(manager, &node.id).await?;
+            let published = all_ports(manager, &node.id).await?;
             let lacks = match node.active {
                 true => serving::missing(manager, &node.id).await?,
                 false => Vec::new(),
             };
-            hosts_without_image.push((node.id.clone(), lacks));
+            missing_globals.push((node.id.clone(), lacks));
             let address = &host.login.address;
             ports.push((
                 node.id.clone(),
@@ -64,7 +64,7 @@ impl Baseline {
                 .map(|node| node.id.clone())
                 .collect(),
             services: services.collect(),
-            hosts_without_image,
+            missing_globals,
             ports,
         })
     }
@@ -132,7 +132,7 @@ impl Baseline {
                 )));
             }
         }
-        for (id, before) in &self.hosts_without_image {
+        for (id, before) in &self.missing_globals {
             let Some(node) = nodes.iter().find(|node| node.id == *id && node.active) else {
                 continue;
             };
@@ -144,7 +144,7 @@ impl Baseline {
         }
         for (node, address, before) in &self.ports {
             // Ignore ports of replicas that now run on other hosts.
-            let published = serving::ports(manager, node).await?;
+            let published = all_ports(manager, node).await?;
             let ports: BTreeSet<u16> = before.intersection(&published).copied().collect();
             let answering = serving::answering(address, &ports).await;
             if let Some(port) = ports.difference(&answering).next() {
@@ -153,4 +153,9 @@ impl Baseline {
         }
         Ok(None)
     }
+}
+
+/// Returns the ports that should answer on a host: its own, and those of the routing mesh.
+async fn all_ports(manager: &Engine, node: &str) -> Result<BTreeSet<u16>, EngineError> {
+    Ok(&serving::ports(manager, node).await? | &serving::mesh_ports(manager).await?)
 }
