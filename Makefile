@@ -44,7 +44,7 @@ test-bare: ## check in a minimal container that setup/ installs all that scripts
 	@setup/engine
 	@setup/bare-root setup/test-bare
 
-test-vm: ## test a project on three new virtual machines, from bootstrap to removal (45 minutes)
+test-vm: ## test a project, a reboot and an engine upgrade on virtual machines (75 minutes)
 	@setup/packages
 	@tests/virtual-machines/packages
 	@setup/engine
