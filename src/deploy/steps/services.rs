@@ -4,12 +4,13 @@
 //! up.
 
 use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
 
 use super::{object_ids, previous_version};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::ServiceProgress;
-use crate::deploy::wait::condition::at_most;
+use crate::deploy::wait::condition::{at_most, is_alive};
 use crate::deploy::wait::converge::converge;
 use crate::deploy::wait::swarm_update;
 use crate::plan::ServicePlan;
@@ -17,7 +18,10 @@ use crate::plan::swarm::replicas;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedService, TaskState};
 use hoist_engine::services::{ServiceChange, is_empty};
-use hoist_engine::{Engine, labels, models};
+use hoist_engine::{Engine, Progress, labels, models};
+
+/// How long scaling waits for an update. After that it goes ahead, because the update may be stuck.
+const UPDATE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Creates a service and waits until it is up.
 pub(in crate::deploy) async fn create(deployment: &Deployment, planned: &ServicePlan) -> Result<(), StepError> {
@@ -58,6 +62,13 @@ pub(in crate::deploy) async fn update(
         Err(error) if error.is_not_found() => Vec::new(),
         tasks => tasks?,
     };
+    if !planned.force
+        && before
+            .iter()
+            .any(|task| is_alive(task) && task.state < TaskState::Running)
+    {
+        wait_before_scaling(deployment, planned, &spec, id).await?;
+    }
     let change = |current| new_definition(manager, planned, &spec, current);
     let changed = manager.try_modify_service(id, &credentials, change).await?;
     let ServiceChange::Changed(former) = changed else {
@@ -82,6 +93,34 @@ pub(in crate::deploy) async fn update(
         }
     }
     Ok(())
+}
+
+/// Lets a `start-first` update finish if the change keeps its version and only scales the service.
+///
+/// Swarm restarts the update at each change. It then stops an old replica at once if its successor
+/// exists, healthy or not (*swarmkit, updater*: `useExistingTask`).
+async fn wait_before_scaling(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    spec: &models::ServiceSpec,
+    id: &str,
+) -> Result<(), StepError> {
+    let deadline = Instant::now() + UPDATE_LIMIT.min(deployment.timeout / 2);
+    let disturbs = |current: ObservedService| {
+        let order = current.spec.update_config.and_then(|update| update.order);
+        current.update_state.as_deref() == Some("updating")
+            && order == Some(models::ServiceSpecUpdateConfigOrderEnum::START_FIRST)
+            && ![current.replicas, Some(0)].contains(&planned.replicas)
+            && !differs(current.spec.task_template, spec.task_template.clone())
+    };
+    let check = || async {
+        let current = deployment.manager()?.service(id).await?;
+        Ok(match current.is_some_and(disturbs) && Instant::now() < deadline {
+            true => Progress::Pending("an earlier update is still in progress".to_owned()),
+            false => Progress::Ready(()),
+        })
+    };
+    deployment.wait_for(&planned.service, check).await
 }
 
 /// Returns the planned definition with the values that depend on the current one. `None` if the

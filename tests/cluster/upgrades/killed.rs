@@ -84,6 +84,44 @@ fn killed_commands_are_completed_or_reverted() {
     finish_without_failed_requests(&project, &["caller", "visitor"]);
 }
 
+#[test]
+fn scale_during_an_update_keeps_a_healthy_replica() {
+    let compose = "
+x-hosts: {lab: {count: 1, local: {image: hoist-test-host}}}
+services:
+  site:
+    image: busybox:latest
+    init: true
+    command: [sleep, '999']
+    healthcheck: {test: [CMD, 'true'], interval: 4s}
+    deploy: {update_config: {order: start-first, monitor: 500ms}}
+";
+    let project = project("rescaled", compose);
+    project.hoist(&["up"]);
+    let (host, service) = (&project.hosts()[0], format!("{}_site", project.name));
+    let states = || {
+        host.docker(&[
+            "service",
+            "ps",
+            &service,
+            "--format",
+            "{{.DesiredState}} {{.CurrentState}}",
+        ])
+    };
+    host.docker(&["service", "update", "--detach", "--env-add", "VERSION=2", &service]);
+    wait_for("the successor", Duration::from_secs(30), || match states() {
+        states if states.contains("Running Starting") => Ok(()),
+        states => Err(states),
+    });
+    let mut scale = Running::start(&mut project.command(&["scale", "site=2"]));
+    while scale.is_running() {
+        let states = states();
+        assert!(states.contains("Running Running"), "{states}");
+        std::thread::sleep(Duration::from_millis(300));
+    }
+    scale.wait().succeeds();
+}
+
 fn assert_no_temporary_resources(project: &Project, version: usize) {
     let plan = run(&mut Run::new(version, "plan").command(project));
     assert!(plan.stdout.contains("nothing to do"), "{plan}");
