@@ -6,7 +6,7 @@
 //! 2. `ui`
 //! 3. `deploy`
 //! 4. `plan`, `hosts`, `bootstrap`, and the crate `hoist_import`
-//! 5. `difference`, and the crates `hoist_compose` and `hoist_engine`
+//! 5. `difference`, `private_file`, and the crates `hoist_compose` and `hoist_engine`
 //!
 //! A layer uses only the ones below it, except for the plain data types in `docs/architecture.md`.
 
@@ -16,6 +16,7 @@ pub mod deploy;
 pub mod difference;
 pub mod hosts;
 pub mod plan;
+mod private_file;
 #[cfg(test)]
 mod testing;
 pub mod ui;

@@ -64,6 +64,9 @@ pub struct GlobalArguments {
     /// Accept unknown SSH host keys and remember them
     #[arg(long, global = true)]
     pub accept_new_host_keys: bool,
+    /// Take over hosts, a CA or a cluster that this machine does not know as the pool's
+    #[arg(long, global = true)]
+    pub adopt: bool,
     /// Seconds to wait until a host answers SSH
     #[arg(long, global = true, default_value_t = 120, value_name = "SECONDS")]
     pub ssh_timeout: u64,

@@ -91,6 +91,7 @@ pub struct Settings {
     ansi: crate::ui::output::ColourChoice,
     context: ContextInputs,
     unknown_host_keys: UnknownHostKeys,
+    adopt: bool,
     ssh_timeout: Duration,
 }
 
@@ -139,6 +140,7 @@ impl Settings {
             ansi: arguments.ansi,
             context: docker_context(&environment, &home),
             unknown_host_keys: unknown,
+            adopt: arguments.adopt,
             ssh_timeout: Duration::from_secs(arguments.ssh_timeout),
             environment,
         }
@@ -184,6 +186,7 @@ impl Settings {
             context: self.context.resolve().map_err(Arc::new),
             credentials: Arc::new(self.logins(events.clone())),
             unknown_host_keys: self.unknown_host_keys,
+            adopt: self.adopt,
             clouds: CloudInputs {
                 variables: self.environment.variables.clone(),
                 directory: self.environment.directory.clone(),

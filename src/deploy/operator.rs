@@ -31,6 +31,8 @@ pub struct Operator {
     pub context: Result<(String, Endpoint), Arc<EngineError>>,
     pub credentials: Arc<Logins>,
     pub unknown_host_keys: UnknownHostKeys,
+    /// Take over hosts, a CA or a cluster that this machine does not know as the pool's.
+    pub adopt: bool,
     /// Cloud settings of this machine. Their files are read only when needed.
     pub clouds: CloudInputs,
     /// The command changes nothing. It reports hosts that do not answer instead of waiting for

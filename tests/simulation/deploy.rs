@@ -179,6 +179,7 @@ fn operator() -> Operator {
             panic!("{problem}")
         })),
         unknown_host_keys: UnknownHostKeys::Refuse,
+        adopt: false,
         clouds: CloudInputs {
             variables: BTreeMap::new(),
             directory: nowhere,
