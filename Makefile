@@ -12,7 +12,7 @@ SECONDS ?= 600
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-power-loss test-host-updates test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
+.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-power-loss test-host-updates test-rotation test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -111,6 +111,11 @@ test-host-updates: ## change ports, certificates, engines and images of hosts un
 	@setup/packages
 	@setup/engine
 	@setup/run-tests host-updates
+
+test-rotation: ## rotate the CA and the keys of hosts under load, with 20 kills
+	@setup/packages
+	@setup/engine
+	@setup/run-tests rotation
 
 test-killed-upgrades: ## kill commands that change services, 28 times per round (ROUNDS=10)
 	@setup/packages

@@ -1,6 +1,6 @@
 # Closes the engine's TCP socket. The engine must stop first, because it keeps its open sockets.
 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
-: >/etc/hoist/pending
+: >/etc/hoist/unfinished
 rm -f /etc/systemd/system/docker.service.d/hoist.conf
 systemctl disable --quiet docker-tcp.socket 2>/dev/null
 systemctl daemon-reload

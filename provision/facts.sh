@@ -48,6 +48,8 @@ if [ -z "$address" ]; then
   address=$(ip -o addr show scope global 2>/dev/null | awk '{ sub(/\/.*/, "", $4); print $4; exit }')
 fi
 echo "private_address=$address"
+ip -o addr show 2>/dev/null | awk '{ sub(/\/.*/, "", $4); print "address=" $4 }'
+echo "${SSH_CONNECTION:-}" | awk '{ print "ssh_address=" $3 }'
 
 # Docker creates this directory at its first start. Before that, use the nearest existing parent.
 folder=/var/lib/docker
@@ -74,6 +76,8 @@ else
 fi
 
 as_root sh -s <<'AS_ROOT'
+# Wait for activate.sh of an interrupted run.
+if [ -e /etc/hoist/unfinished ]; then flock -w 90 /etc/hoist true; fi
 # While the host boots, wait for systemd to start the engine, so that it is not reported as stopped.
 seconds=0
 while [ "$seconds" -lt 90 ] && systemctl list-jobs --no-legend docker.service docker.socket 2>/dev/null | grep -q .; do
@@ -83,15 +87,13 @@ done
 content() { if [ -e "$2" ]; then echo "$1=$(base64 <"$2" | tr -d '\n')"; fi; }
 # Call `stat` and `sha256sum` once for all files, because this script runs often.
 set -- /etc/systemd/system/docker-tcp.socket /etc/systemd/system/docker.service.d/hoist.conf \
-  /etc/hoist/daemon-settings.json /etc/hoist/pki/ca.pem /etc/hoist/pki/ca-key.pem /etc/hoist/pki/server.pem \
-  /etc/hoist/pki/server-key.pem /etc/systemd/system/docker.service.d/hoist-cleanup.conf
+  /etc/hoist/daemon-settings.json /etc/hoist/pki/ca.pem \
+  /etc/systemd/system/docker.service.d/hoist-cleanup.conf
 stat -c 'mode=%a %u %n' "$@" 2>/dev/null
 sha256sum "$@" 2>/dev/null | sed 's/^/digest=/'
 content daemon_json /etc/docker/daemon.json
 content daemon_settings /etc/hoist/daemon-settings.json
-content authority /etc/hoist/pki/ca.pem
-content server_certificate /etc/hoist/pki/server.pem
-if [ -e /etc/hoist/pending ]; then echo pending=yes; fi
+if [ -e /etc/hoist/unfinished ]; then echo pending=yes; fi
 # Debian's package does not restart the engine when it replaces the program.
 program=/proc/$(systemctl show --property MainPID --value docker.service 2>/dev/null)/exe
 case $(readlink "$program" 2>/dev/null) in

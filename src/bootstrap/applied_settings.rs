@@ -48,7 +48,7 @@ pub fn compare(host: &Host, settings: &Settings, node: &ObservedNode) -> Option<
     });
     let differences: Vec<Difference> = differences.collect();
     Some(match differences.is_empty() {
-        true => "its certificates and files are checked each year and after an upgrade of Hoist".into(),
+        true => "its files are checked after an upgrade of Hoist".into(),
         false => differences.into(),
     })
 }

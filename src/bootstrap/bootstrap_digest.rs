@@ -3,28 +3,15 @@
 //! Each node stores its digest as a label. If the label equals the current digest, the host needs
 //! no bootstrap.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use sha2::{Digest, Sha256};
 
 use super::{Settings, templates};
 use crate::hosts::Host;
 
-const YEAR: u64 = 365 * 24 * 60 * 60;
-
 /// Returns the digest that the host has once it is bootstrapped.
 ///
-/// It changes with the settings, the host's addresses and the templates. It also changes once a
-/// year, so that certificates are renewed before they expire.
+/// It changes with the settings, the host's addresses and the templates.
 pub fn bootstrap_digest(host: &Host, settings: &Settings) -> String {
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs();
-    bootstrap_digest_in(host, settings, now / YEAR)
-}
-
-fn bootstrap_digest_in(host: &Host, settings: &Settings, year: u64) -> String {
     // JSON keeps different inputs distinct, unlike plain concatenation.
     let inputs = serde_json::json!([
         settings.pool,
@@ -36,7 +23,6 @@ fn bootstrap_digest_in(host: &Host, settings: &Settings, year: u64) -> String {
         host.name,
         host.login.address,
         host.private_address,
-        year,
     ]);
     let mut digest = Sha256::new();
     digest.update(inputs.to_string());
@@ -56,21 +42,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digest_changes_with_settings_address_and_year() {
+    fn digest_changes_with_settings_and_address() {
         let (host, settings) = test_host();
-        let bootstrap_digest = bootstrap_digest_in(&host, &settings, 56);
-        assert_eq!(bootstrap_digest.len(), 32);
-        assert_eq!(
-            bootstrap_digest,
-            bootstrap_digest_in(&host.clone(), &settings.clone(), 56)
-        );
+        let digest = bootstrap_digest(&host, &settings);
+        assert_eq!(digest.len(), 32);
+        assert_eq!(digest, bootstrap_digest(&host.clone(), &settings.clone()));
         let mut other = settings.clone();
         other.port = 2377;
-        assert_ne!(bootstrap_digest, bootstrap_digest_in(&host, &other, 56));
+        assert_ne!(digest, bootstrap_digest(&host, &other));
         let mut moved = host.clone();
         moved.login.address = "10.0.0.9".to_string();
-        assert_ne!(bootstrap_digest, bootstrap_digest_in(&moved, &settings, 56));
-        assert_ne!(bootstrap_digest, bootstrap_digest_in(&host, &settings, 57));
+        assert_ne!(digest, bootstrap_digest(&moved, &settings));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Errors of the host bootstrap. Each names its host or pool, and most have a hint.
 
+use super::pki::TrustError;
 use hoist_engine::EngineError;
 
 /// An error while a host is bootstrapped or joins its cluster.
@@ -108,9 +109,9 @@ pub enum BootstrapError {
     /// The cluster cannot be created, joined or changed.
     #[error("pool `{pool}`: {reason}")]
     Cluster { pool: String, reason: String },
-    /// Certificates or keys cannot be created, read or written.
-    #[error("the certificates of pool `{pool}`: {reason}")]
-    Certificates { pool: String, reason: String },
+    /// This machine may not use the pool or a host, or certificates are unusable.
+    #[error("pool `{pool}`: {problem}")]
+    Trust { pool: String, problem: TrustError },
 }
 
 fn no_ssh(host: &str, address: &str, seconds: Option<u64>) -> String {
@@ -133,15 +134,17 @@ impl BootstrapError {
             BootstrapError::LoginRefused { .. } => {
                 "set the host's `user` and `identity_file`, or load the key into the SSH agent".to_string()
             }
-            BootstrapError::UnknownHostKey { address, .. } => format!(
-                "compare the key, then log in once with `ssh {address}` or use `--accept-new-host-keys`"
-            ),
+            BootstrapError::UnknownHostKey { address, .. } => {
+                format!("compare the key, then log in once with `ssh {address}` or use `--accept-new-host-keys`")
+            }
             BootstrapError::ChangedHostKey { address, .. } => format!(
                 "if the machine was recreated, run `ssh-keygen -R {address}` to remove its old key; otherwise another \
                  machine may be answering at its address"
             ),
             BootstrapError::NoRoot { user, .. } => {
-                format!("write `{user} ALL=(ALL) NOPASSWD: ALL` to /etc/sudoers.d/{user} on the host, or log in as root")
+                format!(
+                    "write `{user} ALL=(ALL) NOPASSWD: ALL` to /etc/sudoers.d/{user} on the host, or log in as root"
+                )
             }
             BootstrapError::Unsuitable { .. } => {
                 "fix the host or remove it from `x-hosts`; with `install: never`, Hoist uses the installed Docker"
@@ -188,16 +191,16 @@ impl BootstrapError {
             BootstrapError::MustRejoin { alternative, .. } => format!(
                 "{}run `hoist hosts up --rejoin` to make it leave the cluster and join again: its replicas restart and \
                  the labels of `hoist hosts label` are lost; its name and its named volumes stay",
-                alternative.as_ref().map(|first| format!("{first}; otherwise ")).unwrap_or_default()
+                alternative
+                    .as_ref()
+                    .map(|first| format!("{first}; otherwise "))
+                    .unwrap_or_default()
             ),
             BootstrapError::Cluster { .. } => {
-                "run `hoist hosts ls` to see the state of each host; docs/recovery.md explains how to fix it".to_string()
-            }
-            BootstrapError::Certificates { .. } => {
-                "remove the pool's `ca.pem` and `ca-key.pem` on this machine; Hoist then fetches the CA from the hosts, \
-                 which also have it"
+                "run `hoist hosts ls` to see the state of each host; docs/recovery.md explains how to fix it"
                     .to_string()
             }
+            BootstrapError::Trust { problem, .. } => problem.hint().to_string(),
         };
         Some(hint)
     }

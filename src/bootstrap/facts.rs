@@ -4,6 +4,9 @@
 //! parses the output; others decide what it means.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use base64::Engine;
 
 use super::ssh::session::{Output, Session};
 use super::{BootstrapError, BootstrapProgress, Facts, Sudo};
@@ -27,10 +30,10 @@ pub(super) struct State {
     pub daemon_json: Option<String>,
     /// The record of the settings that bootstrap merged into `daemon.json`.
     pub daemon_settings: Option<String>,
-    /// The CA's certificate in PEM.
-    pub authority: Option<String>,
-    /// The engine's certificate in PEM.
-    pub server_certificate: Option<String>,
+    /// The host's address at which this SSH connection arrived.
+    pub ssh_address: Option<IpAddr>,
+    /// The addresses of the host's interfaces.
+    pub addresses: Vec<IpAddr>,
     /// Whether an earlier run was interrupted.
     pub pending: bool,
     /// Whether the engine is in a cluster.
@@ -124,8 +127,8 @@ fn parse(output: &Output) -> Option<Survey> {
             }
             "daemon_json" => state.daemon_json = Some(decode(value)?),
             "daemon_settings" => state.daemon_settings = Some(decode(value)?),
-            "authority" => state.authority = Some(decode(value)?),
-            "server_certificate" => state.server_certificate = Some(decode(value)?),
+            "ssh_address" => state.ssh_address = value.parse().ok(),
+            "address" => state.addresses.extend(value.parse::<IpAddr>()),
             _ => {
                 values.insert(key, value.trim());
             }
@@ -183,24 +186,7 @@ fn parse(output: &Output) -> Option<Survey> {
 
 /// Decodes Base64 (RFC 4648, section 4) to text.
 fn decode(text: &str) -> Option<String> {
-    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
-    let (mut buffer, mut bits) = (0_u32, 0);
-    for symbol in text.trim_end_matches('=').bytes() {
-        let value = match symbol {
-            b'A'..=b'Z' => symbol - b'A',
-            b'a'..=b'z' => symbol - b'a' + 26,
-            b'0'..=b'9' => symbol - b'0' + 52,
-            b'+' => 62,
-            b'/' => 63,
-            _ => return None,
-        };
-        buffer = (buffer << 6 | u32::from(value)) & 0x00ff_ffff;
-        bits += 6;
-        if bits >= 8 {
-            bits -= 8;
-            bytes.push((buffer >> bits) as u8);
-        }
-    }
+    let bytes = base64::engine::general_purpose::STANDARD.decode(text).ok()?;
     String::from_utf8(bytes).ok()
 }
 
@@ -236,7 +222,7 @@ mod tests {
     #[test]
     fn state_of_a_bootstrapped_host_is_parsed() {
         let survey = parse(&output_of(
-            "sudo=root\nmode=600 0 /etc/hoist/pki/ca-key.pem\ndigest=abc  /etc/hoist/pki/ca-key.pem\ndaemon_json=eyJhIjogMX0K\npending=yes\nin_cluster=yes\n\
+            "sudo=root\nmode=600 0 /etc/hoist/pki/ca.pem\ndigest=abc  /etc/hoist/pki/ca.pem\ndaemon_json=eyJhIjogMX0K\npending=yes\nin_cluster=yes\n\
              listen=2376\n\
              unit=docker.service active enabled\nunit=docker-tcp.socket active disabled\n",
         ))
@@ -244,7 +230,7 @@ mod tests {
         assert_eq!(survey.state.daemon_json.as_deref(), Some("{\"a\": 1}\n"));
         assert!(survey.state.pending && survey.state.in_cluster && !survey.state.has_tls());
         assert_eq!(survey.state.listen.as_deref(), Some("2376"));
-        let key = &survey.state.files["/etc/hoist/pki/ca-key.pem"];
+        let key = &survey.state.files["/etc/hoist/pki/ca.pem"];
         assert_eq!(
             (key.mode.as_str(), key.owner.as_str(), key.digest.as_str()),
             ("600", "0", "abc")

@@ -1,12 +1,13 @@
 //! Decides which files a host needs, and which of them are missing or outdated. Pure.
 
+use std::net::{IpAddr, SocketAddr};
+
 use minijinja::context;
 use sha2::{Digest, Sha256};
 
 use super::docker::daemon_json;
 use super::facts::{State, Survey};
-use super::pki::certificate_store::Keys;
-use super::pki::x509::KeyedCertificate;
+use super::pki::Certificate;
 use super::templates::render;
 use super::{Api, PKI_FOLDER, Settings};
 
@@ -25,6 +26,8 @@ pub(super) struct Files {
     /// The systemd sockets that the engine uses.
     pub sockets: &'static [&'static str],
     pub notes: Vec<String>,
+    /// Whether the engine gets a new key and certificate.
+    pub new_key: bool,
     /// Whether a running engine can apply the changes to `daemon.json` without a restart.
     daemon_json_reloadable: bool,
 }
@@ -40,11 +43,21 @@ pub(super) enum ApplyMethod {
 }
 
 impl Files {
+    /// Adds the certificate for the engine's new key.
+    pub fn add_certificate(&mut self, certificate: &Certificate) {
+        self.changed.push(File {
+            path: format!("{PKI_FOLDER}/server.pem"),
+            mode: "600",
+            text: certificate.pem.clone(),
+        });
+    }
+
     /// Returns how a running engine applies these files.
     pub fn apply_method(&self) -> ApplyMethod {
-        let unread = |file: &&File| {
-            [DAEMON_RECORD, CLEANUP_DROP_IN].contains(&file.path.as_str()) || file.path.ends_with("/ca-key.pem")
-        };
+        if self.new_key {
+            return ApplyMethod::Restart;
+        }
+        let unread = |file: &&File| [DAEMON_RECORD, CLEANUP_DROP_IN].contains(&file.path.as_str());
         let mut read = self.changed.iter().filter(|file| !unread(file)).peekable();
         if self.superfluous.is_empty() && read.peek().is_none() {
             return ApplyMethod::Nothing;
@@ -80,6 +93,7 @@ pub(super) fn settings_before(state: &State, files: &Files) -> Files {
         superfluous,
         sockets: files.sockets,
         notes: Vec::new(),
+        new_key: false,
         daemon_json_reloadable: true,
     }
 }
@@ -106,20 +120,13 @@ pub(super) enum Refusal {
     DaemonJson(String),
     /// The host's settings conflict with Hoist's.
     Unsuitable(String),
-    /// A template or a certificate could not be created.
+    /// A template could not be rendered.
     Fault(String),
 }
 
-/// Determines the needed files. `keys` are the pool's keys if the API uses TLS. `names` are all
-/// names and addresses of the engine.
-pub(super) fn needed(
-    settings: &Settings,
-    survey: &Survey,
-    keys: Option<&Keys>,
-    name: &str,
-    names: &[String],
-    private_address: &str,
-) -> Result<Files, Refusal> {
+/// Determines the needed files. `ca` is the certificate of the pool's CA in PEM if the API uses TLS.
+/// The API listens on `address`.
+pub(super) fn needed(settings: &Settings, survey: &Survey, ca: Option<&str>, address: &str) -> Result<Files, Refusal> {
     let state = &survey.state;
     let merged = daemon_json::merge(
         state.daemon_json.as_deref(),
@@ -141,12 +148,9 @@ pub(super) fn needed(
         &["docker.socket"]
     } else {
         let tls = settings.api == Api::Tls;
-        let listen = if tls {
-            settings.port.to_string()
-        } else if private_address.contains(':') {
-            format!("[{private_address}]:{}", settings.port)
-        } else {
-            format!("{private_address}:{}", settings.port)
+        let listen = match address.contains(':') {
+            true => format!("[{address}]:{}", settings.port),
+            false => format!("{address}:{}", settings.port),
         };
         let socket = render("docker-tcp.socket", context! { tls, listen }).map_err(fault)?;
         add(SOCKET_UNIT.to_string(), "644", socket);
@@ -156,19 +160,8 @@ pub(super) fn needed(
     };
     let cleanup = render("docker-cleanup.conf", context! {}).map_err(fault)?;
     add(CLEANUP_DROP_IN.to_string(), "644", cleanup);
-    if let Some(keys) = keys {
-        let authority = &keys.authority;
-        add(
-            format!("{PKI_FOLDER}/ca-key.pem"),
-            "600",
-            authority.secret_key().to_string(),
-        );
-        add(format!("{PKI_FOLDER}/ca.pem"), "600", authority.certificate.clone());
-        if !certificate_serves(state, keys, names) {
-            let KeyedCertificate { certificate, key } = authority.server_certificate(name, names).map_err(fault)?;
-            add(format!("{PKI_FOLDER}/server-key.pem"), "600", key);
-            add(format!("{PKI_FOLDER}/server.pem"), "600", certificate);
-        }
+    if let Some(ca) = ca {
+        add(format!("{PKI_FOLDER}/ca.pem"), "600", ca.to_owned());
     }
     let changed = wanted.into_iter().filter(|file| !is_there(state, file)).collect();
     let superfluous = [SOCKET_UNIT, DROP_IN]
@@ -180,22 +173,22 @@ pub(super) fn needed(
         superfluous,
         sockets,
         notes: merged.notes,
+        new_key: false,
         daemon_json_reloadable: merged.reloadable,
     })
 }
 
-/// Returns whether the existing certificate can stay. After an interrupted run, it may not match
-/// its key.
-fn certificate_serves(state: &State, keys: &Keys, names: &[String]) -> bool {
-    let private = |name: &str| {
-        let file = state.files.get(&format!("{PKI_FOLDER}/{name}"));
-        file.is_some_and(|file| file.mode == "600" && file.owner == "0")
+/// Returns the host's own address at which operators arrive when they connect to `login`, an IP
+/// address or a name. The two differ behind NAT, such as a floating IP.
+pub(super) fn management_address(state: &State, login: &str) -> Option<IpAddr> {
+    let named = match login.parse::<IpAddr>() {
+        Ok(address) => Some(address),
+        // A name can have several addresses. Keep the present one, because a change restarts the engine.
+        Err(_) => (state.listen.as_deref()).and_then(|listen| Some(listen.parse::<SocketAddr>().ok()?.ip())),
     };
-    let certificate = state.server_certificate.as_deref();
-    !state.pending
-        && private("server-key.pem")
-        && private("server.pem")
-        && certificate.is_some_and(|certificate| keys.authority.accepts_server(certificate, names))
+    // A tunnel that ends on the host says nothing about the way to the API.
+    let arrived = state.ssh_address.filter(|address| !address.is_loopback());
+    named.filter(|address| state.addresses.contains(address)).or(arrived)
 }
 
 fn is_there(state: &State, file: &File) -> bool {
@@ -230,17 +223,11 @@ fn fault(error: impl std::fmt::Display) -> Refusal {
 #[cfg(test)]
 mod tests {
     use super::super::facts::FileState;
-    use super::super::{CertificateStore, test_host, test_survey};
+    use super::super::{test_host, test_survey};
     use super::*;
 
-    type NoFetch = fn() -> std::future::Ready<Result<(String, String), super::super::BootstrapError>>;
-
-    fn names() -> Vec<String> {
-        vec!["10.0.0.5".to_string(), "web-1".to_string()]
-    }
-
-    fn needed_with(settings: &Settings, survey: &Survey, keys: Option<&Keys>) -> Files {
-        needed(settings, survey, keys, "web-1", &names(), "10.0.0.5").unwrap_or_else(|refusal| panic!("{refusal:?}"))
+    fn needed_with(settings: &Settings, survey: &Survey, ca: Option<&str>) -> Files {
+        needed(settings, survey, ca, "10.0.0.5").unwrap_or_else(|refusal| panic!("{refusal:?}"))
     }
 
     /// Returns the host's survey after the files were written.
@@ -255,9 +242,6 @@ mod tests {
                 owner: "0".to_string(),
             };
             survey.state.files.insert(file.path.clone(), there);
-            if file.path.ends_with("server.pem") {
-                survey.state.server_certificate = Some(file.text.clone());
-            }
             if file.path == DAEMON_JSON {
                 survey.state.daemon_json = Some(file.text.clone());
             }
@@ -265,26 +249,35 @@ mod tests {
         survey
     }
 
-    #[tokio::test]
-    async fn only_missing_or_unsafe_files_are_written() {
-        let state = tempfile::tempdir().unwrap();
-        let certificate_store = CertificateStore::new(state.path(), "dev", ["web-1"]);
-        let keys = certificate_store.keys("web-1", None::<NoFetch>).await.unwrap();
+    #[test]
+    fn only_missing_or_unsafe_files_are_written() {
         let (_, settings) = test_host();
-        let first = needed_with(&settings, &test_survey(), Some(&keys));
-        assert_eq!(first.changed.len(), 8);
+        let first = needed_with(&settings, &test_survey(), Some("ca"));
+        assert_eq!(first.changed.len(), 5);
         let mut ready = written(test_survey(), &first);
-        assert!(needed_with(&settings, &ready, Some(&keys)).changed.is_empty());
+        assert!(needed_with(&settings, &ready, Some("ca")).changed.is_empty());
 
-        // A private key that other users can read is replaced, together with its certificate.
-        let key = format!("{PKI_FOLDER}/server-key.pem");
-        ready.state.files.get_mut(&key).unwrap().mode = "644".to_string();
-        let paths: Vec<String> = needed_with(&settings, &ready, Some(&keys))
-            .changed
-            .into_iter()
-            .map(|file| file.path)
-            .collect();
-        assert_eq!(paths, [key, format!("{PKI_FOLDER}/server.pem")]);
+        let ca = format!("{PKI_FOLDER}/ca.pem");
+        ready.state.files.get_mut(&ca).unwrap().mode = "666".to_string();
+        assert_eq!(needed_with(&settings, &ready, Some("ca")).changed[0].path, ca);
+    }
+
+    #[test]
+    fn api_listens_where_operators_arrive() {
+        let [private, other] = ["10.0.0.5", "fd00::5"].map(|text| text.parse::<IpAddr>().unwrap());
+        let mut state = State {
+            addresses: vec![private, other],
+            ssh_address: Some(private),
+            listen: Some("2376".to_owned()),
+            ..State::default()
+        };
+        assert_eq!(management_address(&state, "fd00::5"), Some(other));
+        assert_eq!(management_address(&state, "203.0.113.7"), Some(private));
+        assert_eq!(management_address(&state, "web.example.org"), Some(private));
+        state.listen = Some("[fd00::5]:2376".to_owned());
+        assert_eq!(management_address(&state, "web.example.org"), Some(other));
+        state.ssh_address = "127.0.0.1".parse().ok();
+        assert_eq!(management_address(&state, "203.0.113.7"), None);
     }
 
     #[test]

@@ -11,7 +11,7 @@ pub mod error;
 mod facts;
 mod files;
 mod membership;
-mod pki;
+pub mod pki;
 mod preflight;
 mod ready;
 mod ssh;
@@ -28,10 +28,10 @@ pub use membership::{
     AbsentHosts, JoinOptions, JoinedCluster, OnHostProgress, check_name, join, known_cluster, label_differences, leave,
     manager_change, nodes_over_ssh, recovery, remove_host, restore_from, settle_managers, stored_state, usual_managers,
 };
-pub use pki::certificate_store::CertificateStore;
+pub use pki::CertificateStore;
 pub use ready::{bootstrap, prepare};
 pub use ssh::options::interactive;
-pub use ssh::reach::{fetch_ca, reach};
+pub use ssh::reach::reach;
 pub use ssh::session::{Output, Session};
 pub use ssh::tunnel::Tunnel;
 
@@ -53,6 +53,8 @@ pub struct Settings {
     pub daemon: serde_json::Map<String, serde_json::Value>,
     /// How long to wait until a host answers SSH.
     pub ssh_timeout: std::time::Duration,
+    /// Take over hosts that are not known as the pool's.
+    pub adopt: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -215,7 +217,7 @@ pub struct Deferred {
     pub host: Option<ReadyHost>,
 }
 
-/// The folder on a host with the pool's CA and the host's certificate. Only root can read it.
+/// The folder on a host with the engine's key and certificates. Only root can read it.
 const PKI_FOLDER: &str = "/etc/hoist/pki";
 
 #[cfg(test)]
@@ -247,6 +249,7 @@ fn test_host() -> (Host, Settings) {
         port: 2376,
         daemon: serde_json::Map::new(),
         ssh_timeout: std::time::Duration::from_secs(60),
+        adopt: false,
     };
     (host, settings)
 }

@@ -1,10 +1,10 @@
 //! Bootstraps one host: from a bare machine to a running Docker Engine with a verified API.
 //!
-//! For a host that is already prepared, this takes one SSH connection, one read-only script and the
+//! For a host that is already prepared, this takes one SSH connection, two read-only scripts and the
 //! verification.
 //!
 //! Otherwise Hoist writes the configuration files before it installs Docker. The package then
-//! starts the engine once, with its final settings. The file `/etc/hoist/pending` marks an
+//! starts the engine once, with its final settings. The file `/etc/hoist/unfinished` marks an
 //! unfinished run: it exists from the first change until the engine runs with all changes. The next
 //! run that finds it repeats every step.
 
@@ -19,17 +19,15 @@ use minijinja::context;
 
 use super::docker::install::{DockerAction, install};
 use super::docker::verify_api::verify_api;
-use super::facts::Survey;
 use super::files::{ApplyMethod, File, Files, settings_before};
-use super::pki::certificate_store::Keys;
-use super::ssh::reach::read_ca;
+use super::pki::{NodeTrust, TrustError, host_certificate};
 use super::ssh::session::{Output, Session};
 use super::templates::render;
 use super::{
     Api, BootstrapError, BootstrapProgress, CertificateStore, Deferred, OnProgress, Prepared, ReadyHost, Settings,
 };
 use crate::hosts::Host;
-use hoist_engine::Endpoint;
+use hoist_engine::{Endpoint, labels};
 use needed_changes::Work;
 
 /// Pause before a stopped engine of a cluster starts again. Managers mark a node as down after
@@ -64,12 +62,7 @@ pub async fn bootstrap(
         runtime_directory,
         progress,
     };
-    let ready = async { bootstrap.carry_out(bootstrap.examine().await?).await };
-    let ready = ready.await;
-    if ready.is_err() {
-        certificate_store.has_none(&host.name);
-    }
-    ready
+    bootstrap.carry_out(bootstrap.examine().await?).await
 }
 
 /// Bootstraps one host like [`bootstrap`], but never stops an engine that is in a cluster. Returns
@@ -92,18 +85,11 @@ pub async fn prepare(
         runtime_directory,
         progress,
     };
-    let prepared = async {
-        let work = bootstrap.examine().await?;
-        match work.why_it_stops().filter(|_| work.survey.state.in_cluster) {
-            Some(reason) => bootstrap.defer(work, reason).await.map(Prepared::Deferred),
-            None => bootstrap.carry_out(work).await.map(Prepared::Ready),
-        }
-    };
-    let prepared = prepared.await;
-    if prepared.is_err() {
-        certificate_store.has_none(&host.name);
+    let work = bootstrap.examine().await?;
+    match work.why_it_stops().filter(|_| work.survey.state.in_cluster) {
+        Some(reason) => bootstrap.defer(work, reason).await.map(Prepared::Deferred),
+        None => bootstrap.carry_out(work).await.map(Prepared::Ready),
     }
-    prepared
 }
 
 struct Bootstrap<'a> {
@@ -116,15 +102,36 @@ struct Bootstrap<'a> {
 
 impl Bootstrap<'_> {
     /// Applies the changes and verifies the engine.
-    async fn carry_out(&self, work: Work) -> Result<ReadyHost, BootstrapError> {
+    async fn carry_out(&self, mut work: Work) -> Result<ReadyHost, BootstrapError> {
+        let store = self.certificate_store;
+        // The record comes first, because it marks the host as the pool's.
+        work.report.update(&work.session, store, work.files.new_key).await?;
+        if work.files.new_key {
+            let authority = store
+                .authority(work.trust.record())
+                .map_err(|error| self.untrusted(error))?;
+            let names = self.names(&work.address, &work.private_address);
+            let certificate = host_certificate::issue(self.host, &work.session, &authority, &names).await?;
+            work.files.add_certificate(work.certificate.insert(certificate));
+        }
+        let label = serde_json::json!(NodeTrust::new(&work.trust, work.certificate.as_ref()));
+        let mut ready = self.start_engine(work).await?;
+        ready
+            .bootstrap_labels
+            .insert(labels::TRUST.to_owned(), label.to_string());
+        Ok(ready)
+    }
+
+    async fn start_engine(&self, work: Work) -> Result<ReadyHost, BootstrapError> {
         let Work {
             session,
             survey,
             action,
             files,
-            keys,
+            trust,
             address,
             private_address,
+            ..
         } = work;
         let new_member = self.new_group_member(&survey);
         let changed = self.must_change(&survey, &files, &action, new_member);
@@ -168,22 +175,22 @@ impl Bootstrap<'_> {
             taken_up?;
         }
 
-        let endpoint = match (self.settings.api, keys) {
-            (Api::Tls, Some(keys)) => Endpoint::Tls {
+        let endpoint = match self.settings.api {
+            Api::Tls => Endpoint::Tls {
                 address,
                 port: self.settings.port,
-                identity: Arc::clone(&keys.client),
+                identity: trust.current_identity().map_err(|error| self.untrusted(error))?,
             },
-            (Api::InsecureTcp, _) => Endpoint::Tcp {
+            Api::InsecureTcp => Endpoint::Tcp {
                 address: private_address.clone(),
                 port: self.settings.port,
             },
-            _ => return self.ready_over_ssh(session, survey, private_address, changed).await,
+            Api::Ssh => return self.ready_over_ssh(session, survey, private_address, changed).await,
         };
-        let (version, healed) = self.verify_api(&session, &files, &endpoint, changed).await?;
+        let version = self.verify_api(&session, &endpoint, changed).await?;
         self.verify_first_container(&session, &survey, &endpoint, &version)
             .await?;
-        self.ready_host(survey, private_address, endpoint, None, changed || healed, version)
+        self.ready_host(survey, private_address, endpoint, None, changed, version)
     }
 
     /// Connects to the engine in its current state, without changing it.
@@ -192,25 +199,18 @@ impl Bootstrap<'_> {
         let Work {
             session,
             survey,
-            keys,
+            trust,
             address,
             private_address,
             ..
         } = work;
         let port = (survey.state.listen.as_deref()).and_then(|listen| listen.rsplit(':').next()?.parse::<u16>().ok());
         let endpoint = match port {
-            Some(port) if survey.state.has_tls() => {
-                let keys = match keys {
-                    Some(keys) => keys,
-                    None => self.keys(&session, &survey).await?,
-                };
-                let identity = Arc::clone(&keys.client);
-                Some(Endpoint::Tls {
-                    address,
-                    port,
-                    identity,
-                })
-            }
+            Some(port) if survey.state.has_tls() => (trust.identity.clone()).map(|identity| Endpoint::Tls {
+                address,
+                port,
+                identity,
+            }),
             Some(port) => Some(Endpoint::Tcp {
                 address: private_address.clone(),
                 port,
@@ -241,14 +241,6 @@ impl Bootstrap<'_> {
         Ok(Deferred { reason, host })
     }
 
-    async fn keys(&self, session: &Session, survey: &Survey) -> Result<Arc<Keys>, BootstrapError> {
-        let fetch = async || self.read_ca(session).await;
-        let has_one = survey.state.authority.is_some();
-        self.certificate_store
-            .keys(&self.host.name, has_one.then_some(fetch))
-            .await
-    }
-
     async fn connect(&self) -> Result<Session, BootstrapError> {
         (self.progress)(BootstrapProgress::WaitingForSsh { reason: None });
         let on_try = |reason: &str| {
@@ -259,17 +251,12 @@ impl Bootstrap<'_> {
         Session::connect(self.host, self.runtime_directory, self.settings.ssh_timeout, &on_try).await
     }
 
-    async fn read_ca(&self, session: &Session) -> Result<(String, String), BootstrapError> {
-        let authority = read_ca(self.host, session).await?;
-        let step = "fetching the CA of the pool";
-        authority.ok_or_else(|| self.failed(step, "the host did not return it".to_string(), Vec::new()))
-    }
-
     async fn write(&self, session: &Session, files: &Files) -> Result<(), BootstrapError> {
         (self.progress)(BootstrapProgress::WritingFiles);
         let values = context! {
             files => files.changed.iter().map(File::as_value).collect::<Vec<_>>(),
             superfluous => files.superfluous.clone(),
+            new_key => files.new_key,
         };
         let script = self.rendered("write-files.sh", values, WRITING)?;
         self.succeeded(WRITING, session.run_as_root(WRITING, &script).await?)
@@ -318,6 +305,10 @@ impl Bootstrap<'_> {
             (said, None) => said.to_string(),
         };
         Err(self.failed(step, reason, output.last_lines(20)))
+    }
+
+    fn untrusted(&self, error: TrustError) -> BootstrapError {
+        error.of_pool(&self.settings.pool)
     }
 
     fn failed(&self, step: &'static str, reason: String, output: Vec<String>) -> BootstrapError {

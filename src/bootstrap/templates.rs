@@ -45,8 +45,6 @@ const TEMPLATES: [(&str, &str); 10] = [
 
 /// Disables the engine's TCP socket. Has no variables.
 pub(super) const CLOSE_API: &str = include_str!("../../provision/close-api.sh");
-/// Prints the CA's certificate and key. Has no variables.
-pub(super) const READ_AUTHORITY: &str = include_str!("../../provision/read-authority.sh");
 
 /// Prints how recent the stored cluster state of a manager is. Variable: `root`.
 pub(super) const CLUSTER_STATE: &str = include_str!("../../provision/cluster-state.sh");
@@ -143,9 +141,21 @@ mod tests {
                 include_str!("../../provision/facts.sh").to_string(),
             ),
             ("close-api".to_string(), CLOSE_API.to_string()),
-            ("read-authority".to_string(), READ_AUTHORITY.to_string()),
         ];
         for (name, script, variables) in [
+            ("read-trust", include_str!("../../provision/pki/read-trust.sh"), vec![]),
+            ("create-key", include_str!("../../provision/pki/create-key.sh"), vec![]),
+            ("release", include_str!("../../provision/pki/release.sh"), vec![]),
+            (
+                "write-request",
+                include_str!("../../provision/pki/write-request.sh"),
+                vec!["fingerprint", "request"],
+            ),
+            (
+                "write-trust",
+                include_str!("../../provision/pki/write-trust.sh"),
+                vec!["record", "pool_key", "certificates", "decided"],
+            ),
             ("cluster-state", CLUSTER_STATE, vec!["root"]),
             ("forget-cluster", FORGET_CLUSTER, vec!["root"]),
             ("keep-cluster-state", KEEP_CLUSTER_STATE, vec!["root", "restart"]),
@@ -167,7 +177,7 @@ mod tests {
             ] {
                 let values = context! {
                     files => [context! { path => HOSTILE, mode => HOSTILE, text => HOSTILE }],
-                    superfluous => [HOSTILE],
+                    superfluous => [HOSTILE], new_key => docker,
                     sockets => ["docker.socket", HOSTILE],
                     user => HOSTILE, restart => HOSTILE, reload => HOSTILE, pause => HOSTILE, port => HOSTILE,
                     source => branch, version => HOSTILE, attempt => HOSTILE,

@@ -321,7 +321,7 @@ fn of_bootstrap(error: &BootstrapError) -> u8 {
         | BootstrapError::DaemonJson { .. }
         | BootstrapError::Step { .. }
         | BootstrapError::FirstContainer { .. } => 28,
-        BootstrapError::ApiOpen { .. } | BootstrapError::Certificates { .. } => 29,
+        BootstrapError::ApiOpen { .. } | BootstrapError::Trust { .. } => 29,
         BootstrapError::Engine { source, .. } => of_engine(source),
         BootstrapError::OtherName { .. } | BootstrapError::NameTaken { .. } => 12,
         BootstrapError::Cluster { .. } | BootstrapError::MustRejoin { .. } => 37,

@@ -6,6 +6,8 @@ use std::os::unix::process::CommandExt;
 
 use clap::{Args, Subcommand};
 
+pub(super) use change::shown;
+
 use super::error::CliError;
 use super::format::TableFormat;
 use super::project;
@@ -37,6 +39,8 @@ enum HostsCommand {
     /// Log in to a host over SSH, or run a command there
     #[command(after_help = SSH_EXAMPLES)]
     Ssh(SshArguments),
+    /// Enrol this machine as an operator of the pool, or approve another one
+    Trust(super::pki::TrustArguments),
     /// Move replicas away from hosts and keep new ones off
     Drain(change::DrainArguments),
     /// Allow replicas on drained hosts again
@@ -75,6 +79,7 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
     let project = project::load(settings, output)?;
     match arguments.command {
         HostsCommand::Up(arguments) => change::up(arguments, &project, settings, output).await,
+        HostsCommand::Trust(arguments) => super::pki::trust(arguments, &project, settings, output).await,
         HostsCommand::Drain(arguments) => change::drain(arguments, &project, settings, output).await,
         HostsCommand::Activate(arguments) => change::activate(arguments, &project, settings, output).await,
         HostsCommand::Label(arguments) => change::label(arguments, &project, settings, output).await,

@@ -25,6 +25,7 @@ mod log;
 mod logs;
 mod man;
 pub mod panic;
+mod pki;
 mod plan;
 mod project;
 mod ps;
@@ -87,6 +88,7 @@ enum Command {
     Cancel(cancel::CancelArguments),
     Resume(resume::ResumeArguments),
     Hosts(hosts::HostsArguments),
+    Pki(pki::PkiArguments),
     Volumes(volumes::VolumesArguments),
     History(history::HistoryArguments),
     Diff(diff::DiffArguments),
@@ -141,6 +143,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Cancel(arguments) => cancel::cancel(arguments, settings, output).await,
         Command::Resume(arguments) => resume::resume(arguments, settings, output).await,
         Command::Hosts(arguments) => hosts::hosts(arguments, settings, output).await,
+        Command::Pki(arguments) => pki::pki(arguments, settings, output).await,
         Command::Volumes(arguments) => volumes::volumes(arguments, settings, output).await,
         Command::History(arguments) => history::history(arguments, settings, output).await,
         Command::Diff(arguments) => diff::diff(arguments, settings, output).await,

@@ -12,6 +12,7 @@ use etcetera::BaseStrategy;
 use tokio_util::sync::CancellationToken;
 
 use super::global::GlobalArguments;
+use crate::bootstrap::pki::CaAccess;
 use crate::deploy::Operator;
 use crate::deploy::event::{Event, Events};
 use crate::hosts::UnknownHostKeys;
@@ -92,12 +93,13 @@ pub struct Settings {
     context: ContextInputs,
     unknown_host_keys: UnknownHostKeys,
     adopt: bool,
+    ca_access: CaAccess,
     ssh_timeout: Duration,
 }
 
 impl Settings {
     /// Resolves the arguments and the environment. Arguments take precedence.
-    pub fn resolve(arguments: &GlobalArguments, environment: Environment) -> Self {
+    pub fn resolve(arguments: &GlobalArguments, mut environment: Environment) -> Self {
         // An environment file cannot set this variable, because the variable selects the
         // environment files.
         let env_files = if arguments.env_files.is_empty() {
@@ -141,6 +143,8 @@ impl Settings {
             context: docker_context(&environment, &home),
             unknown_host_keys: unknown,
             adopt: arguments.adopt,
+            // Compose files must not be able to read the passphrase.
+            ca_access: CaAccess::new(environment.variables.remove("HOIST_CA_PASSPHRASE")),
             ssh_timeout: Duration::from_secs(arguments.ssh_timeout),
             environment,
         }
@@ -187,6 +191,7 @@ impl Settings {
             credentials: Arc::new(self.logins(events.clone())),
             unknown_host_keys: self.unknown_host_keys,
             adopt: self.adopt,
+            ca_access: self.ca_access.clone(),
             clouds: CloudInputs {
                 variables: self.environment.variables.clone(),
                 directory: self.environment.directory.clone(),

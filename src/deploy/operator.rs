@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::event::{Event, Events, HostProgress};
+use crate::bootstrap::pki::{CaAccess, CertificateStore};
 use crate::hosts::UnknownHostKeys;
 use crate::hosts::openstack::CloudInputs;
 use crate::plan::digest;
@@ -33,6 +34,7 @@ pub struct Operator {
     pub unknown_host_keys: UnknownHostKeys,
     /// Take over hosts, a CA or a cluster that this machine does not know as the pool's.
     pub adopt: bool,
+    pub ca_access: CaAccess,
     /// Cloud settings of this machine. Their files are read only when needed.
     pub clouds: CloudInputs,
     /// The command changes nothing. It reports hosts that do not answer instead of waiting for
@@ -70,6 +72,12 @@ impl Operator {
             Err(_) => String::new(),
         };
         format!("{project}-{}", &digest::of(&engine)[..12])
+    }
+
+    /// Returns this machine's certificate store for a pool.
+    pub(super) fn certificate_store(&self, pool: &str) -> CertificateStore {
+        let name = format!("{}@{}", self.user, self.machine);
+        CertificateStore::new(&self.state, pool, &name, self.ca_access.clone())
     }
 
     /// Reports the progress of a host.

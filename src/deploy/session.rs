@@ -73,7 +73,7 @@ impl<'a> DeploymentSession<'a> {
         builder: Option<&'a Engine>,
         contents: Contents,
     ) -> Result<Self, DeployError> {
-        // The key comes from the pool's CA. A new pool has its CA only at this point.
+        // A new pool has its key only at this point.
         let contents = Arc::new(contents.with_digests(&digest_key::of_project(project, operator)?));
         Ok(DeploymentSession {
             project,

@@ -10,6 +10,7 @@ mod live;
 pub mod logs;
 pub mod measure;
 pub mod output;
+pub mod pki;
 mod plain;
 pub mod plan;
 pub mod plural;

@@ -3,6 +3,7 @@
 
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
+mod identities;
 
 use hoist_test_support::{Project, docker};
 

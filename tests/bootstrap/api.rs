@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use hoist::bootstrap::{Api, BootstrapError, BootstrapProgress, CertificateStore, JoinOptions, bootstrap, join};
+use hoist::bootstrap::{Api, BootstrapError, BootstrapProgress, JoinOptions, bootstrap, join};
 use hoist_engine::{Endpoint, Engine};
 use hoist_test_support::{inside, try_inside};
 
@@ -29,7 +29,7 @@ async fn api_rejects_clients_without_pool_certificate() {
 
     // The certificates of another pool come from another CA.
     let other_pool = TestPool::new("elsewhere");
-    let foreign = other_pool.client_identity().await;
+    let foreign = other_pool.client_identity();
     let rejected = [
         (
             "plaintext",
@@ -54,26 +54,7 @@ async fn api_rejects_clients_without_pool_certificate() {
     assert!(Engine::new("x", &wrong_ca).unwrap().ping().await.is_err());
     ready.engine.ping().await.unwrap();
 
-    let secret = std::fs::read_to_string(pool.state().join("pools").join(&pool.name).join("ca-key.pem")).unwrap();
-    assert_eq!(
-        inside(&hosts[0].id, "cat /etc/hoist/pki/ca-key.pem"),
-        secret.trim_end_matches('\n')
-    );
-    let modes = inside(&hosts[0].id, "stat -c '%a %U' /etc/hoist/pki /etc/hoist/pki/*");
-    assert_eq!(modes, "700 root\n600 root\n600 root\n600 root\n600 root");
-    assert!(try_inside(&hosts[0].id, "su debian -c 'cat /etc/hoist/pki/ca-key.pem'").code != Some(0));
-
-    // A machine without the pool's certificates fetches the existing CA from the host.
-    let laptop = tempfile::tempdir().unwrap();
-    let certificate_store = CertificateStore::new(laptop.path(), &pool.name, ["lab-1"]);
-    let seen = bootstrap(&hosts[0], &settings, &certificate_store, pool.runtime(), &|_| ())
-        .await
-        .unwrap();
-    assert!(!seen.changed);
-    assert_eq!(
-        std::fs::read_to_string(certificate_store.folder().join("ca-key.pem")).unwrap(),
-        secret
-    );
+    assert_eq!(inside(&hosts[0].id, "find /etc/hoist -perm /077 -o ! -user root"), "");
 
     // The server certificate lacks the new host name, so Hoist creates a new one. The API still
     // answers afterwards.
@@ -182,7 +163,7 @@ async fn insecure_api_prints_notice_and_can_be_closed() {
     open.api = Api::InsecureTcp;
     open.port = 2375;
     let notices = Mutex::new(Vec::new());
-    let certificate_store = pool.certificate_store(&hosts);
+    let certificate_store = pool.certificate_store();
     let progress = |progress: BootstrapProgress| {
         if let BootstrapProgress::Notice(notice) = progress {
             notices.lock().unwrap().push(notice);

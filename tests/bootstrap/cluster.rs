@@ -78,7 +78,7 @@ async fn three_bare_hosts_join_one_cluster() {
 
     // With the pool's certificates on this machine, Hoist connects to the engine without logging in
     // to the host.
-    let (engine, _) = reach(&hosts[0], &settings, &pool.certificate_store(&hosts), pool.runtime())
+    let (engine, _) = reach(&hosts[0], &settings, &pool.certificate_store(), pool.runtime())
         .await
         .unwrap()
         .unwrap();

@@ -36,7 +36,7 @@ async fn interrupted_bootstrap_is_completed_by_next_run() {
         let ready = pool.bootstrap(&hosts[host], &settings).await.unwrap();
         ready.engine.ping().await.unwrap();
         assert_eq!(inside(&hosts[host].id, "dpkg --audit"), "");
-        assert!(try_inside(&hosts[host].id, "test -e /etc/hoist/pending").code != Some(0));
+        assert!(try_inside(&hosts[host].id, "test -e /etc/hoist/unfinished").code != Some(0));
         assert!(!pool.bootstrap(&hosts[host], &settings).await.unwrap().changed);
     };
     tokio::join!(interrupt(0), interrupt(1));
@@ -44,7 +44,7 @@ async fn interrupted_bootstrap_is_completed_by_next_run() {
     // Simulate a host that went down while Hoist configured its engine.
     inside(
         &hosts[0].id,
-        "touch /etc/hoist/pending; systemctl stop docker.socket docker-tcp.socket docker.service",
+        "touch /etc/hoist/unfinished; systemctl stop docker.socket docker-tcp.socket docker.service",
     );
     assert!(pool.bootstrap(&hosts[0], &settings).await.unwrap().changed);
     // If one file of a key pair is missing, Hoist replaces both.
@@ -159,7 +159,7 @@ async fn unreachable_host_fails_after_ssh_timeout() {
     settings.ssh_timeout = Duration::from_secs(4);
     let reasons = Mutex::new(Vec::new());
     let began = Instant::now();
-    let certificate_store = pool.certificate_store(&hosts);
+    let certificate_store = pool.certificate_store();
     let progress = |progress: BootstrapProgress| {
         if let BootstrapProgress::WaitingForSsh { reason: Some(reason) } = progress {
             reasons.lock().unwrap().push(reason);

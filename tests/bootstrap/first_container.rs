@@ -18,7 +18,7 @@ async fn bootstrap_with_events(
     settings: &Settings,
 ) -> (Result<ReadyHost, BootstrapError>, Vec<BootstrapProgress>) {
     let events = Mutex::new(Vec::new());
-    let certificate_store = pool.certificate_store(std::slice::from_ref(host));
+    let certificate_store = pool.certificate_store();
     let progress = |progress| events.lock().unwrap().push(progress);
     let ended = bootstrap(host, settings, &certificate_store, pool.runtime(), &progress).await;
     (ended, events.into_inner().unwrap())

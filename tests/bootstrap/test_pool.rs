@@ -50,33 +50,26 @@ impl TestPool {
             port: 2376,
             daemon: serde_json::Map::new(),
             ssh_timeout: Duration::from_secs(60),
+            adopt: false,
         }
     }
 
     /// Returns a new certificate store for the same state directory, as a further run creates it.
-    pub fn certificate_store(&self, hosts: &[Host]) -> CertificateStore {
-        CertificateStore::new(
-            self.state.path(),
-            &self.name,
-            hosts.iter().map(|host| host.name.clone()),
-        )
+    pub fn certificate_store(&self) -> CertificateStore {
+        CertificateStore::new(self.state.path(), &self.name, "ann", Default::default())
     }
 
     pub async fn bootstrap(&self, host: &Host, settings: &Settings) -> Result<ReadyHost, BootstrapError> {
-        let certificate_store = self.certificate_store(std::slice::from_ref(host));
+        let certificate_store = self.certificate_store();
         bootstrap(host, settings, &certificate_store, self.runtime(), &|_| ()).await
     }
 
     pub async fn bootstrap_all(&self, hosts: &[Host], settings: &Settings) -> Vec<ReadyHost> {
-        let certificate_store = self.certificate_store(hosts);
+        let certificate_store = self.certificate_store();
         let all = hosts
             .iter()
             .map(|host| bootstrap(host, settings, &certificate_store, self.runtime(), &|_| ()));
         join_all(all).await.into_iter().map(Result::unwrap).collect()
-    }
-
-    pub fn state(&self) -> &Path {
-        self.state.path()
     }
 
     pub fn runtime(&self) -> &Path {
@@ -93,8 +86,12 @@ impl TestPool {
     }
 
     /// Returns a client certificate from the pool's CA. Creates the CA if it does not exist.
-    pub async fn client_identity(&self) -> Arc<ClientIdentity> {
-        self.certificate_store(&[]).found().await.unwrap()
+    pub fn client_identity(&self) -> Arc<ClientIdentity> {
+        self.certificate_store()
+            .trust_or_create()
+            .unwrap()
+            .current_identity()
+            .unwrap()
     }
 }
 

@@ -1,6 +1,8 @@
 //! Tests changes that restart engines, under load. Requests may fail only at the host that is being
 //! updated, and only after Hoist has announced it.
 
+mod rotation;
+
 use std::time::{Duration, Instant};
 
 use hoist_test_support::{LocalHost, Project, Running, docker, engine_start, inside, run, wait_for};
@@ -151,7 +153,7 @@ fn certificates_are_renewed_and_hosts_reboot_under_load() {
     let project = deployed("reboot");
     let all = project.hosts();
     for host in &all {
-        shorten_certificate(host);
+        shorten_certificate(&project, host);
     }
     remove_bootstrap_digests(&all[0]);
     update_periods(&project, &["up"]);
@@ -196,14 +198,15 @@ fn hosts_are_replaced_under_load() {
 }
 
 /// Gives the engine a certificate from the pool's CA that expires in 100 days.
-fn shorten_certificate(host: &LocalHost) {
+fn shorten_certificate(project: &Project, host: &LocalHost) {
     let sign = "
 set -e
 cd /etc/hoist/pki
 request=$(openssl x509 -in server.pem -x509toreq -key server-key.pem -copy_extensions copy)
-echo \"$request\" | openssl x509 -req -copy_extensions copy -CA ca.pem -CAkey ca-key.pem -set_serial 7 -days 100 >server.pem
+echo \"$request\" | openssl x509 -req -copy_extensions copy -CA ca.pem -CAkey /tmp/ca-key.pem -set_serial 7 -days 100 >server.pem
 ";
-    inside(&host.id, sign);
+    let key = std::fs::read_to_string(project.keys().join("ca-key.pem")).unwrap();
+    inside(&host.id, &format!("echo '{key}' >/tmp/ca-key.pem{sign}"));
 }
 
 /// Removes the bootstrap digests from the nodes, so that `up` checks the hosts again.

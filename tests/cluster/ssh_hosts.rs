@@ -131,7 +131,8 @@ fn machines_keep_their_names(project: &mut Project, machines: &[Host]) {
     let swapped = compose(&swapped, "tls");
     project.compose(&swapped);
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
-    project.forget_state("second");
+    project.enrol("second");
+    std::fs::remove_file(project.keys().join("machines.json")).unwrap();
     let messages = project.stderr_of(0, &["up"]);
     assert!(messages.contains("nothing to change"), "{messages}");
     assert_eq!(
@@ -143,6 +144,7 @@ fn machines_keep_their_names(project: &mut Project, machines: &[Host]) {
     project
         .run(&["up"])
         .fails(12, &["is host `site-2` of the cluster", "`site-7`"]);
+    project.forget_state("state");
 }
 
 /// Moves the second machine to another address.

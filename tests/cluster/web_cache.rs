@@ -185,9 +185,8 @@ fn engines_reject_clients_without_certificate(project: &Project) {
 /// Returns the certificate and key of a client of another pool.
 fn foreign_identity() -> (String, String) {
     let state = tempfile::tempdir().unwrap();
-    let certificate_store = CertificateStore::new(state.path(), "foreign", Vec::<String>::new());
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    let identity = runtime.block_on(certificate_store.found()).unwrap();
+    let certificate_store = CertificateStore::new(state.path(), "foreign", "ann", Default::default());
+    let identity = certificate_store.trust_or_create().unwrap().current_identity().unwrap();
     (identity.certificate.clone(), identity.key.clone())
 }
 

@@ -70,7 +70,7 @@ async fn ssh_host_faults_are_reported_and_fixed_by_next_up() {
     let unauthorized_key = state.path().join("unauthorized");
     write_ssh_key(&unauthorized_key);
     let wrong_key = unauthorized_key.display().to_string();
-    let mut project = operator("machines");
+    let project = operator("machines");
     let address = |host: usize| hosts[host].login.address.as_str();
 
     // Hoist rejects an unknown host key and changes nothing on the host.
@@ -154,9 +154,13 @@ async fn ssh_host_faults_are_reported_and_fixed_by_next_up() {
         "Ready\nReady"
     );
 
-    // For another user, `known_hosts` has a different key of the host. This can be a sign of an
+    // `known_hosts` has a different key of the host. This can be a sign of an
     // attack.
-    project.forget_state("second");
+    let examine_again = || {
+        let each = "docker node ls --quiet | xargs -n 1 docker node update --label-rm dev.hoist.bootstrap";
+        inside(&hosts[1].id, each);
+    };
+    examine_again();
     let other = std::fs::read_to_string(unauthorized_key.with_extension("pub")).unwrap();
     project.write(
         "known_hosts",
@@ -176,7 +180,7 @@ async fn ssh_host_faults_are_reported_and_fixed_by_next_up() {
     };
     let started = engine_start(&hosts[0].id);
     block("I");
-    project.forget_state("third");
+    examine_again();
     let expected = format!(
         "error: host `metal-1`: the Docker API at {}:2376 does not answer: ",
         address(0)

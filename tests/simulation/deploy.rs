@@ -180,6 +180,7 @@ fn operator() -> Operator {
         })),
         unknown_host_keys: UnknownHostKeys::Refuse,
         adopt: false,
+        ca_access: Default::default(),
         clouds: CloudInputs {
             variables: BTreeMap::new(),
             directory: nowhere,

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// No engine responds at the endpoint.
-    #[error("no Docker Engine answers at {endpoint} ({engine})")]
+    #[error("{} {endpoint} ({engine})", if is_tls_refusal(source.as_ref()) { "TLS fails with" } else { "no Docker Engine answers at" })]
     Unreachable {
         /// Hoist's name for the engine's host.
         engine: String,
@@ -83,6 +83,10 @@ pub enum EngineError {
         #[source]
         source: std::io::Error,
     },
+}
+
+fn is_tls_refusal(cause: &dyn std::error::Error) -> bool {
+    crate::tls::refusal("", &cause_chain(cause)).is_some()
 }
 
 /// Treats a resource that no longer exists as removed.

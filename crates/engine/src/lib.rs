@@ -20,6 +20,7 @@ pub use bollard::models;
 pub use client_config::{context, credentials, logins};
 pub use copy::{transfer, volume_copy};
 pub use state::{labels, observation, observe, quorum};
+pub use transport::tls;
 
 pub use api::image_name::ImageName;
 pub use cluster::SwarmState;

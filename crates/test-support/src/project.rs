@@ -107,9 +107,25 @@ impl Project {
         self.state.join("hoist/pools").join(&self.name)
     }
 
-    /// Switches to an empty state folder, like another user or another machine has.
+    /// Switches to the state folder of another operator, which is empty at first. The first operator
+    /// has the name `state`.
     pub fn forget_state(&mut self, name: &str) {
         self.state = self.user.path().join(name);
+    }
+
+    /// Switches to the state folder of a new operator, whose request the current one approves.
+    #[track_caller]
+    pub fn enrol(&mut self, name: &str) {
+        let holder = self.state.display().to_string();
+        self.forget_state(name);
+        let printed = self.hoist(&["hosts", "trust", "--name", name]);
+        let approve = [
+            "hosts",
+            "trust",
+            "--approve",
+            printed.split_whitespace().last().unwrap(),
+        ];
+        self.run_with(&[("XDG_STATE_HOME", &holder)], &approve).succeeds();
     }
 
     /// Sets an environment variable for all further commands.

@@ -7,16 +7,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use futures_util::TryFutureExt;
+use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
-use crate::bootstrap::pki::x509::provider;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{ClientIdentity, Endpoint};
+use hoist_engine::{ClientIdentity, Endpoint, tls};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of an answer in bytes. A usual answer to `GET /version` has about 1 kB.
@@ -93,29 +91,15 @@ fn version_of(answer: Answer) -> Result<String, VerifyError> {
 
 async fn over_tls(address: &str, port: u16, identity: &ClientIdentity) -> Result<Answer, VerifyError> {
     let wrong_engine = |error: &dyn std::error::Error| VerifyError::WrongEngine(cause_chain(error));
-    let mut roots = RootCertStore::empty();
-    let authority =
-        CertificateDer::from_pem_slice(identity.authority.as_bytes()).map_err(|error| wrong_engine(&error))?;
-    roots.add(authority).map_err(|error| wrong_engine(&error))?;
-    let config = ClientConfig::builder_with_provider(provider())
-        .with_safe_default_protocol_versions()
-        .map_err(|error| wrong_engine(&error))?
-        .with_root_certificates(roots);
-    let config = if identity.certificate.is_empty() {
-        config.with_no_client_auth()
-    } else {
-        let certificate = CertificateDer::from_pem_slice(identity.certificate.as_bytes());
-        let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes());
-        config
-            .with_client_auth_cert(
-                vec![certificate.map_err(|error| wrong_engine(&error))?],
-                key.map_err(|error| wrong_engine(&error))?,
-            )
-            .map_err(|error| wrong_engine(&error))?
-    };
+    let config = tls::client_config(identity).map_err(VerifyError::WrongEngine)?;
     let name = ServerName::try_from(address.to_string()).map_err(|error| wrong_engine(&error))?;
     let stream = connect(address, port).await?;
-    let secured = within(TlsConnector::from(Arc::new(config)).connect(name, stream)).await;
+    let secured = within(
+        TlsConnector::from(Arc::new(config))
+            .connect(name, stream)
+            .map_err(tls::explain),
+    )
+    .await;
     ask(secured.map_err(VerifyError::WrongEngine)?).await
 }
 

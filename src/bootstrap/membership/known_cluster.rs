@@ -14,6 +14,11 @@ pub fn had_cluster(folder: &Path) -> bool {
     folder.join(FILE).exists()
 }
 
+/// Returns the cluster's id, if this machine knows it.
+pub fn cluster_id(folder: &Path) -> Option<String> {
+    fs::read_to_string(folder.join(FILE)).ok().filter(|id| !id.is_empty())
+}
+
 /// Stores the cluster's id, or an empty text if the id is unknown.
 ///
 /// # Errors

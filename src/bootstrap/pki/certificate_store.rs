@@ -1,79 +1,125 @@
-//! Stores the certificates of a pool on this machine, and fetches or creates the pool's CA.
+//! Stores the keys and certificates of a pool on this machine. `docs/operators.md` lists the files.
 //!
-//! The folder contains `ca.pem`, `cert.pem` and `key.pem`, as `DOCKER_CERT_PATH` expects, and also
-//! `ca-key.pem`.
-//!
-//! A pool must have only one CA. Runs on the same machine share a file lock. On a machine without
-//! the CA, Hoist first asks the hosts for it. It creates a new CA only when every host has answered
-//! that it has none, or did not answer in time.
-//!
-//! If an unreachable host later returns with another CA, Hoist replaces that CA. This is safe
-//! because SSH is the root of trust.
+//! Runs on the same machine share a file lock. `trust.json` is written after the keys that it names.
+//! `ca.pem` and `cert.pem` follow from it, for `DOCKER_CERT_PATH`.
 
-use std::collections::BTreeSet;
+mod changes;
+
 use std::fs;
-use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::sync::{Mutex, watch};
+use rcgen::KeyPair;
+use sha2::{Digest, Sha256};
 
-use super::x509::Authority;
-use crate::bootstrap::BootstrapError;
-use crate::bootstrap::known_cluster;
+use super::ca_key::{self, StoredKey};
+use super::record::SignedRecord;
+use super::x509::{Authority, Certificate, PublicKey, now};
+use super::{CaAccess, Enrolment, Protection, Record, TrustError, client_certificate};
+use crate::private_file;
 use hoist_engine::ClientIdentity;
 
-/// How long Hoist waits for unreachable hosts before it creates a new CA.
-const HOLDERS_TIMEOUT: Duration = Duration::from_secs(20);
-const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
+const RECORD: &str = "trust.json";
+const POOL_KEY: &str = "pool-key";
+const CAS: &str = "ca.pem";
+const CERTIFICATE: &str = "cert.pem";
+const KEY: &str = "key.pem";
 
 /// The certificate store of one pool on this machine. All hosts of a run share it by reference.
 #[derive(Debug)]
 pub struct CertificateStore {
     pool: String,
     folder: PathBuf,
-    keys: Mutex<Option<Arc<Keys>>>,
-    holders: watch::Sender<CaHolders>,
-    holders_timeout: Duration,
+    /// The name for a new enrolment.
+    operator: String,
+    access: CaAccess,
+    loaded: Mutex<Option<Arc<Trust>>>,
 }
 
+/// What this machine knows about a pool, and its identity there.
 #[derive(Debug)]
-struct CaHolders {
-    /// Hosts that have not yet reported whether they have a CA.
-    unasked: BTreeSet<String>,
-    /// A host that has a CA.
-    found_on: Option<String>,
-    settled: bool,
+pub struct Trust {
+    pub(super) signed: SignedRecord,
+    /// The public key of this machine.
+    pub key: PublicKey,
+    /// The valid certificates of this machine, at most one for each CA in use. Newest CA first.
+    pub certificates: Vec<Certificate>,
+    /// How this machine stores the key of the current CA; `None` if it does not have the key.
+    pub ca_key: Option<Protection>,
+    /// `None` without a valid certificate.
+    pub identity: Option<Arc<ClientIdentity>>,
 }
 
-/// The CA, and the client certificate that the operator presents to engines.
-#[derive(Debug)]
-pub(in crate::bootstrap) struct Keys {
-    pub authority: Authority,
-    pub client: Arc<ClientIdentity>,
+impl Trust {
+    pub fn record(&self) -> &Record {
+        &self.signed.record
+    }
+
+    /// Returns this machine's entry among the operators.
+    pub fn enrolment(&self) -> Option<&Enrolment> {
+        self.record().operators.iter().find(|operator| operator.key == self.key)
+    }
+
+    /// Returns whether this machine needs a new certificate, now or within some days.
+    pub fn certificate_is_due(&self) -> bool {
+        client_certificate::is_due(self.record(), &self.certificates, now())
+    }
+
+    /// Returns whether this machine should sign further certificates for the operators.
+    pub fn must_sign_ahead(&self) -> bool {
+        self.ca_key.is_some() && self.record().signed_until < now() + client_certificate::SIGNED_AHEAD / 2
+    }
+
+    /// Returns an identity that trusts only the current CA.
+    ///
+    /// # Errors
+    ///
+    /// Engines with that CA would refuse this machine.
+    pub fn current_identity(&self) -> Result<Arc<ClientIdentity>, TrustError> {
+        let Record { ca, revoked, .. } = self.record();
+        let generation = ca.number;
+        if ca.certificate.expires < now() {
+            let expired = ca.certificate.expires;
+            return Err(TrustError::CaExpired { expired });
+        }
+        if let Some(operator) = revoked.iter().find(|operator| operator.key == self.key) {
+            let name = operator.name.clone();
+            return Err(TrustError::Revoked { name, generation });
+        }
+        self.enrolment().ok_or(TrustError::NotApproved { generation })?;
+        let current = self
+            .certificates
+            .first()
+            .filter(|one| one.is_signed_by(&ca.certificate));
+        let (current, identity) = current.zip(self.identity.as_ref()).ok_or(TrustError::NotRenewed)?;
+        Ok(Arc::new(ClientIdentity {
+            authority: ca.certificate.pem.clone(),
+            certificate: current.pem.clone(),
+            key: identity.key.clone(),
+        }))
+    }
+}
+
+/// Returns the random key that the operators of a pool share; `None` if this machine does not know
+/// the pool.
+///
+/// # Errors
+///
+/// The file is missing, unreadable or damaged.
+pub fn pool_key(state_directory: &Path, pool: &str) -> Result<Option<Vec<u8>>, TrustError> {
+    CertificateStore::new(state_directory, pool, "", CaAccess::default()).pool_key()
 }
 
 impl CertificateStore {
-    /// Creates the store. `hosts` are the names of all hosts that this run bootstraps or connects
-    /// to.
-    pub fn new<N: Into<String>>(
-        state_directory: &Path,
-        pool: &str,
-        hosts: impl IntoIterator<Item = N>,
-    ) -> CertificateStore {
-        let holders = CaHolders {
-            unasked: hosts.into_iter().map(Into::into).collect(),
-            found_on: None,
-            settled: false,
-        };
+    /// Creates the store without reading it. `operator` is the name for a new enrolment.
+    pub fn new(state_directory: &Path, pool: &str, operator: &str, access: CaAccess) -> CertificateStore {
         CertificateStore {
-            pool: pool.to_string(),
+            pool: pool.to_owned(),
             folder: state_directory.join("pools").join(pool),
-            keys: Mutex::new(None),
-            holders: watch::Sender::new(holders),
-            holders_timeout: HOLDERS_TIMEOUT,
+            operator: Enrolment::valid_name(operator),
+            access,
+            loaded: Mutex::default(),
         }
     }
 
@@ -82,276 +128,162 @@ impl CertificateStore {
         &self.folder
     }
 
-    /// Returns the client certificate; `None` if this machine does not have it yet.
-    pub async fn client_identity(&self) -> Result<Option<Arc<ClientIdentity>>, BootstrapError> {
-        Ok(self.known().await?.map(|keys| Arc::clone(&keys.client)))
+    pub fn pool(&self) -> &str {
+        &self.pool
     }
 
-    /// Returns the client certificate, and creates a new CA if this machine has none. Only for
-    /// pools without hosts.
-    pub async fn found(&self) -> Result<Arc<ClientIdentity>, BootstrapError> {
-        type NoFetch = fn() -> std::future::Ready<Result<(String, String), BootstrapError>>;
-        Ok(Arc::clone(&self.settle(None::<NoFetch>).await?.client))
-    }
-
-    /// Returns the keys; `None` if this machine does not have them.
-    pub(in crate::bootstrap) async fn known(&self) -> Result<Option<Arc<Keys>>, BootstrapError> {
-        let mut keys = self.keys.lock().await;
-        if keys.is_none() && self.folder.join("ca.pem").exists() {
-            let _lock = self.lock().await?;
-            *keys = self.load()?;
+    /// Returns what this machine knows; `None` if it has no trust record.
+    ///
+    /// # Errors
+    ///
+    /// A file is unreadable or damaged. The same holds for all other methods.
+    pub fn trust(&self) -> Result<Option<Arc<Trust>>, TrustError> {
+        let loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if loaded.is_some() || !self.folder.join(RECORD).exists() {
+            return Ok(loaded);
         }
-        Ok(keys.clone())
+        let _lock = self.lock()?;
+        self.load(Vec::new()).map(Some)
     }
 
-    /// Returns the keys, and fetches or creates them if they are missing. `fetch` reads the CA's
-    /// certificate and key from this host; `None` if the host has no CA.
-    pub(in crate::bootstrap) async fn keys<F>(&self, host: &str, fetch: Option<F>) -> Result<Arc<Keys>, BootstrapError>
-    where
-        F: AsyncFnOnce() -> Result<(String, String), BootstrapError>,
-    {
-        if let Some(keys) = self.known().await? {
-            return Ok(keys);
+    /// Returns the CA if a former version of Hoist wrote this folder.
+    pub fn unmigrated_ca(&self) -> Result<Option<Certificate>, TrustError> {
+        let text = self.read(CAS)?.filter(|_| !self.folder.join(RECORD).exists());
+        Ok(text.as_deref().and_then(Certificate::first))
+    }
+
+    /// Returns the identity for the pool's engines; `None` without a valid certificate.
+    pub fn client_identity(&self) -> Result<Option<Arc<ClientIdentity>>, TrustError> {
+        if let Some(trust) = self.trust()? {
+            return Ok(trust.identity.clone());
         }
-        match fetch {
-            Some(fetch) => {
-                self.holders
-                    .send_modify(|holders| holders.found_on = Some(host.to_string()));
-                self.settle(Some(fetch)).await
-            }
-            None => {
-                self.has_none(host);
-                let mut holders = self.holders.subscribe();
-                let everybody = holders.wait_for(|holders| holders.settled || holders.unasked.is_empty());
-                // Continue after a timeout too: hosts that did not answer count as hosts without a
-                // CA.
-                let _ = tokio::time::timeout(self.holders_timeout, everybody).await;
-                self.settle(None::<F>).await
-            }
+        Ok(match (self.read(CAS)?, self.read(CERTIFICATE)?, self.read(KEY)?) {
+            (Some(authority), Some(certificate), Some(key)) => Some(Arc::new(ClientIdentity {
+                authority,
+                certificate,
+                key,
+            })),
+            _ => None,
+        })
+    }
+
+    pub(super) fn pool_key(&self) -> Result<Option<Vec<u8>>, TrustError> {
+        if self.unmigrated_ca()?.is_some() {
+            // The former version derived the key in this way. With another one, the migration would
+            // restart all services that have configs or secrets.
+            let derive = |key| Sha256::digest(format!("hoist content digests\n{key}")).to_vec();
+            return Ok(self.read(ca_key::PLAIN)?.map(derive));
         }
-    }
-
-    /// Records that the host has no CA or cannot be asked, so that other hosts do not wait for it.
-    pub fn has_none(&self, host: &str) {
-        self.holders.send_modify(|holders| {
-            holders.unasked.remove(host);
-        });
-    }
-
-    async fn settle<F>(&self, fetch: Option<F>) -> Result<Arc<Keys>, BootstrapError>
-    where
-        F: AsyncFnOnce() -> Result<(String, String), BootstrapError>,
-    {
-        let mut keys = self.keys.lock().await;
-        if let Some(keys) = &*keys {
-            return Ok(Arc::clone(keys));
-        }
-        let _lock = self.lock().await?;
-        let settled = match (self.load()?, fetch) {
-            (Some(loaded), _) => loaded,
-            (None, Some(fetch)) => {
-                let (certificate, key) = fetch().await?;
-                let authority = Authority::read(&certificate, &key)
-                    .map_err(|reason| self.failed(format!("the CA on the hosts is unusable: {reason}")))?;
-                // A host has a CA, so the pool existed before and has a cluster.
-                known_cluster::remember_cluster(&self.folder, "")
-                    .map_err(|error| self.failed(format!("cannot write to {}: {error}", self.folder.display())))?;
-                self.keep(authority)?
-            }
-            (None, None) => {
-                if let Some(host) = &self.holders.borrow().found_on {
-                    return Err(self.failed(format!("the existing CA could not be fetched from host `{host}`")));
-                }
-                let authority = Authority::make(&self.pool).map_err(|error| self.failed(error.to_string()))?;
-                self.keep(authority)?
-            }
-        };
-        *keys = Some(Arc::clone(&settled));
-        self.holders.send_modify(|holders| holders.settled = true);
-        Ok(settled)
-    }
-
-    /// Reads the folder, and renews the client certificate if it expires soon.
-    fn load(&self) -> Result<Option<Arc<Keys>>, BootstrapError> {
-        let (certificate, key) = (self.folder.join("ca.pem"), self.folder.join("ca-key.pem"));
-        // The certificate is written last. If it is missing, an interrupted run left an incomplete
-        // CA.
-        if !certificate.exists() {
+        if !self.folder.join(RECORD).exists() {
             return Ok(None);
         }
-        let read = |path: &Path| {
-            fs::read_to_string(path).map_err(|error| self.failed(format!("cannot read {}: {error}", path.display())))
-        };
-        let authority = Authority::read(&read(&certificate)?, &read(&key)?)
-            .map_err(|reason| self.failed(format!("{} is unusable: {reason}", certificate.display())))?;
-        self.with_client(authority).map(Some)
+        let key = self.read(POOL_KEY)?.and_then(|text| hex::decode(text.trim()).ok());
+        let key = key.filter(|key| key.len() == 32);
+        key.map(Some).ok_or_else(|| self.damaged(POOL_KEY))
     }
 
-    fn keep(&self, authority: Authority) -> Result<Arc<Keys>, BootstrapError> {
-        self.write("ca-key.pem", authority.secret_key())?;
-        self.write("ca.pem", &authority.certificate)?;
-        self.with_client(authority)
+    /// Fails if the pool exists and this machine cannot sign certificates for it.
+    pub fn check_can_sign(&self) -> Result<(), TrustError> {
+        (self.trust()?).map_or(Ok(()), |trust| self.authority(trust.record()).map(drop))
     }
 
-    fn with_client(&self, authority: Authority) -> Result<Arc<Keys>, BootstrapError> {
-        let certificate = fs::read_to_string(self.folder.join("cert.pem"));
-        let key = fs::read_to_string(self.folder.join("key.pem"));
-        let (certificate, key) = match (certificate, key) {
-            (Ok(certificate), Ok(key)) if authority.accepts_client(&certificate) => (certificate, key),
-            _ => {
-                let made = authority
-                    .client_certificate(&format!("operator of pool {}", self.pool))
-                    .map_err(|error| self.failed(error.to_string()))?;
-                // Write the certificate last, because it decides whether the pair is valid.
-                fs::remove_file(self.folder.join("cert.pem")).ok();
-                self.write("key.pem", &made.key)?;
-                self.write("cert.pem", &made.certificate)?;
-                (made.certificate, made.key)
-            }
+    /// Returns the current CA of `record` with its key, which is decrypted if necessary.
+    pub(in crate::bootstrap) fn authority(&self, record: &Record) -> Result<Authority, TrustError> {
+        let (generation, ca) = (record.ca.number, &record.ca.certificate);
+        let stored = StoredKey::find(&self.folder, ca).ok_or(TrustError::NoCaKey { generation })?;
+        self.access.open(&stored, ca)
+    }
+
+    /// Reads the folder and brings `ca.pem` and `cert.pem` up to date. `offered` are further client
+    /// certificates, of any origin. The caller holds the lock.
+    fn load(&self, mut offered: Vec<Certificate>) -> Result<Arc<Trust>, TrustError> {
+        let text = self.read(RECORD)?.ok_or(TrustError::NotEnrolled)?;
+        let signed = SignedRecord::read(&text).ok_or_else(|| self.damaged(RECORD))?;
+        let record = &signed.record;
+        ca_key::commit(&self.folder, &record.ca.certificate)?;
+        let ca_key = StoredKey::find(&self.folder, &record.ca.certificate).map(|stored| stored.protection);
+        let pair = self.key_pair()?;
+        let key = PublicKey::of(&pair);
+        offered.extend(Certificate::all(&self.read(CERTIFICATE)?.unwrap_or_default()));
+        let mut certificates = client_certificate::select(record, &key, &offered, now());
+        if ca_key == Some(Protection::None) && client_certificate::is_due(record, &certificates, now()) {
+            offered.extend(self.sign_own(record, &self.authority(record)?)?);
+            certificates = client_certificate::select(record, &key, &offered, now());
+        }
+        let identity = ClientIdentity {
+            authority: record.cas_in_use().map(|ca| ca.certificate.pem.as_str()).collect(),
+            certificate: certificates.iter().map(|one| one.pem.as_str()).collect(),
+            key: pair.serialize_pem(),
         };
-        let client = Arc::new(ClientIdentity {
-            authority: authority.certificate.clone(),
-            certificate,
+        self.write(CAS, &identity.authority)?;
+        if !certificates.is_empty() {
+            self.write(CERTIFICATE, &identity.certificate)?;
+        }
+        let trust = Arc::new(Trust {
+            identity: (!certificates.is_empty()).then(|| Arc::new(identity)),
+            signed,
             key,
+            certificates,
+            ca_key,
         });
-        Ok(Arc::new(Keys { authority, client }))
+        *self.loaded.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&trust));
+        Ok(trust)
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<(), BootstrapError> {
+    /// Signs a certificate for this machine; `None` if it is no operator.
+    fn sign_own(&self, record: &Record, authority: &Authority) -> Result<Option<Certificate>, TrustError> {
+        let key = PublicKey::of(&self.key_pair()?);
+        let own = record.operators.iter().find(|operator| operator.key == key);
+        own.map(|own| authority.sign_operator(&own.name, &key, now()))
+            .transpose()
+    }
+
+    /// Returns the key of this machine. Creates it if it is missing.
+    fn key_pair(&self) -> Result<KeyPair, TrustError> {
+        match self.read(KEY)? {
+            Some(text) => KeyPair::from_pem(&text).map_err(|_| self.damaged(KEY)),
+            None => self.new_key_pair(),
+        }
+    }
+
+    fn new_key_pair(&self) -> Result<KeyPair, TrustError> {
+        let pair = KeyPair::generate()?;
+        self.write(KEY, &pair.serialize_pem())?;
+        Ok(pair)
+    }
+
+    fn read(&self, name: &str) -> Result<Option<String>, TrustError> {
         let path = self.folder.join(name);
-        let written = || -> std::io::Result<()> {
-            let mut file = tempfile::Builder::new()
-                .permissions(fs::Permissions::from_mode(0o600))
-                .tempfile_in(&self.folder)?;
-            file.write_all(text.as_bytes())?;
-            file.as_file().sync_all()?;
-            file.persist(&path)?;
-            Ok(())
-        };
-        written().map_err(|error| self.failed(format!("cannot write {}: {error}", path.display())))
+        match fs::read_to_string(&path) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(TrustError::of_file("read", &path)),
+        }
     }
 
-    /// Locks the folder until the returned file is dropped.
-    async fn lock(&self) -> Result<fs::File, BootstrapError> {
+    fn write(&self, name: &str, text: &str) -> Result<(), TrustError> {
+        if self.read(name)?.as_deref() == Some(text) {
+            return Ok(());
+        }
+        let path = self.folder.join(name);
+        private_file::write(&path, text).map_err(TrustError::of_file("write", &path))
+    }
+
+    fn damaged(&self, name: &str) -> TrustError {
+        TrustError::unusable(format!("{} is missing or damaged", self.folder.join(name).display()))
+    }
+
+    /// Locks the folder until the returned file is dropped. Nothing waits for a host meanwhile.
+    fn lock(&self) -> Result<fs::File, TrustError> {
         let path = self.folder.join("lock");
-        let opened = || -> std::io::Result<fs::File> {
-            fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
-            fs::OpenOptions::new()
+        let locked = || {
+            private_file::create_folder(&self.folder)?;
+            let file = fs::OpenOptions::new()
                 .create(true)
-                .truncate(false)
-                .write(true)
-                .open(&path)
+                .append(true)
+                .mode(0o600)
+                .open(&path)?;
+            file.lock().map(|()| file)
         };
-        let file = opened().map_err(|error| self.failed(format!("cannot open {}: {error}", path.display())))?;
-        let deadline = tokio::time::Instant::now() + LOCK_TIMEOUT;
-        loop {
-            match file.try_lock() {
-                Ok(()) => return Ok(file),
-                Err(fs::TryLockError::WouldBlock) if tokio::time::Instant::now() < deadline => {
-                    tokio::time::sleep(Duration::from_millis(20)).await;
-                }
-                Err(error) => return Err(self.failed(format!("cannot lock {}: {error}", path.display()))),
-            }
-        }
-    }
-
-    fn failed(&self, reason: String) -> BootstrapError {
-        BootstrapError::Certificates {
-            pool: self.pool.clone(),
-            reason,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    type Fetched = Result<(String, String), BootstrapError>;
-
-    fn no_fetch() -> Option<fn() -> std::future::Ready<Fetched>> {
-        None
-    }
-
-    fn certificate(keys: &Keys) -> &str {
-        &keys.authority.certificate
-    }
-
-    #[tokio::test]
-    async fn concurrent_runs_create_one_ca() {
-        let state = tempfile::tempdir().unwrap();
-        let stores: Vec<CertificateStore> = (0..4)
-            .map(|_| CertificateStore::new(state.path(), "dev", ["a"]))
-            .collect();
-        let all = futures_util::future::join_all(stores.iter().map(|store| store.keys("a", no_fetch()))).await;
-        let all: Vec<_> = all.into_iter().map(Result::unwrap).collect();
-        assert!(all.iter().all(|keys| certificate(keys) == certificate(&all[0])));
-        assert!(
-            all.iter()
-                .all(|keys| keys.client.certificate == all[0].client.certificate)
-        );
-    }
-
-    #[tokio::test]
-    async fn certificate_files_are_accessible_only_to_their_owner() {
-        let state = tempfile::tempdir().unwrap();
-        let store = CertificateStore::new(state.path(), "dev", ["a"]);
-        store.keys("a", no_fetch()).await.unwrap();
-        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        assert_eq!(mode(store.folder()), 0o700);
-        for file in ["ca.pem", "ca-key.pem", "cert.pem", "key.pem"] {
-            assert_eq!(mode(&store.folder().join(file)), 0o600, "{file}");
-        }
-    }
-
-    #[tokio::test]
-    async fn existing_ca_is_fetched_from_a_host() {
-        let state = tempfile::tempdir().unwrap();
-        let existing = Authority::make("dev").unwrap();
-        let store = CertificateStore::new(state.path(), "dev", ["bare", "old"]);
-        let fetch = async || Ok((existing.certificate.clone(), existing.secret_key().to_string()));
-        let slow = async {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-            store.keys("old", Some(fetch)).await
-        };
-        let (bare, old) = tokio::join!(store.keys("bare", no_fetch()), slow);
-        assert_eq!(certificate(&bare.unwrap()), existing.certificate);
-        assert_eq!(certificate(&old.unwrap()), existing.certificate);
-    }
-
-    #[tokio::test]
-    async fn ca_is_created_after_a_timeout_if_a_host_is_silent() {
-        let state = tempfile::tempdir().unwrap();
-        let mut store = CertificateStore::new(state.path(), "dev", ["here", "away"]);
-        store.holders_timeout = Duration::from_millis(100);
-        let started = tokio::time::Instant::now();
-        store.keys("here", no_fetch()).await.unwrap();
-        assert!(started.elapsed() >= store.holders_timeout);
-    }
-
-    #[tokio::test]
-    async fn unreadable_ca_is_not_replaced() {
-        let state = tempfile::tempdir().unwrap();
-        let store = CertificateStore::new(state.path(), "dev", ["a"]);
-        fs::create_dir_all(store.folder()).unwrap();
-        fs::write(store.folder().join("ca.pem"), "nonsense").unwrap();
-        let error = store.keys("a", no_fetch()).await.unwrap_err();
-        assert!(matches!(error, BootstrapError::Certificates { .. }));
-        assert_eq!(fs::read_to_string(store.folder().join("ca.pem")).unwrap(), "nonsense");
-    }
-
-    #[tokio::test]
-    async fn client_certificate_of_another_ca_is_replaced() {
-        let state = tempfile::tempdir().unwrap();
-        let store = CertificateStore::new(state.path(), "dev", ["a"]);
-        let keys = store.keys("a", no_fetch()).await.unwrap();
-        let foreign = Authority::make("dev").unwrap().client_certificate("x").unwrap();
-        fs::write(store.folder().join("cert.pem"), &foreign.certificate).unwrap();
-        let again = CertificateStore::new(state.path(), "dev", ["a"])
-            .known()
-            .await
-            .unwrap()
-            .unwrap();
-        assert!(keys.authority.accepts_client(&again.client.certificate));
+        locked().map_err(TrustError::of_file("lock", &path))
     }
 }

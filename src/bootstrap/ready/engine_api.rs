@@ -7,16 +7,16 @@ use std::time::Duration;
 use minijinja::context;
 use tokio::time::Instant;
 
-use super::{Bootstrap, NODE_DOWN_AFTER, PROVING, STARTING};
+use super::{Bootstrap, PROVING, STARTING};
 use crate::bootstrap::docker::first_container;
 use crate::bootstrap::docker::verify_api::{VerifyError, verify_api};
 use crate::bootstrap::facts::Survey;
-use crate::bootstrap::files::{ApplyMethod, Files};
+use crate::bootstrap::pki::TrustError;
 use crate::bootstrap::ssh::reach::new_engine;
 use crate::bootstrap::ssh::session::Session;
 use crate::bootstrap::templates::CLOSE_API;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, applied_settings};
-use hoist_engine::Endpoint;
+use hoist_engine::{Endpoint, tls};
 
 /// How long a newly opened port may take to answer.
 const PORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,20 +33,19 @@ impl Bootstrap<'_> {
         first_container::verify(&self.host.name, session, survey, &engine, version, self.progress).await
     }
 
-    /// Verifies the API. Returns the engine's version, and whether this required an engine restart.
+    /// Verifies the API and returns the engine's version. A failure restarts nothing, because its cause
+    /// may be on this machine or on the network.
     pub(super) async fn verify_api(
         &self,
         session: &Session,
-        files: &Files,
         endpoint: &Endpoint,
         changed: bool,
-    ) -> Result<(String, bool), BootstrapError> {
+    ) -> Result<String, BootstrapError> {
         (self.progress)(BootstrapProgress::ProvingApi);
         let deadline = Instant::now() + PORT_TIMEOUT;
-        let mut healed = false;
         loop {
             match verify_api(endpoint).await {
-                Ok(version) => return Ok((version, healed)),
+                Ok(version) => return Ok(version),
                 Err(VerifyError::Open) => {
                     session.run_as_root(PROVING, CLOSE_API).await?;
                     return Err(BootstrapError::ApiOpen {
@@ -55,17 +54,15 @@ impl Bootstrap<'_> {
                         port: self.settings.port,
                     });
                 }
-                // All files are correct, but the answer does not match them: the engine still runs
-                // with older files.
-                Err(VerifyError::WrongEngine(_)) if !changed && !healed => {
-                    self.activate(session, files, None, ApplyMethod::Restart, NODE_DOWN_AFTER)
-                        .await?;
-                    healed = true;
-                }
                 Err(VerifyError::Unreachable(_)) if changed && Instant::now() < deadline => {
                     tokio::time::sleep(Duration::from_millis(300)).await;
                 }
-                Err(VerifyError::WrongEngine(reason)) => return Err(self.failed(PROVING, reason, Vec::new())),
+                Err(VerifyError::WrongEngine(reason)) => {
+                    return Err(match tls::refusal(&self.host.name, &reason) {
+                        Some(reason) => self.untrusted(TrustError::Tls { reasons: vec![reason] }),
+                        None => self.failed(PROVING, reason, Vec::new()),
+                    });
+                }
                 Err(VerifyError::Unreachable(reason)) => {
                     return Err(self.unreachable(session, endpoint, reason).await?);
                 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Bootstrap, WRITING};
 use crate::bootstrap::docker::install::{DockerAction, InstallAction, install_action};
 use crate::bootstrap::facts::{Survey, survey};
-use crate::bootstrap::files::{ApplyMethod, Files, Refusal, needed};
-use crate::bootstrap::pki::certificate_store::Keys;
+use crate::bootstrap::files::{ApplyMethod, Files, Refusal, management_address, needed};
+use crate::bootstrap::pki::{Certificate, HostTrust, Trust, TrustError, host_certificate};
 use crate::bootstrap::preflight::{firewall_note, preflight};
 use crate::bootstrap::ssh::options::real_address;
 use crate::bootstrap::ssh::session::Session;
@@ -18,7 +18,10 @@ pub(super) struct Work {
     pub survey: Survey,
     pub action: InstallAction,
     pub files: Files,
-    pub keys: Option<Arc<Keys>>,
+    pub report: HostTrust,
+    pub trust: Arc<Trust>,
+    /// The engine's certificate, if the API uses TLS and the certificate can stay.
+    pub certificate: Option<Certificate>,
     pub address: String,
     pub private_address: String,
 }
@@ -37,6 +40,9 @@ impl Work {
         if self.action.docker != DockerAction::Nothing {
             return Some("its Docker version changes");
         }
+        if self.files.new_key {
+            return Some("it gets a new certificate");
+        }
         if self.files.apply_method() == ApplyMethod::Restart {
             return Some("its Docker settings change");
         }
@@ -51,24 +57,24 @@ impl Bootstrap<'_> {
         let session = self.connect().await?;
         let survey = survey(&session, &self.host.name, self.progress).await?;
         preflight(self.host, &survey)?;
+        let report = HostTrust::read(&session).await?;
+        let trust = self.trust_for(&report).map_err(|error| self.untrusted(error))?;
         let action = install_action(self.settings, &survey).map_err(|reason| self.unsuitable(reason))?;
         let address = real_address(self.host).await;
         let private_address = self.private_address(&survey, &address);
 
-        let keys = match self.settings.api {
-            Api::Tls => Some(self.keys(&session, &survey).await?),
-            Api::Ssh | Api::InsecureTcp => None,
-        };
+        let tls = self.settings.api == Api::Tls;
+        let ca = tls.then_some(trust.record().ca.certificate.pem.as_str());
+        let listen = management_address(&survey.state, &address).filter(|_| tls);
+        let listen = listen.map_or_else(|| private_address.clone(), |address| address.to_string());
+        let mut files = needed(self.settings, &survey, ca, &listen).map_err(|refusal| self.refused(refusal))?;
         let names = self.names(&address, &private_address);
-        let files = needed(
-            self.settings,
-            &survey,
-            keys.as_deref(),
-            &self.host.name,
-            &names,
-            &private_address,
-        )
-        .map_err(|refusal| self.refused(refusal))?;
+        let certificate = host_certificate::usable(&report, &trust, &names).filter(|_| tls);
+        files.new_key = tls && certificate.is_none();
+        if files.new_key {
+            // Fail before the host is drained.
+            (self.certificate_store.authority(trust.record())).map_err(|error| self.untrusted(error))?;
+        }
         for note in &files.notes {
             (self.progress)(BootstrapProgress::Notice(note.clone()));
         }
@@ -88,10 +94,25 @@ impl Bootstrap<'_> {
             survey,
             action,
             files,
-            keys,
+            report,
+            trust,
+            certificate,
             address,
             private_address,
         })
+    }
+
+    /// Checks that the host is the pool's or free, and that this machine may prepare it.
+    fn trust_for(&self, report: &HostTrust) -> Result<Arc<Trust>, TrustError> {
+        let store = self.certificate_store;
+        report.check_owner(store, self.settings.adopt)?;
+        store.trust_or_create()?;
+        // A newer CA on the host replaces that of this machine, never the other way round.
+        let trust = store.refresh(&[report])?;
+        if self.settings.api == Api::Tls {
+            trust.current_identity()?;
+        }
+        Ok(trust)
     }
 
     fn private_address(&self, survey: &Survey, address: &str) -> String {
@@ -104,7 +125,7 @@ impl Bootstrap<'_> {
     }
 
     /// Returns all names and addresses at which clients reach the engine.
-    fn names(&self, address: &str, private_address: &str) -> Vec<String> {
+    pub(super) fn names(&self, address: &str, private_address: &str) -> Vec<String> {
         let all = [
             private_address,
             address,
@@ -140,6 +161,7 @@ impl Bootstrap<'_> {
         let up = |unit: &str| units.get(unit).is_some_and(|unit| unit.active && unit.enabled);
         survey.state.pending
             || !action.is_nothing()
+            || files.new_key
             || !files.changed.is_empty()
             || !files.superfluous.is_empty()
             || new_member.is_some()

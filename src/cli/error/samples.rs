@@ -55,6 +55,7 @@ pub fn all() -> Vec<Sample> {
         hosts::providers(),
         hosts::clouds(),
         bootstrap::bootstraps(),
+        bootstrap::identities(),
         bootstrap::recoveries(),
         engine::calls(),
     ];

@@ -157,12 +157,12 @@ pub async fn down(
 }
 
 /// Runs a command and shows its progress.
-async fn shown(
+pub async fn shown<T>(
     settings: &Settings,
     output: &Output,
     timeout: Option<u64>,
-    story: impl AsyncFnOnce(&Operator) -> Result<(), DeployError>,
-) -> Result<(), CliError> {
+    story: impl AsyncFnOnce(&Operator) -> Result<T, DeployError>,
+) -> Result<T, CliError> {
     let progress = settings.progress(output);
     let operator = settings.operator(progress.events(), timeout);
     let outcome = story(&operator).await;

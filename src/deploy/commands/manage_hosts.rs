@@ -261,7 +261,7 @@ async fn members(
     Ok((survey, manager, nodes))
 }
 
-fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) -> Result<Vec<&'a Host>, DeployError> {
+pub(super) fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) -> Result<Vec<&'a Host>, DeployError> {
     if let Some(unknown) = names.iter().find(|name| !all.iter().any(|host| host.name == **name)) {
         return Err(DeployError::NoSuchHost {
             host: unknown.clone(),
@@ -282,7 +282,7 @@ pub(in crate::deploy) fn needs_groups(project: &Project) -> Result<(), DeployErr
     Ok(())
 }
 
-fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> {
+pub(super) fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> {
     if failed.is_empty() {
         return Ok(());
     }
@@ -299,7 +299,13 @@ fn interrupted() -> DeployError {
     }
 }
 
-fn finished(command: &'static str, project: &Project, operator: &Operator, changes: usize, started: Instant) {
+pub(super) fn finished(
+    command: &'static str,
+    project: &Project,
+    operator: &Operator,
+    changes: usize,
+    started: Instant,
+) {
     operator.events.emit(Event::Finished {
         command,
         project: project.name.clone(),

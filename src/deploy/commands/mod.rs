@@ -6,6 +6,7 @@ pub mod in_service;
 pub mod logs;
 pub mod manage_hosts;
 pub mod move_volume;
+pub mod pki;
 pub mod read_state;
 pub mod rebalance;
 pub mod recover;

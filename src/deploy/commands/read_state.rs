@@ -198,7 +198,7 @@ async fn ask_again(survey: &mut Survey) {
 ///
 /// [`DeployError::NoSuchHost`] with the names of the existing hosts.
 pub async fn host(project: &Project, operator: &Operator, name: &str) -> Result<Host, DeployError> {
-    let hosts = pool::survey(project, operator).await?.existing;
+    let hosts = pool::survey_unchecked(project, operator).await?.existing;
     let known = hosts.iter().map(|host| host.name.clone()).collect();
     hosts
         .into_iter()

@@ -298,6 +298,7 @@ fn host_state(host: &Host, node: Option<&ObservedNode>, answer: Option<&Answer>,
         // A new leader has not heard from all hosts yet.
         (Some(node), Some(answer)) if !node.ready && answer.is_member() => "reconnecting",
         (Some(node), _) if !node.ready => "down",
+        (_, Some(answer)) if answer.is_tls_failure() => "TLS fails",
         (Some(_), Some(Answer::Silent(_))) => "no answer",
         (Some(node), _) if !node.active && replicas > 0 => "draining",
         (Some(node), _) if !node.active => "drained",

@@ -175,6 +175,7 @@ fn host_options(project: &Project, intent: &Intent) -> HostOptions {
         replace: replaces_hosts(intent),
         all_at_once: intent.up().is_some_and(|options| options.all_at_once),
         rejoin: intent.up().is_some_and(|options| options.rejoin),
+        examine_all: false,
     }
 }
 
@@ -314,7 +315,6 @@ pub async fn plan(
         // The running services are unknown, so the plan would create everything again.
         return Err(survey.not_ready(project));
     }
-    // The key comes with the pool's certificates, which the survey may have fetched.
     let contents = contents.with_digests(&digest_key::of_project(project, operator)?);
     let engines = survey.engines.clone();
     let mut observed = if engines.manager.is_some() {

@@ -251,9 +251,6 @@ impl HostContext<'_> {
         };
         let span = tracing::debug_span!("host", %name);
         steps.instrument(span).await.map_err(|error| {
-            // Other hosts wait until each host reports whether it has the pool's CA. Do not let
-            // them wait for a failed one.
-            certificate_store.has_none(&name);
             tell(HostProgress::Failed {
                 reason: cause_chain(&error),
             });

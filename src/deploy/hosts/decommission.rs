@@ -102,7 +102,7 @@ async fn one(
         let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
         if let Some(engine) = remaining {
             // The node of a demoted manager may be removed while its engine reconnects.
-            bootstrap::leave(host, engine, &operator.runtime).await?;
+            super::trust::leave_pool(host, engine, operator).await?;
         }
         let provider = providers.of_host(host)?;
         match removal {

@@ -208,7 +208,7 @@ pub async fn activate(manager: &Engine, node: &str) -> Result<bool, EngineError>
     manager.change_node(node, &change).await
 }
 
-async fn set(manager: &Engine, node: &str, availability: Availability) -> Result<bool, EngineError> {
+pub(super) async fn set(manager: &Engine, node: &str, availability: Availability) -> Result<bool, EngineError> {
     let change = NodeChange {
         availability: Some(availability),
         ..NodeChange::default()

@@ -7,13 +7,14 @@ use super::connect::{Connected, HostContext};
 use super::decommission::{Removal, decommission, settle_managers};
 use super::drain_host;
 use super::pool::{Pool, Survey, machines, survey, without_hosts};
-use super::{resources, serving, update_hosts};
+use super::{resources, serving, trust, update_hosts};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
 use crate::difference::Reason;
 use crate::hosts::{Host, HostChanges};
 use hoist_compose::Project;
+use hoist_compose::model::DockerApi;
 use hoist_engine::observation::ObservedNode;
 
 /// Options for existing hosts.
@@ -25,6 +26,8 @@ pub struct HostOptions {
     pub all_at_once: bool,
     /// Make hosts that cannot return to the cluster leave it and join it again.
     pub rejoin: bool,
+    /// Examine all hosts over SSH, whatever the labels of their nodes say.
+    pub examine_all: bool,
     /// Requested replicas of the project's services, by service name. Services that have more are
     /// scaled down before hosts are removed.
     pub replicas: BTreeMap<String, u64>,
@@ -62,6 +65,25 @@ pub async fn make_ready_from(
     let Some(survey) = survey else {
         return Ok(without_hosts(operator.local_engine()?));
     };
+    if project.pool.docker.api == DockerApi::Tls {
+        trust::maintain(&survey.existing, &survey.nodes, &survey.certificate_store, operator).await?;
+        let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
+        let changes = survey.host_changes(options.replace);
+        if !changes.replace.is_empty() || changes.make.iter().any(|request| is_new(&request.name)) {
+            // A new machine is of no use without a certificate.
+            (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
+        }
+    }
+    change_hosts(project, operator, survey, options).await
+}
+
+/// Makes the changes that a survey has found.
+pub(in crate::deploy) async fn change_hosts(
+    project: &Project,
+    operator: &Operator,
+    survey: &Survey,
+    options: &HostOptions,
+) -> Result<Pool, DeployError> {
     // This comes first, because a missing rule or address may be why the cluster has no leader.
     let changes = survey.host_changes(options.replace);
     let updated = resources::update(project, operator, &survey.providers, &changes).await?;
@@ -72,7 +94,7 @@ pub async fn make_ready_from(
     let survey = again.as_ref().unwrap_or(survey);
     survey.check_leader(project)?;
     tell_differences(survey, operator, options.replace);
-    if survey.is_settled(options.replace) {
+    if survey.is_settled(options.replace) && !options.examine_all {
         let hosts = survey.difference.keep.clone();
         for host in &hosts {
             operator.tell_host(&host.name, HostProgress::UpToDate);

@@ -9,4 +9,5 @@ pub mod pool;
 pub(in crate::deploy) mod remove_hosts;
 mod resources;
 pub(in crate::deploy) mod serving;
+pub(in crate::deploy) mod trust;
 pub(in crate::deploy) mod update_hosts;

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use indexmap::IndexMap;
 
-use super::host_data;
+use super::{host_data, trust};
+use crate::bootstrap::pki::{NodeTrust, TrustError};
 use crate::bootstrap::{self, CertificateStore, Tunnel, applied_settings};
 use crate::deploy::error::{DeployError, HostFailure, LeaderLoss};
 use crate::deploy::event::Event;
@@ -75,12 +76,26 @@ pub struct Survey {
     pub(in crate::deploy) tunnels: Vec<Arc<Tunnel>>,
     pub(in crate::deploy) providers: Arc<Providers>,
     pub(in crate::deploy) certificate_store: Arc<CertificateStore>,
+    /// Whether this machine may use the pool.
+    pub(in crate::deploy) access: Result<(), TrustError>,
 }
 
 impl Survey {
+    /// Fails if this machine may not use the pool. It may read a pool that is not migrated yet.
+    pub(in crate::deploy) fn check_access(&self, operator: &Operator) -> Result<(), DeployError> {
+        let pool = self.certificate_store.pool();
+        match self.access.clone() {
+            Err(error @ TrustError::NotMigrated) if operator.read_only && self.engines.manager.is_some() => {
+                trust::warn(operator, &error.of_pool(pool));
+                Ok(())
+            }
+            access => access.map_err(trust::of_pool(pool)),
+        }
+    }
+
     /// Surveys the pool once more, with the same providers.
     pub(in crate::deploy) async fn again(&self, project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
-        survey_with(project, operator, &self.providers, false).await
+        survey_with(project, operator, &self.providers).await
     }
 
     /// Asks the hosts over SSH how their settings differ, if none of their engines answers. After a
@@ -131,6 +146,10 @@ impl Survey {
     /// leader.
     pub(in crate::deploy) fn not_ready(&self, project: &Project) -> DeployError {
         let pool = project.pool.name.clone();
+        let reasons: Vec<String> = self.quorum.tls_failures().into_values().collect();
+        if !reasons.is_empty() {
+            return trust::of_pool(&pool)(TrustError::Tls { reasons });
+        }
         let state = |host: &Host| match self.quorum.answers.get(&host.name) {
             _ if !host.running => "stopped".to_owned(),
             Some(answer) => answer.to_string(),
@@ -300,6 +319,7 @@ pub fn settings(project: &Project, operator: &Operator) -> bootstrap::Settings {
         port: docker.port,
         daemon: docker.daemon.clone(),
         ssh_timeout: operator.ssh_timeout,
+        adopt: operator.adopt,
     }
 }
 
@@ -333,29 +353,29 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
 ///
 /// # Errors
 ///
-/// A provider cannot list its hosts, or this machine's keys cannot be read.
+/// A provider cannot list its hosts, or this machine may not use the pool.
 pub async fn survey(project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
-    // Commands that prepare hosts get the certificates during the bootstrap.
-    survey_with(project, operator, &providers(project, operator)?, operator.read_only).await
+    let survey = survey_unchecked(project, operator).await?;
+    survey.check_access(operator)?;
+    Ok(survey)
 }
 
-/// Surveys the pool. With `fetch`, a machine without the pool's certificates gets them from the
-/// hosts.
-async fn survey_with(
-    project: &Project,
-    operator: &Operator,
-    providers: &Providers,
-    fetch: bool,
-) -> Result<Survey, DeployError> {
+/// Surveys the pool, also if this machine may not use it: see [`Survey::access`].
+pub(in crate::deploy) async fn survey_unchecked(project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
+    survey_with(project, operator, &providers(project, operator)?).await
+}
+
+async fn survey_with(project: &Project, operator: &Operator, providers: &Providers) -> Result<Survey, DeployError> {
     let Contact {
         providers,
         existing,
         mut difference,
         certificate_store,
+        access,
         engines,
         quorum,
         tunnels,
-    } = machines::contact(project, operator, providers, fetch).await?;
+    } = machines::contact(project, operator, providers).await?;
     let settings = settings(project, operator);
     let nodes = quorum.leading().map_or_else(Vec::new, |(_, nodes)| nodes.to_vec());
     let leaving = difference.remove.iter();
@@ -365,10 +385,18 @@ async fn survey_with(
     let data = host_data::of(&leaving, &engines, &nodes).await;
     let (held, not_replaced) = keep_hosts_with_data(&mut difference, &data);
     let own = |host: &Host| project.hosts.contains_key(&host.group);
+    let known = certificate_store.trust().map_err(trust::of_pool(&settings.pool))?;
+    let signer = known.filter(|known| known.ca_key.is_some());
+    let tls_failures = quorum.tls_failures();
+    let why = |host: &Host| {
+        let due = || NodeTrust::of(ObservedNode::of_host(&nodes, &host.name)?)?.why_renew(signer.as_ref()?);
+        let certificate = tls_failures.get(host.name.as_str()).cloned().or_else(due);
+        why_unready(host, own(host), &settings, &quorum, &nodes).or(certificate.map(Reason::from))
+    };
     let unready: Vec<(Host, Reason)> = difference
         .keep
         .iter()
-        .filter_map(|host| Some((host.clone(), why_unready(host, own(host), &settings, &quorum, &nodes)?)))
+        .filter_map(|host| Some((host.clone(), why(host)?)))
         .collect();
     engines::check_names(
         unready.iter().map(|(host, _)| host).chain(&difference.remove),
@@ -392,6 +420,7 @@ async fn survey_with(
         tunnels,
         providers,
         certificate_store,
+        access,
     })
 }
 
@@ -439,9 +468,7 @@ pub async fn reached(project: &Project, operator: &Operator) -> Result<Pool, Dep
     if project.hosts.is_empty() {
         return Ok(without_hosts(operator.local_engine()?));
     }
-    survey_with(project, operator, &providers(project, operator)?, true)
-        .await?
-        .into_pool(project)
+    survey(project, operator).await?.into_pool(project)
 }
 
 pub(in crate::deploy) fn without_hosts(engine: Engine) -> Pool {

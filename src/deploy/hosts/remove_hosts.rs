@@ -8,9 +8,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::decommission::{Removal, decommission};
-use super::pool::{Survey, machines, survey};
+use super::pool::{Survey, machines, survey_unchecked};
 use super::{host_data, resources};
-use crate::bootstrap::{self, known_cluster};
+use crate::bootstrap::known_cluster;
+use crate::bootstrap::pki::HostLogin;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
@@ -37,8 +38,9 @@ pub async fn remove_hosts(
     force: bool,
     but_for: Option<&str>,
 ) -> Result<usize, DeployError> {
-    let survey = survey(project, operator).await?;
+    let survey = survey_unchecked(project, operator).await?;
     if !force {
+        survey.check_access(operator)?;
         check_unused(project, &survey.engines, but_for).await?;
     }
     let existing = survey.existing.clone();
@@ -161,7 +163,10 @@ async fn remove_with_all(host: &Host, survey: &Survey, operator: &Operator) -> R
     let removed = async {
         // The machine of an SSH host continues to exist, so it must leave the cluster.
         if let (ProviderKind::Ssh, Some(engine)) = (host.provider, survey.engines.hosts.get(&host.name)) {
-            bootstrap::leave(host, engine, &operator.runtime).await?;
+            let login = HostLogin::open(host, &operator.runtime, operator.ssh_timeout).await?;
+            let owned = login.report.check_owner(&survey.certificate_store, operator.adopt);
+            owned.map_err(|error| error.of_pool(&host.pool))?;
+            super::trust::leave_pool(host, engine, operator).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };

@@ -48,7 +48,10 @@ pub(in crate::deploy) async fn update(
     }
     let pace = &work.project.pool.host_updates;
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
-    let turns = host_updates::turns(&names, &pool.nodes, pace);
+    let mut turns = host_updates::turns(&names, &pool.nodes, pace);
+    // An interrupted turn comes first, also if the leader has changed. Its hosts are still drained.
+    let was_started = |host: &&str| ObservedNode::of_host(&pool.nodes, host).is_some_and(is_closed);
+    turns.sort_by_key(|turn| !turn.iter().any(was_started));
     let mut done: Vec<&str> = Vec::new();
     for (number, turn) in turns.iter().enumerate() {
         if number > 0 {
@@ -121,8 +124,12 @@ async fn reopen(operator: &Operator, to_update: &[Host], pool: &mut Pool) -> Res
     for node in &mut pool.nodes {
         let name = node.host_name().to_owned();
         if is_closed(node) && !to_update.iter().any(|host| host.name == name) {
-            drain_host::activate(&manager, &node.id).await?;
-            serving::wait(&name, &node.id, &manager, operator).await?;
+            drain_host::set(&manager, &node.id, Availability::Active).await?;
+            let served = serving::wait(&name, &node.id, &manager, operator).await;
+            if !operator.interrupt.is_cancelled() {
+                drain_host::activate(&manager, &node.id).await?;
+            }
+            served?;
             node.active = true;
             pool.changed += 1;
             operator.tell_host(&name, HostProgress::Activated);
@@ -187,10 +194,7 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
     for outcome in updated {
         match outcome {
             Ok(host) => ready.push(host),
-            Err(failure) => {
-                open_again(&manager, &failure.host).await;
-                failed.push(failure);
-            }
+            Err(failure) => failed.push(failure),
         }
     }
     for host in ready {
@@ -208,13 +212,22 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
             Err(error) => failed.push(fail(hosts[0], error)),
         }
     }
+    // The label stays until now, so that a run after an interruption waits for these hosts too.
+    if !failed
+        .iter()
+        .any(|failure| matches!(failure.error, HostFailureCause::Interrupted))
+    {
+        for host in hosts {
+            end_turn(&manager_for(&names, pool)?, &host.name).await;
+        }
+    }
     Ok(failed)
 }
 
-/// Reactivates a host that could not be updated, if its engine runs. The old bootstrap digest on
-/// its node still marks the pending update. Ignores errors, because the failed update is already
-/// reported.
-async fn open_again(manager: &Engine, host: &str) {
+/// Removes the label of the update and activates the host, if its engine runs. If the update has
+/// failed, the old bootstrap digest still marks it as pending. Ignores errors, because the next run
+/// finds the label.
+async fn end_turn(manager: &Engine, host: &str) {
     let Ok(nodes) = manager.nodes().await else { return };
     if let Some(node) = ObservedNode::of_host(&nodes, host).filter(|node| node.ready && is_closed(node)) {
         let _ = drain_host::activate(manager, &node.id).await;
@@ -291,7 +304,6 @@ async fn back(manager: &Engine, host: &ReadyHost) -> Result<(), HostFailureCause
         let change = NodeChange {
             availability: is_closed(node).then_some(Availability::Active),
             set_labels: host.bootstrap_labels.clone(),
-            remove_labels: vec![labels::UPDATING.to_owned()],
             ..NodeChange::default()
         };
         Ok(match manager.change_node(&node.id, &change).await {

@@ -1,14 +1,11 @@
 //! Provides the key for the digests that detect changed configs and secrets.
 //!
-//! For a pool, the key is derived from the private key of its CA, so all its operators have the
-//! same one. For a single engine, it is a file in the state directory. The key never leaves this
-//! machine.
+//! For a pool, it is the pool key, which all its operators have. For a single engine, it is a file in
+//! the state directory.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-
-use sha2::{Digest, Sha256};
 
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
@@ -39,13 +36,10 @@ fn of(state: &Path, pool: Option<&str>) -> Result<Vec<u8>, DeployError> {
         reason: error.to_string(),
     };
     if let Some(pool) = pool {
-        let authority = state.join("pools").join(pool).join("ca-key.pem");
-        return match std::fs::read(&authority) {
-            Ok(key) => Ok(Sha256::digest([b"hoist content digests\n".as_slice(), &key].concat()).to_vec()),
-            // A pool without a CA has no stored digests to compare with.
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(fail(&authority, error)),
-        };
+        let key =
+            crate::bootstrap::pki::pool_key(state, pool).map_err(|error| DeployError::Cluster(error.of_pool(pool)))?;
+        // A pool without hosts has no stored digests to compare with.
+        return Ok(key.unwrap_or_default());
     }
     let path = state.join("digest-key");
     let existing = || match std::fs::read(&path) {

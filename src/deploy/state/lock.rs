@@ -192,6 +192,14 @@ impl Lock {
         Ok(Some(survey))
     }
 
+    /// Takes the lock like [`Lock::take`], if a manager of the surveyed pool answers.
+    pub(in crate::deploy) async fn take_if_led(&self, survey: &Survey) -> Result<(), DeployError> {
+        if survey.engines.manager.is_some() {
+            self.take_through(&survey.engines, &survey.tunnels).await?;
+        }
+        Ok(())
+    }
+
     /// Takes the lock. If this process holds it already, switches to the engines of this pool.
     ///
     /// # Errors

@@ -52,6 +52,8 @@ pub const HOST_KEY: &str = "dev.hoist.host-key";
 pub const BOOTSTRAP: &str = "dev.hoist.bootstrap";
 /// On a node: the settings of its last bootstrap by attribute, as JSON.
 pub const SETTINGS: &str = "dev.hoist.settings";
+/// On a node: the generation of its CA and the expiry of its certificate, as JSON.
+pub const TRUST: &str = "dev.hoist.trust";
 /// On the node of an `ssh` host: the address and login of its machine, as JSON.
 pub const MACHINE: &str = "dev.hoist.machine";
 /// On a node that is drained while its engine is updated. The next run makes the node active again.

@@ -96,6 +96,11 @@ impl Answer {
         }
     }
 
+    /// Returns whether the engine or this machine has refused the other's certificate.
+    pub fn is_tls_failure(&self) -> bool {
+        matches!(self, Answer::Silent(reason) if crate::tls::refusal("", reason).is_some())
+    }
+
     /// Returns whether the engine is in a cluster, as far as its answer shows.
     pub fn is_member(&self) -> bool {
         !matches!(self, Answer::Outside | Answer::NoEngine | Answer::Silent(_))
@@ -129,6 +134,7 @@ impl fmt::Display for Answer {
             Answer::Troubled(reason) => return write!(f, "cannot connect to its cluster: {reason}"),
             Answer::Undecided => "manager, waiting for a leader",
             Answer::NoEngine => "no Docker Engine is listening",
+            Answer::Silent(_) if self.is_tls_failure() => "TLS fails",
             Answer::Silent(_) => "no answer",
         })
     }
@@ -189,6 +195,15 @@ impl Quorum {
         views()
             .rev()
             .max_by_key(|(_, nodes)| (of_pool(nodes), followers(nodes)))
+    }
+
+    /// Returns a sentence for each host with a refused certificate, by host name.
+    pub fn tls_failures(&self) -> IndexMap<&str, String> {
+        let failures = self.answers.iter().filter_map(|(host, answer)| match answer {
+            Answer::Silent(reason) => Some((host.as_str(), crate::tls::refusal(host, reason)?)),
+            _ => None,
+        });
+        failures.collect()
     }
 
     /// Returns whether an engine is in a cluster but no manager that answers has a leader.

@@ -47,9 +47,10 @@ impl std::fmt::Display for Endpoint {
 /// The client's certificate and key, and the CA that it trusts, in PEM. If certificate and key are
 /// empty, the client presents no certificate.
 pub struct ClientIdentity {
-    /// The certificate of the CA that signed the engine's certificate.
+    /// The certificates of the CAs that may have signed the engine's certificate.
     pub authority: String,
-    /// The client's certificate; may be followed by intermediate certificates.
+    /// The client's certificate; may be followed by intermediate certificates, or by certificates
+    /// of the same key from other CAs.
     pub certificate: String,
     /// The private key of `certificate`.
     pub key: String,

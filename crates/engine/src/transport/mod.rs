@@ -5,4 +5,5 @@ pub(crate) mod endpoint;
 mod managers;
 pub(crate) mod request;
 pub(crate) mod retry;
+pub mod tls;
 pub(crate) mod wire;

@@ -20,16 +20,16 @@ use hyper::body::{Frame, Incoming};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls_pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 use tower_service::Service;
 use tracing::Instrument;
 
-use super::endpoint::{ClientIdentity, Endpoint};
+use super::endpoint::Endpoint;
 use super::request::{cause_of, said};
+use super::tls;
 
 type AnyError = Box<dyn Error + Send + Sync>;
 type Frames = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, io::Error>> + Send>>;
@@ -228,7 +228,7 @@ impl Dialer {
                 uri: tcp_uri(address, *port)?,
                 server: ServerName::try_from(address.clone())
                     .map_err(|_| format!("`{address}` is neither an IP address nor a host name"))?,
-                config: Arc::new(client_config(identity)?),
+                config: Arc::new(tls::client_config(identity)?),
             },
         })
     }
@@ -244,7 +244,12 @@ impl Dialer {
                 config,
             } => {
                 let tcp = connector.call(uri).await?.into_inner();
-                Box::new(TlsConnector::from(config).connect(server, tcp).await?)
+                Box::new(
+                    TlsConnector::from(config)
+                        .connect(server, tcp)
+                        .await
+                        .map_err(tls::explain)?,
+                )
             }
         };
         Ok(Wired(TokioIo::new(stream)))
@@ -296,41 +301,6 @@ fn tcp_uri(address: &str, port: u16) -> Result<Uri, String> {
     format!("http://{host}:{port}/")
         .parse()
         .map_err(|error| format!("`{address}`: {error}"))
-}
-
-/// Trusts only the given CA. The system's CAs could issue a certificate for another server on a
-/// private network.
-fn client_config(identity: &ClientIdentity) -> Result<rustls::ClientConfig, String> {
-    let mut roots = rustls::RootCertStore::empty();
-    for certificate in certificates("the CA certificate", &identity.authority)? {
-        roots
-            .add(certificate)
-            .map_err(|error| format!("the CA certificate is invalid: {error}"))?;
-    }
-    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let builder = rustls::ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| error.to_string())?
-        .with_root_certificates(roots);
-    if identity.certificate.is_empty() && identity.key.is_empty() {
-        return Ok(builder.with_no_client_auth());
-    }
-    let chain = certificates("the client certificate", &identity.certificate)?;
-    let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes())
-        .map_err(|error| format!("the client key cannot be read: {error}"))?;
-    builder
-        .with_client_auth_cert(chain, key)
-        .map_err(|error| format!("the client certificate and its key cannot be used: {error}"))
-}
-
-fn certificates(what: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let found = CertificateDer::pem_slice_iter(pem.as_bytes())
-        .collect::<Result<Vec<_>, _>>()
-        .map_err(|error| format!("{what} cannot be read: {error}"))?;
-    if found.is_empty() {
-        return Err(format!("{what} is not a PEM certificate"));
-    }
-    Ok(found)
 }
 
 trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}

@@ -2,6 +2,7 @@
 
 use super::{Sample, engine, lines, on_host};
 use crate::bootstrap::BootstrapError;
+use crate::bootstrap::pki::TrustError;
 use crate::bootstrap::recovery::NoRecovery;
 use crate::cli::CliError;
 use crate::deploy::DeployError;
@@ -107,9 +108,53 @@ pub fn bootstraps() -> Vec<Sample> {
             pool: "dev".into(),
             reason: "host `lab-1` manages a cluster of pool `test`".into()
         },
-        Certificates {
+        Trust {
             pool: "dev".into(),
-            reason: "cannot read /home/ann/.local/state/hoist/pools/dev/ca.pem: Permission denied (os error 13)".into()
+            problem: TrustError::NotEnrolled
+        },
+    )
+}
+
+pub fn identities() -> Vec<Sample> {
+    samples!(
+        TrustError,
+        |error: TrustError| CliError::Bootstrap(error.of_pool("dev")),
+        NotEnrolled {},
+        NotApproved { generation: 2 },
+        Revoked {
+            name: "bob@laptop".into(),
+            generation: 2
+        },
+        OtherCa {
+            host: "lab-2".into(),
+            own: 1,
+            other: 2
+        },
+        NotRenewed {},
+        CaExpired { expired: 1_777_889_472 },
+        NoCaKey { generation: 2 },
+        CaKeyLocked {
+            reason: "the passphrase is wrong".into()
+        },
+        NotMigrated {},
+        ForeignHost {
+            host: "lab-2".into(),
+            owner: "has files of unknown origin in /etc/hoist".into(),
+            adoptable: true
+        } | ForeignHost {
+            host: "lab-2".into(),
+            owner: "belongs to pool `test`".into(),
+            adoptable: false
+        },
+        Tls {
+            reasons: vec!["the certificate of lab-2 expired on 2026-05-04".into()]
+        },
+        Refused {
+            reason: "no other machine is operator `bob`".into(),
+            hint: "run `hoist pki status` to list the operators"
+        },
+        Unusable {
+            reason: "/home/ann/.local/state/hoist/pools/dev/trust.json is missing or damaged".into()
         },
     )
 }

@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use indexmap::IndexMap;
 
+use crate::bootstrap::pki::TrustError;
 use crate::bootstrap::{self, BootstrapError, CertificateStore, Tunnel};
 use crate::deploy::error::DeployError;
-use crate::deploy::event::Event;
+use crate::deploy::hosts::trust::{self, Logins};
 use crate::deploy::operator::Operator;
 use crate::hosts::{Host, HostDifference, Providers, difference};
 use hoist_compose::Project;
@@ -32,6 +33,7 @@ pub(super) struct Contact {
     pub existing: Vec<Host>,
     pub difference: HostDifference,
     pub certificate_store: Arc<CertificateStore>,
+    pub access: Result<(), TrustError>,
     pub engines: Engines,
     pub quorum: Quorum,
     pub tunnels: Vec<Arc<Tunnel>>,
@@ -42,32 +44,52 @@ pub(super) async fn contact(
     project: &Project,
     operator: &Operator,
     providers: Providers,
-    fetch: bool,
 ) -> Result<Contact, DeployError> {
     let existing = providers.list().await.map_err(DeployError::Provider)?;
     let difference = difference(&project.hosts, &project.pool, &existing);
     let settings = super::settings(project, operator);
-    let wanted = difference.make.iter().map(|request| request.name.clone());
-    let known = difference.keep.iter().map(|host| host.name.clone());
-    let certificate_store = Arc::new(CertificateStore::new(
-        &operator.state,
-        &project.pool.name,
-        wanted.chain(known),
-    ));
+    let certificate_store = Arc::new(operator.certificate_store(&project.pool.name));
     // Include hosts that will be removed: one of them may be the only manager, and they may hold
     // data.
     let there: Vec<&Host> = (difference.keep.iter())
         .chain(difference.remove.iter().filter(|host| host.running))
         .collect();
-    let (hosts, tunnels) = reach(&there, &settings, &certificate_store, operator, fetch).await?;
     let all_run = existing.iter().all(|host| host.running);
-    let quorum = ask(&hosts, all_run, operator).await;
+    let tls = settings.api == bootstrap::Api::Tls;
+    let known = certificate_store.trust().map_err(trust::of_pool(&settings.pool))?;
+    let current = known.filter(|known| !(tls && known.certificate_is_due()));
+    let connect = async || {
+        let (hosts, tunnels) = reach(&there, &settings, &certificate_store, operator).await?;
+        let quorum = ask(&hosts, all_run, operator).await;
+        Ok::<_, DeployError>((hosts, tunnels, quorum))
+    };
+    let mut connected = None;
+    if let Some(current) = current {
+        connected = Some(connect().await?).filter(|(_, _, quorum)| !trust::may_be_outdated(&current, quorum));
+    }
+    let (logins, (hosts, tunnels, quorum)) = match connected {
+        Some(connected) => (Logins::default(), connected),
+        None => (
+            Logins::refresh(&existing, &certificate_store, operator).await?,
+            connect().await?,
+        ),
+    };
+    let access = trust::check(&certificate_store, &logins.reports(), &quorum, tls, operator.adopt);
+    // Commands that prepare hosts report failed logins themselves.
+    if operator.read_only && hosts.is_empty() {
+        let refused = logins
+            .failed
+            .iter()
+            .find(|error| !matches!(error, BootstrapError::NoSsh { .. }));
+        refused.inspect(|error| trust::warn(operator, error));
+    }
     let engines = Engines::led_by(hosts, &quorum);
     Ok(Contact {
         providers: Arc::new(providers),
         existing,
         difference,
         certificate_store,
+        access,
         engines,
         quorum,
         tunnels,
@@ -88,25 +110,12 @@ pub(super) async fn node_id(engine: &Engine) -> Option<String> {
 }
 
 /// Returns the engines of these hosts by name, and the forwarded sockets that carry them.
-///
-/// With `fetch`, a machine without a certificate of the pool gets it from the hosts over SSH, if
-/// its user may read it there.
 async fn reach(
     hosts: &[&Host],
     settings: &bootstrap::Settings,
     certificate_store: &CertificateStore,
     operator: &Operator,
-    fetch: bool,
 ) -> Result<(IndexMap<String, Engine>, Vec<Arc<Tunnel>>), DeployError> {
-    if fetch && settings.api == bootstrap::Api::Tls {
-        let fetched = bootstrap::fetch_ca(hosts, settings, certificate_store, &operator.runtime);
-        if let Err(error) = fetched.await {
-            operator.events.emit(Event::Warning {
-                message: format!("this machine has no certificate of the pool, and cannot fetch it: {error}"),
-                hint: error.hint(),
-            });
-        }
-    }
     let reach = (hosts.iter()).map(|host| bootstrap::reach(host, settings, certificate_store, &operator.runtime));
     let grace = if operator.read_only {
         SSH_GRACE

@@ -28,20 +28,13 @@ pub(super) async fn contact(
     project: &Project,
     operator: &Operator,
     providers: &Providers,
-    fetch: bool,
 ) -> Result<Contact, DeployError> {
     let ssh =
         |known: &[KnownMachine]| SshProvider::new(&project.hosts, &project.pool, operator.unknown_host_keys, known);
-    let contact = |known: &[KnownMachine], fetch| {
-        Box::pin(engines::contact(
-            project,
-            operator,
-            providers.with_ssh(ssh(known)),
-            fetch,
-        ))
-    };
+    let contact =
+        |known: &[KnownMachine]| Box::pin(engines::contact(project, operator, providers.with_ssh(ssh(known))));
     if !providers.all().any(|provider| provider.kind() == ProviderKind::Ssh) {
-        return contact(&[], fetch).await;
+        return contact(&[]).await;
     }
     let stored = stored(project, operator);
     let entries = |machine: &KnownMachine| match &project.hosts.get(&machine.group)?.provider {
@@ -56,10 +49,10 @@ pub(super) async fn contact(
         .filter(|machine| entries(machine).is_some())
         .cloned()
         .partition(has_entry);
-    let mut found = contact(&listed, fetch).await?;
+    let mut found = contact(&listed).await?;
     if found.quorum.is_leaderless() && !listed.is_empty() && !deleted.is_empty() {
         // The file may no longer list the only manager.
-        found = contact(&stored, fetch).await?;
+        found = contact(&stored).await?;
     }
     let hosts: Vec<&Host> = found
         .existing
@@ -89,7 +82,7 @@ pub(super) async fn contact(
     if named.len() == hosts.len() && named.iter().all(|host| hosts.contains(&host)) {
         return Ok(found);
     }
-    let mut found = contact(&known, true).await?;
+    let mut found = contact(&known).await?;
     if found.quorum.leading().is_none() {
         // Without a manager, nothing is known about the data on hosts that should leave.
         found

@@ -1,0 +1,201 @@
+//! Changes the trust record on this machine: creates it, takes it from hosts, or signs a new version.
+
+use std::sync::Arc;
+
+use super::{CAS, CERTIFICATE, CertificateStore, POOL_KEY, RECORD, Trust};
+use crate::bootstrap::known_cluster;
+use crate::bootstrap::pki::record::{Relation, SignedRecord};
+use crate::bootstrap::pki::x509::{Authority, Certificate, PublicKey, now, random};
+use crate::bootstrap::pki::{Enrolment, HostTrust, Protection, Record, TrustError, ca_key, client_certificate};
+
+impl CertificateStore {
+    /// Returns what this machine knows, and creates the CA and the pool key of a new pool.
+    pub fn trust_or_create(&self) -> Result<Arc<Trust>, TrustError> {
+        match (self.trust()?, self.unmigrated_ca()?) {
+            (Some(trust), _) => Ok(trust),
+            (None, Some(_)) => Err(TrustError::NotMigrated),
+            (None, None) => self.create(false),
+        }
+    }
+
+    /// Creates the trust record for a pool of a former version. A new CA follows its former one.
+    pub fn start_migration(&self) -> Result<Arc<Trust>, TrustError> {
+        self.create(true)
+    }
+
+    fn create(&self, migrating: bool) -> Result<Arc<Trust>, TrustError> {
+        let _lock = self.lock()?;
+        if self.read(RECORD)?.is_some() {
+            return self.load(Vec::new());
+        }
+        let pool_key = self.pool_key()?.unwrap_or(random::<32>()?.to_vec());
+        self.write(POOL_KEY, &hex::encode(&pool_key))?;
+        let own = self.own_enrolment(None)?;
+        let (mut record, authority) = match self.unmigrated_ca()? {
+            Some(ca) => {
+                let mut record = Record::new(&self.pool, &pool_key, 0, &ca, own);
+                let former = self.authority(&record)?;
+                let next = self.add_ca(&mut record, Some(&former))?;
+                (record, next)
+            }
+            None => {
+                let first = Authority::create(&self.pool, 1, now())?;
+                (Record::new(&self.pool, &pool_key, 1, &first.certificate, own), first)
+            }
+        };
+        record.migrating = migrating;
+        (self.access).prepare(&self.folder, &authority, self.access.default_protection())?;
+        self.sign(record, &authority)
+    }
+
+    /// Stores the CA that a former version left on hosts, as that version did.
+    pub fn adopt_unmigrated_ca(&self, ca: &Certificate, key: &str) -> Result<(), TrustError> {
+        let _lock = self.lock()?;
+        Authority::with_key(ca, key).ok_or(TrustError::NoCaKey { generation: 0 })?;
+        self.write(ca_key::PLAIN, key)?;
+        self.write(CAS, &ca.pem)
+    }
+
+    /// Changes the record and signs it with the CA key.
+    pub fn update(&self, change: impl FnOnce(&mut Record)) -> Result<Arc<Trust>, TrustError> {
+        let _lock = self.lock()?;
+        let mut record = self.load(Vec::new())?.record().clone();
+        let authority = self.authority(&record)?;
+        change(&mut record);
+        self.sign(record, &authority)
+    }
+
+    /// Replaces the CA and revokes operators, in one change. With `key_is_lost`, this works without
+    /// the current key, but the machines of other operators do not accept the result by themselves.
+    pub fn replace_ca(&self, revoke: &[Enrolment], key_is_lost: bool) -> Result<Arc<Trust>, TrustError> {
+        let _lock = self.lock()?;
+        let trust = self.load(Vec::new())?;
+        let mut record = trust.record().clone();
+        let current = match self.authority(&record) {
+            Err(TrustError::NoCaKey { .. }) if key_is_lost => None,
+            found => Some(found?),
+        };
+        let is_kept = |operator: &Enrolment| match current {
+            Some(_) => !revoke.contains(operator),
+            // The machine with the lost key is among the operators, and its finder can add more.
+            None => operator.key == trust.key,
+        };
+        let (kept, revoked): (Vec<_>, Vec<_>) = record.operators.drain(..).partition(is_kept);
+        record.operators = kept;
+        record.revoked.extend(revoked);
+        if trust.enrolment().is_none() {
+            record.operators.push(self.own_enrolment(Some(&record))?);
+        }
+        let next = self.add_ca(&mut record, current.as_ref())?;
+        let protection = trust.ca_key.clone().unwrap_or(self.access.default_protection());
+        self.access.prepare(&self.folder, &next, protection)?;
+        self.sign(record, &next)
+    }
+
+    fn add_ca(&self, record: &mut Record, current: Option<&Authority>) -> Result<Authority, TrustError> {
+        // The current key is deleted next, but engines use its CA until their turn.
+        if let Some(last) = current.map(|ca| self.sign_own(record, ca)).transpose()?.flatten() {
+            self.write(CERTIFICATE, &(last.pem + &self.read(CERTIFICATE)?.unwrap_or_default()))?;
+        }
+        record.add_ca(current, now())
+    }
+
+    fn sign(&self, mut record: Record, authority: &Authority) -> Result<Arc<Trust>, TrustError> {
+        record.serial = record.serial.saturating_add(1);
+        record.signed_until = now() + client_certificate::SIGNED_AHEAD;
+        let own = self.sign_own(&record, authority)?;
+        self.write(RECORD, &SignedRecord::sign(record, authority)?.text)?;
+        self.load(own.into_iter().collect())
+    }
+
+    /// Stores the CA key in another way.
+    pub fn protect(&self, protection: Protection) -> Result<(), TrustError> {
+        let _lock = self.lock()?;
+        let authority = self.authority(self.load(Vec::new())?.record())?;
+        self.access.prepare(&self.folder, &authority, protection)?;
+        self.load(Vec::new()).map(drop)
+    }
+
+    /// Takes a newer record and new certificates from hosts. Ignores what it cannot verify.
+    pub fn refresh(&self, hosts: &[&HostTrust]) -> Result<Arc<Trust>, TrustError> {
+        let _lock = self.lock()?;
+        let trust = self.load(Vec::new())?;
+        let mut newest = &trust.signed;
+        for signed in hosts.iter().filter_map(|host| host.signed.as_ref()) {
+            if newest.record.compare(&signed.record) == Relation::Newer {
+                newest = signed;
+            }
+        }
+        if *newest == trust.signed && !trust.certificate_is_due() {
+            return Ok(trust);
+        }
+        self.write(RECORD, &newest.text)?;
+        let offered = hosts
+            .iter()
+            .flat_map(|host| Certificate::all(&host.operator_certificates));
+        let trust = self.load(offered.collect())?;
+        // An encrypted key is the last resort, because its command may ask the user.
+        if trust.certificate_is_due()
+            && let Ok(authority) = self.authority(trust.record())
+        {
+            return self.load(self.sign_own(trust.record(), &authority)?.into_iter().collect());
+        }
+        Ok(trust)
+    }
+
+    /// Takes the record and the pool key from hosts, in place of any that this machine has. SSH
+    /// alone vouches for them, so the hosts must agree.
+    pub fn enrol(&self, hosts: &[&HostTrust]) -> Result<Arc<Trust>, TrustError> {
+        let refused = |reason, hint| TrustError::Refused { reason, hint };
+        let members = hosts.iter().filter(|host| host.is_member_of(&self.pool));
+        let members: Vec<_> = members
+            .filter_map(|host| Some((*host, host.signed.as_ref()?)))
+            .collect();
+        // Start with the oldest record, because any host can claim to have a newer one.
+        let oldest = members
+            .iter()
+            .min_by_key(|(_, signed)| (signed.record.ca.number, signed.record.serial));
+        let Some((source, oldest)) = oldest else {
+            return Err(refused(
+                "no host that answers is in this pool".into(),
+                "run `hoist up` to create the pool",
+            ));
+        };
+        let differs = |record| matches!(oldest.record.compare(record), Relation::UnknownCa | Relation::OtherPool);
+        if let Some((other, _)) = members.iter().find(|(_, signed)| differs(&signed.record)) {
+            return Err(refused(
+                format!("hosts `{}` and `{}` have unrelated CAs", source.host, other.host),
+                "ask the holder of the CA key to run `hoist pki status`: one of the hosts may be compromised",
+            ));
+        }
+        let record = &oldest.record;
+        let is_stale = |own: Arc<Trust>| own.record().compare(record) == Relation::SameOrOlder;
+        let keeps_own = self.trust().ok().flatten().is_some_and(is_stale);
+        let lock = self.lock()?;
+        if !known_cluster::had_cluster(&self.folder) {
+            known_cluster::remember_cluster(&self.folder, "").map_err(TrustError::of_file("write", &self.folder))?;
+        }
+        self.write(POOL_KEY, &hex::encode(source.pool_key().unwrap_or_default()))?;
+        if !keeps_own {
+            self.write(RECORD, &oldest.text)?;
+        }
+        drop(lock);
+        self.refresh(hosts)
+    }
+
+    /// Returns the signing request of this machine.
+    pub fn request(&self) -> Result<Enrolment, TrustError> {
+        let _lock = self.lock()?;
+        self.own_enrolment(Some(self.load(Vec::new())?.record()))
+    }
+
+    /// Returns the name and the key of this machine. Replaces a key that `record` has revoked.
+    fn own_enrolment(&self, record: Option<&Record>) -> Result<Enrolment, TrustError> {
+        let mut key = PublicKey::of(&self.key_pair()?);
+        if record.is_some_and(|record| record.revoked.iter().any(|operator| operator.key == key)) {
+            key = PublicKey::of(&self.new_key_pair()?);
+        }
+        let name = self.operator.clone();
+        Ok(Enrolment { name, key })
+    }
+}
