@@ -110,7 +110,7 @@ impl Bootstrap<'_> {
             let authority = store
                 .authority(work.trust.record())
                 .map_err(|error| self.untrusted(error))?;
-            let names = self.names(&work.address, &work.private_address);
+            let names = self.names(&work.address);
             let certificate = host_certificate::issue(self.host, &work.session, &authority, &names).await?;
             work.files.add_certificate(work.certificate.insert(certificate));
         }

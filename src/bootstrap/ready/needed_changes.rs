@@ -68,7 +68,7 @@ impl Bootstrap<'_> {
         let listen = management_address(&survey.state, &address).filter(|_| tls);
         let listen = listen.map_or_else(|| private_address.clone(), |address| address.to_string());
         let mut files = needed(self.settings, &survey, ca, &listen).map_err(|refusal| self.refused(refusal))?;
-        let names = self.names(&address, &private_address);
+        let names = self.names(&address);
         let certificate = host_certificate::usable(&report, &trust, &names).filter(|_| tls);
         files.new_key = tls && certificate.is_none();
         if files.new_key {
@@ -124,16 +124,10 @@ impl Bootstrap<'_> {
             .unwrap_or_else(|| address.to_string())
     }
 
-    /// Returns all names and addresses at which clients reach the engine.
-    pub(super) fn names(&self, address: &str, private_address: &str) -> Vec<String> {
-        let all = [
-            private_address,
-            address,
-            &self.host.login.address,
-            &self.host.name,
-            "localhost",
-            "127.0.0.1",
-        ];
+    /// Returns all names and addresses at which clients reach the engine. None comes from the host,
+    /// which could otherwise get a certificate for the address of another one.
+    pub(super) fn names(&self, address: &str) -> Vec<String> {
+        let all = [address, &self.host.login.address, &self.host.name];
         let mut names: Vec<String> = Vec::new();
         for name in all {
             if !names.iter().any(|there| there == name) {

@@ -6,7 +6,7 @@
 use std::time::Instant;
 
 use super::{known, log_in, refused};
-use crate::bootstrap::pki::{Enrolment, Record, Trust, TrustError};
+use crate::bootstrap::pki::{Enrolment, NodeTrust, Record, Trust, TrustError};
 use crate::deploy::commands::manage_hosts::{ended, finished, named};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
@@ -15,8 +15,10 @@ use crate::deploy::hosts::pool::Survey;
 use crate::deploy::hosts::trust::{Logins, of_pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::lock::{self, Lock};
+use crate::hosts::Host;
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
+use hoist_engine::observation::ObservedNode;
 
 /// What to replace.
 #[derive(Debug)]
@@ -191,7 +193,7 @@ pub(super) async fn update_hosts(
     let (store, trust) = (&survey.certificate_store, known(&survey)?);
     if let Some(manager) = &pool.engines.manager {
         //MERGE
-        let _ = (manager, trust);
+        check_other_nodes(project, &trust, &pool.hosts, &manager.nodes().await?)?;
     }
     let logins = Logins::refresh(&pool.hosts, store, operator)
         .await?
@@ -199,4 +201,32 @@ pub(super) async fn update_hosts(
     store.update(Record::finish_rotation).map_err(of_pool(store.pool()))?;
     logins.publish(store, operator).await?;
     Ok(pool.changed)
+}
+
+/// Fails if a node that is not among `hosts` still has a former CA. Projects that share a pool can
+/// list different machines.
+fn check_other_nodes(
+    project: &Project,
+    trust: &Trust,
+    hosts: &[Host],
+    nodes: &[ObservedNode],
+) -> Result<(), DeployError> {
+    let is_current = |node: &ObservedNode| {
+        hosts.iter().any(|host| host.name == node.host_name())
+            || NodeTrust::of(node).is_some_and(|label| label.generation == trust.record().ca.number)
+    };
+    match nodes
+        .iter()
+        .find(|node| trust.record().is_rotating_ca() && !is_current(node))
+    {
+        Some(node) => Err(refused(
+            project,
+            format!(
+                "node `{}` does not have the new CA, and is not in this Compose file",
+                node.host_name()
+            ),
+            "run the same command with the file that lists it, or remove it with `docker node rm --force`",
+        )),
+        None => Ok(()),
+    }
 }
