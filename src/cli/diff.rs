@@ -26,6 +26,9 @@ pub struct DiffArguments {
     /// Newer revision [default: the Compose files]
     #[arg(value_name = "B")]
     new: Option<u64>,
+    /// Show values that may be secret
+    #[arg(long)]
+    show_values: bool,
 }
 
 /// Loads the project and prints the differences.
@@ -36,7 +39,10 @@ pub async fn diff(arguments: DiffArguments, settings: &Settings, output: &Output
         Some(_) => project::load_or_recall(settings, output)?,
     };
     let operator = settings.read_only_operator(output);
-    let comparison = deploy::commands::history::compare(&project, &operator, arguments.old, arguments.new).await?;
+    let mut comparison = deploy::commands::history::compare(&project, &operator, arguments.old, arguments.new).await?;
+    if !arguments.show_values {
+        comparison.redact(&project);
+    }
     output.data(&shown::difference(&comparison));
     Ok(())
 }

@@ -113,6 +113,7 @@ impl CliError {
                 DeployError::NoBuilder { .. } => 31,
                 DeployError::Steps { failed, .. } => failed.first().map_or(1, |failure| of_step(&failure.error)),
                 DeployError::Interrupted { .. } => interrupt::EXIT_CODE,
+                DeployError::AuditBroken { .. } => 50,
                 DeployError::Locked { .. } => 17,
                 DeployError::LockLost { .. } => 18,
             },
@@ -197,6 +198,9 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::Engine(error) => return error.hint(),
         DeployError::NoBuilder { source, .. } => return source.hint(),
         DeployError::NoSuchService { known, .. } => format!("use one of the project's services: {}", known.join(", ")),
+        DeployError::AuditBroken { .. } => {
+            "compare the records with an earlier export, and check who has access to the managers".into()
+        }
         DeployError::NoSuchRevision { known, .. } if known.is_empty() => {
             "run `hoist up` first: each `hoist up` that changes something creates a revision".into()
         }

@@ -3,6 +3,7 @@
 //! [`settings`] resolves arguments, environment and files once. Commands do not read the
 //! environment.
 
+mod audit;
 mod cancel;
 #[cfg(test)]
 mod commands_page;
@@ -90,6 +91,7 @@ enum Command {
     Volumes(volumes::VolumesArguments),
     History(history::HistoryArguments),
     Diff(diff::DiffArguments),
+    Audit(audit::AuditArguments),
     Unlock(unlock::UnlockArguments),
     Recover(recover::RecoverArguments),
     Plan(plan::PlanArguments),
@@ -144,6 +146,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Volumes(arguments) => volumes::volumes(arguments, settings, output).await,
         Command::History(arguments) => history::history(arguments, settings, output).await,
         Command::Diff(arguments) => diff::diff(arguments, settings, output).await,
+        Command::Audit(arguments) => audit::audit(arguments, settings, output).await,
         Command::Unlock(arguments) => unlock::unlock(arguments, settings, output).await,
         Command::Recover(arguments) => recover::recover(arguments, settings, output).await,
         Command::Plan(arguments) => plan::plan(arguments, settings, output).await,

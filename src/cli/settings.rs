@@ -196,6 +196,7 @@ impl Settings {
             service_timeout: Duration::from_secs(service_timeout.unwrap_or(600)),
             events,
             interrupt,
+            audit: Default::default(),
         }
     }
 

@@ -151,6 +151,9 @@ pub enum DeployError {
         project: String,
         known: Vec<String>,
     },
+    /// Audit records were changed or removed.
+    #[error("the audit records of pool `{pool}` are incomplete: {}", faults.join("; "))]
+    AuditBroken { pool: String, faults: Vec<String> },
     /// No revision with this number is stored.
     #[error("project `{project}` has no revision {number}")]
     NoSuchRevision {

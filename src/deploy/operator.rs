@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::event::{Event, Events, HostProgress};
+use super::state::audit::Audit;
 use crate::hosts::UnknownHostKeys;
 use crate::hosts::openstack::CloudInputs;
 use crate::plan::digest;
@@ -44,6 +45,7 @@ pub struct Operator {
     pub service_timeout: Duration,
     pub events: Events,
     pub interrupt: CancellationToken,
+    pub audit: Audit,
 }
 
 impl Operator {

@@ -3,11 +3,16 @@
 use serde_json::Value;
 
 /// Words in the name of an attribute, or in an argument of a command, that indicate a secret value.
-const WORDS: [&str; 14] = [
+const WORDS: [&str; 21] = [
     "auth",
+    "authorization",
+    "bearer",
     "credential",
     "credentials",
+    "dsn",
+    "jwt",
     "key",
+    "keys",
     "pass",
     "passphrase",
     "passwd",
@@ -15,14 +20,23 @@ const WORDS: [&str; 14] = [
     "private",
     "pw",
     "pwd",
+    "salt",
     "secret",
     "secrets",
     "token",
+    "webhook",
 ];
 
 /// Returns whether an attribute may have a secret value, by its name and its values.
 pub(crate) fn is_confidential<'a>(path: &str, values: impl IntoIterator<Item = &'a Value>) -> bool {
     (has_secret_word(path) && path != "private_address") || values.into_iter().any(looks_secret)
+}
+
+/// Returns whether a text, such as a command or a configuration file, may contain a secret value.
+pub(crate) fn mentions_secret(text: &str) -> bool {
+    // In JSON, the letter of an escape would become part of the next word.
+    let text = text.replace("\\n", " ").replace("\\t", " ");
+    has_password_in_url(&text) || (text.contains([' ', '=', ':', ',']) && has_secret_word(&text))
 }
 
 fn looks_secret(value: &Value) -> bool {
@@ -46,7 +60,17 @@ fn has_secret_word(text: &str) -> bool {
     words.any(|word| {
         let whole = WORDS.contains(&word);
         // Names without separators: `apikey`, `PGPASSWORD`, `requirepass`.
-        let ends = ["pass", "password", "passwd", "secret", "token", "apikey"];
+        let ends = [
+            "pass",
+            "password",
+            "passwd",
+            "secret",
+            "token",
+            "apikey",
+            "accesskey",
+            "privatekey",
+            "secretkey",
+        ];
         whole || ends.iter().any(|end| word.ends_with(end))
     })
 }

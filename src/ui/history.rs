@@ -5,7 +5,7 @@ use serde_json::json;
 use super::tables::{self, Table};
 use super::{style, text};
 use crate::deploy::commands::history::{Comparison, History};
-use crate::plan::operations::revision::{FailedChange, Revision, Section};
+use crate::plan::operations::revision::{FailedChange, Obsolete, Revision, Section};
 
 /// Renders `hoist history`, newest first. Failed changes have no number, because a rollback cannot
 /// restore them.
@@ -63,6 +63,24 @@ pub fn json(history: &History) -> String {
             "reason": change.reason,
         }),
     }))
+}
+
+/// Renders `hoist history prune`: one line for each revision, config and secret.
+pub fn pruned(obsolete: &Obsolete, dry_run: bool) -> String {
+    let verb = if dry_run { "would remove" } else { "removed" };
+    let revisions = obsolete.revisions.iter();
+    let mut lines: String = revisions.map(|number| format!("{verb} revision {number}\n")).collect();
+    for (kind, objects) in [("config", &obsolete.configs), ("secret", &obsolete.secrets)] {
+        lines.extend(
+            objects
+                .iter()
+                .map(|object| format!("{verb} {kind} `{}`\n", object.name)),
+        );
+    }
+    match lines.is_empty() {
+        true => "no revision, config or secret to remove\n".to_owned(),
+        false => lines,
+    }
 }
 
 /// The result of a change that created a revision.

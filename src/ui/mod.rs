@@ -2,6 +2,7 @@
 //!
 //! The only I/O is writing to the streams of [`Output`].
 
+pub mod audit;
 pub mod diagnostics;
 pub mod error;
 pub mod history;

@@ -1,8 +1,12 @@
 //! Attacks pools and projects. Each test checks at the engine or on the host that the attacker got
 //! nothing. `docs/security.md` lists the attacks.
 
+mod audit_chain;
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
+mod forged_objects;
+mod reserved_labels;
+mod revisions;
 
 use hoist_test_support::{Project, docker};
 

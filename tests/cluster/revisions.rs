@@ -210,7 +210,11 @@ secrets: {{token: {{file: ./token}}}}
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
 
     project.hoist(&["down"]);
-    assert_eq!(host.docker(&["config", "ls", "--quiet"]), "");
+    let configs = host.docker(&["config", "ls", "--format", "{{.Name}}"]);
+    assert!(
+        configs.lines().all(|name| name.starts_with("hoist-audit-")),
+        "{configs}"
+    );
     assert_eq!(host.docker(&["secret", "ls", "--quiet"]), "");
     docker(&[
         "rmi",

@@ -189,5 +189,6 @@ fn operator() -> Operator {
         service_timeout: SERVICE_TIMEOUT,
         events: Events::new(|_| {}),
         interrupt: Default::default(),
+        audit: Default::default(),
     }
 }

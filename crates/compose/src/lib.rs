@@ -28,6 +28,7 @@ pub mod places;
 pub mod print;
 mod profiles;
 mod request;
+pub mod reserved_labels;
 mod reset;
 mod schema;
 mod selection;

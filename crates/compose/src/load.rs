@@ -12,7 +12,8 @@ use super::support::{self, Use};
 use super::tree::{Mapping, Node, Put, Value};
 use super::typed::Frame;
 use super::{
-    checks, defaults, environment, interpolate, names, output, parse, paths, profiles, selection, typed, values,
+    checks, defaults, environment, interpolate, names, output, parse, paths, profiles, reserved_labels, selection,
+    typed, values,
 };
 
 pub use super::request::{FileReader, Request, Stages};
@@ -227,6 +228,7 @@ fn run(
     }
     environment::resolve_labels(&mut tree, request.read, findings);
     selection::select(&mut tree, &mut disabled, request, findings);
+    reserved_labels::check(&tree, findings, unusable);
     if request.stages.container_names {
         checks::container_names(&tree, findings);
     }

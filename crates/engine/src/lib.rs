@@ -22,6 +22,7 @@ pub use copy::{transfer, volume_copy};
 pub use state::{labels, observation, observe, quorum};
 
 pub use api::image_name::ImageName;
+pub use api::signing::Signer;
 pub use cluster::SwarmState;
 pub use credentials::Credentials;
 pub use error::EngineError;

@@ -5,6 +5,7 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::manage_hosts::{self, LabelChange};
+use crate::deploy::state::{audit, command_text};
 use crate::deploy::{DeployError, HostOptions, Operator};
 use crate::ui::output::Output;
 use hoist_compose::Project;
@@ -88,7 +89,13 @@ pub async fn up(
         ..HostOptions::default()
     };
     let story = async |operator: &Operator| manage_hosts::up(project, operator, options).await;
-    shown(settings, output, None, story).await
+    let flags = [
+        ("--replace-hosts", arguments.replace_hosts),
+        ("--all-at-once", arguments.all_at_once),
+        ("--rejoin", arguments.rejoin),
+    ];
+    let words = command_text::of("hosts up", &flags, &[]);
+    shown(project, &words, settings, output, None, story).await
 }
 
 /// Drains hosts.
@@ -99,7 +106,8 @@ pub async fn drain(
     output: &Output,
 ) -> Result<(), CliError> {
     let story = async |operator: &Operator| manage_hosts::drain(project, operator, &arguments.names).await;
-    shown(settings, output, arguments.timeout, story).await
+    let words = command_text::of("hosts drain", &[], &arguments.names);
+    shown(project, &words, settings, output, arguments.timeout, story).await
 }
 
 /// Activates drained hosts.
@@ -110,7 +118,8 @@ pub async fn activate(
     output: &Output,
 ) -> Result<(), CliError> {
     let story = async |operator: &Operator| manage_hosts::activate(project, operator, &arguments.names).await;
-    shown(settings, output, None, story).await
+    let words = command_text::of("hosts activate", &[], &arguments.names);
+    shown(project, &words, settings, output, None, story).await
 }
 
 /// Sets and removes labels.
@@ -121,7 +130,10 @@ pub async fn label(
     output: &Output,
 ) -> Result<(), CliError> {
     let mut change = LabelChange::default();
+    // Values may be secret, so audit records have only the keys.
+    let mut named = vec![arguments.name.clone()];
     for (key, value) in arguments.labels {
+        named.push(format!("{key}{}", if value.is_some() { "=…" } else { "-" }));
         match value {
             Some(value) => {
                 change.set.insert(key, value);
@@ -130,7 +142,8 @@ pub async fn label(
         }
     }
     let story = async |operator: &Operator| manage_hosts::label(project, operator, &arguments.name, &change).await;
-    shown(settings, output, None, story).await
+    let words = command_text::of("hosts label", &[], &named);
+    shown(project, &words, settings, output, None, story).await
 }
 
 /// Removes single hosts.
@@ -142,7 +155,8 @@ pub async fn rm(
 ) -> Result<(), CliError> {
     let story =
         async |operator: &Operator| manage_hosts::remove(project, operator, &arguments.names, arguments.force).await;
-    shown(settings, output, arguments.timeout, story).await
+    let words = command_text::of("hosts rm", &[("--force", arguments.force)], &arguments.names);
+    shown(project, &words, settings, output, arguments.timeout, story).await
 }
 
 /// Removes all hosts of the Compose files.
@@ -153,11 +167,14 @@ pub async fn down(
     output: &Output,
 ) -> Result<(), CliError> {
     let story = async |operator: &Operator| manage_hosts::down(project, operator, arguments.force).await;
-    shown(settings, output, None, story).await
+    let words = command_text::of("hosts down", &[("--force", arguments.force)], &[]);
+    shown(project, &words, settings, output, None, story).await
 }
 
-/// Runs a command and shows its progress.
+/// Runs a command, writes its audit records and shows its progress.
 async fn shown(
+    project: &Project,
+    words: &str,
     settings: &Settings,
     output: &Output,
     timeout: Option<u64>,
@@ -165,7 +182,7 @@ async fn shown(
 ) -> Result<(), CliError> {
     let progress = settings.progress(output);
     let operator = settings.operator(progress.events(), timeout);
-    let outcome = story(&operator).await;
+    let outcome = audit::recorded(&project.name, &operator, words, story(&operator)).await;
     progress.finish();
     Ok(outcome?)
 }

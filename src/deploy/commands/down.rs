@@ -10,6 +10,7 @@ use crate::deploy::event::Event;
 use crate::deploy::execute;
 use crate::deploy::hosts::{pool, remove_hosts};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::command_text;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
 use crate::deploy::state::revisions::Revisions;
@@ -34,7 +35,14 @@ pub struct DownOptions {
 ///
 /// Describes what could not be removed. The next run continues there.
 pub async fn down(project: Arc<Project>, operator: &Operator, options: DownOptions) -> Result<(), DeployError> {
-    lock::while_holding(&project.name, operator, "down", async |lock, operator| {
+    let flags = [
+        ("--volumes", options.what.volumes),
+        ("--remove-orphans", options.what.remove_orphans),
+        ("--hosts", options.hosts),
+        ("--force", options.force),
+    ];
+    let words = command_text::of("down", &flags, &options.what.services);
+    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
         remove(&project, operator, options, lock).await
     })
     .await

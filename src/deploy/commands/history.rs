@@ -1,4 +1,4 @@
-//! Lists and compares the revisions of a project, and rolls a project back to one of them.
+//! Lists, compares and prunes the revisions of a project, and rolls a project back to one of them.
 
 use std::sync::Arc;
 
@@ -11,19 +11,70 @@ use crate::deploy::state::contents::Contents;
 use crate::deploy::state::revisions::{self, Revisions};
 use crate::deploy::state::{digest_key, lock};
 use crate::plan::operations::revision::{
-    self, AppliedService, Digests, FailedChange, ObjectNames, Revision, Section, Side,
+    self, AppliedService, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Section, Side,
 };
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::{Intent, Plan};
 use hoist_compose::model::{FileObject, FileReference, FileSource};
 use hoist_compose::{Project, Service};
-use hoist_engine::ImageName;
+use hoist_engine::{ImageName, labels, observe};
 
 /// The recorded changes of a project. Each list starts with the oldest.
 #[derive(Debug, Clone, Default)]
 pub struct History {
     pub revisions: Vec<Revision>,
     pub failed: Vec<FailedChange>,
+}
+
+impl History {
+    /// Hides values that may be secret.
+    pub fn redact(&mut self, project: &Project) {
+        let redaction = redaction(project, &self.revisions);
+        for change in &mut self.failed {
+            change.reason = redaction.reason(&change.reason);
+        }
+    }
+}
+
+fn redaction<'a>(project: &Project, revisions: impl IntoIterator<Item = &'a Revision>) -> Redaction {
+    let current = project.canonical.loadable_yaml();
+    let mut all = vec![current.as_str()];
+    for revision in revisions {
+        all.push(&revision.applied.project);
+    }
+    Redaction::of(all)
+}
+
+/// Removes all but the last `keep` revisions, the failed changes, and the configs and secrets that
+/// nothing needs any more. With `dry_run`, only returns them.
+///
+/// # Errors
+///
+/// No engine answers, the project is locked, or a revision cannot be read.
+pub async fn prune(
+    project: &Project,
+    operator: &Operator,
+    keep: usize,
+    dry_run: bool,
+) -> Result<Obsolete, DeployError> {
+    if dry_run {
+        return obsolete(project, operator, &pool::reached(project, operator).await?, keep).await;
+    }
+    let words = format!("history prune --keep {keep}");
+    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+        let pool = lock.reach(project, operator).await?;
+        let obsolete = obsolete(project, operator, &pool, keep).await?;
+        Revisions::of(&project.name, operator, &pool.engines)
+            .prune(obsolete)
+            .await
+    })
+    .await
+}
+
+async fn obsolete(project: &Project, operator: &Operator, pool: &Pool, keep: usize) -> Result<Obsolete, DeployError> {
+    let all = Revisions::of(&project.name, operator, &pool.engines).all().await?;
+    let observed = observe(&pool.engines, &project.name, &[], None).await?;
+    Ok(revision::obsolete(&all, &observed, keep))
 }
 
 /// Returns the recorded changes of a project.
@@ -45,6 +96,16 @@ pub struct Comparison {
     /// `None` stands for the current Compose file.
     pub new: Option<Revision>,
     pub sections: Vec<Section>,
+}
+
+impl Comparison {
+    /// Hides values that may be secret.
+    pub fn redact(&mut self, project: &Project) {
+        let redaction = redaction(project, self.new.iter().chain([&self.old]));
+        for change in self.sections.iter_mut().flat_map(|section| &mut section.changes) {
+            redaction.apply(change);
+        }
+    }
 }
 
 /// Compares two revisions. Without `new`, compares `old` with the Compose file. Without `old`, uses
@@ -140,8 +201,19 @@ async fn former(
     let revision = find(project, &revisions, number)?;
     let mut former = revisions::load(project, revision)?;
     former.disabled.extend(revision.services_of_other_files(&revisions));
-    let pinned = pool.engines.manager.is_some();
-    recall_contents(&mut former, revision, pinned);
+    if let Some(manager) = &pool.engines.manager {
+        // Someone may have replaced a config of the revision.
+        let verified = manager
+            .configs(&[&format!("{}={}", labels::PROJECT, project.name)])
+            .await?;
+        let mut usable = revision.clone();
+        usable
+            .applied
+            .configs
+            .retain(|_, name| verified.iter().any(|config| config.name == *name));
+        recall_contents(&mut former, &usable);
+        revisions::check_files(&former, project, &operator.state, number)?;
+    }
     tell_what_stays(&former, revision, operator)?;
     let services = &revision.applied.services;
     let replicas = |(name, applied): (&String, &AppliedService)| Some((name.clone(), applied.replicas?));
@@ -182,7 +254,7 @@ pub(in crate::deploy) async fn last_applied(project: &Project, operator: &Operat
 /// Makes configs and secrets refer to the existing objects in the cluster, which still have the
 /// contents of the revision. This works only for those that no container uses, because containers
 /// get their contents from files.
-fn recall_contents(former: &mut Project, revision: &Revision, in_cluster: bool) {
+fn recall_contents(former: &mut Project, revision: &Revision) {
     let is_placed = |service: &&Service| !matches!(runtime::of(former, service), Ok(Runtime::Service));
     let placed = former.services.values().filter(is_placed);
     let placed: Vec<String> = placed.map(|service| service.name.clone()).collect();
@@ -191,9 +263,6 @@ fn recall_contents(former: &mut Project, revision: &Revision, in_cluster: bool) 
         let mut users = services.iter().filter(uses);
         users.any(|service| placed.contains(&service.name))
     };
-    if !in_cluster {
-        return;
-    }
     let services: Vec<&Service> = former.services.values().collect();
     let (mut configs, mut secrets) = (former.configs.clone(), former.secrets.clone());
     for (all, names, references) in [

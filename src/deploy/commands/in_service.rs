@@ -16,6 +16,7 @@ use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
+use crate::deploy::state::audit;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
 use crate::deploy::steps::{ingress, previous_containers};
@@ -42,7 +43,10 @@ pub async fn decide(
     lock::while_holding(&project.name, operator, &words, async |lock, operator| {
         let pool = match decision {
             // The command to be cancelled holds the lock.
-            Decision::Cancel => pool::reached(&project, operator).await?,
+            Decision::Cancel => {
+                audit::begin(operator).await;
+                pool::reached(&project, operator).await?
+            }
             _ => lock.reach(&project, operator).await?,
         };
         carry_out(&project, operator, &pool, decision, services).await

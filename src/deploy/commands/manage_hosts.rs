@@ -223,8 +223,8 @@ pub async fn label(
 }
 
 fn not_free(project: &Project, node: &ObservedNode, key: &str) -> Option<String> {
-    if key.starts_with(labels::OWN) {
-        return Some("is reserved for Hoist".to_owned());
+    if labels::is_reserved(key) {
+        return Some("is reserved for Hoist and Docker".to_owned());
     }
     let group = project.hosts.get(node.labels.get(labels::GROUP)?)?;
     group.labels.contains_key(key).then(|| {

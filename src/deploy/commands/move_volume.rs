@@ -48,7 +48,8 @@ pub async fn move_volume(
 ) -> Result<(), DeployError> {
     let started = Instant::now();
     check(&project)?;
-    let changes = lock::while_holding(&project.name, operator, "volumes move", async |lock, operator| {
+    let words = format!("volumes move {volume} {to}");
+    let changes = lock::while_holding(&project.name, operator, &words, async |lock, operator| {
         let pool = lock.reach(&project, operator).await?;
         change(&project, operator, &pool, volume, to).await
     });

@@ -12,6 +12,7 @@ use crate::bootstrap::{self, AbsentHosts, CertificateStore, Deferred, Prepared, 
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::signing;
 use crate::hosts::providers::Providers;
 use crate::hosts::{Host, HostRequest, MakeProgress};
 use crate::plan::operations::host_updates;
@@ -193,6 +194,7 @@ impl HostContext<'_> {
             changed,
             tunnels,
         };
+        signing::attach(&project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         Ok(Connected { pool, deferred })
     }
 

@@ -16,6 +16,7 @@ use crate::bootstrap::{self, CertificateStore, Tunnel, applied_settings};
 use crate::deploy::error::{DeployError, HostFailure, LeaderLoss};
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
+use crate::deploy::state::signing;
 use crate::deploy::wait::published;
 use crate::hosts::groups::HostDifference;
 use crate::hosts::openstack::{Asked, Caller};
@@ -377,6 +378,7 @@ async fn survey_with(
         &nodes,
     )
     .await?;
+    signing::attach(&project.pool.name, operator, &engines, &tunnels).await?;
     let total = difference.keep.len() + difference.make.len();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
     Ok(Survey {

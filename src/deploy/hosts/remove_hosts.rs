@@ -14,6 +14,7 @@ use crate::bootstrap::{self, known_cluster};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::audit;
 use crate::hosts::{Host, HostError, ProviderKind};
 use crate::plan::resources::host_data::HostData;
 use hoist_compose::Project;
@@ -48,6 +49,7 @@ pub async fn remove_hosts(
     tell_of_data(&own, &survey, operator).await;
     let total = own.len();
     let failed: Vec<HostFailure> = if others.is_empty() {
+        audit::end_with_cluster(operator).await;
         let outcomes = join_all(own.iter().map(|host| remove_with_all(host, &survey, operator))).await;
         outcomes.into_iter().filter_map(Result::err).collect()
     } else {

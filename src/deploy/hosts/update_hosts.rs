@@ -21,6 +21,7 @@ use crate::bootstrap::ReadyHost;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::signing;
 use crate::hosts::Host;
 use crate::plan::operations::host_updates;
 use hoist_engine::nodes::{Availability, NodeChange};
@@ -195,6 +196,7 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
     }
     for host in ready {
         take_over(pool, &host);
+        signing::attach(&work.project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         let manager = manager_for(&[&host.host.name], pool)?;
         if let Err(error) = back(&manager, &host).await {
             failed.push(fail(&host.host, error));

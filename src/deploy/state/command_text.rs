@@ -1,9 +1,17 @@
-//! Formats commands as text for locks and `hoist history`.
+//! Formats commands as text for locks, audit records and `hoist history`.
 
 use std::collections::BTreeMap;
 
 use crate::plan::UpOptions;
 use hoist_compose::units::duration_text;
+
+/// Returns a command with the flags that are set, and its arguments.
+pub(crate) fn of(command: &str, flags: &[(&str, bool)], arguments: &[String]) -> String {
+    let mut words = vec![command];
+    words.extend(flags.iter().filter(|(_, given)| *given).map(|(flag, _)| *flag));
+    words.extend(arguments.iter().map(String::as_str));
+    words.join(" ")
+}
 
 /// Returns `scale` with its arguments.
 pub(in crate::deploy) fn of_scale(replicas: &BTreeMap<String, u64>) -> String {

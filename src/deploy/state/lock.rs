@@ -21,6 +21,7 @@ use holder::Holder;
 
 use self::cluster::ClusterLock;
 use self::file::FileLock;
+use super::audit;
 use super::revisions::{self, Revisions};
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
@@ -42,7 +43,8 @@ const KEEP_LIMIT: Duration = Duration::from_secs(5);
 ///
 /// `work` takes the lock with [`Lock::reach`], [`Lock::take_if_reachable`] or [`Lock::take`]. It does so as
 /// soon as it knows the engines and before it changes the project. The [`Operator`] that it
-/// receives is interrupted if the lock is lost. The lock is released in any case.
+/// receives is interrupted if the lock is lost. The lock is released in any case. The command gets
+/// audit records if it takes the lock or fails.
 ///
 /// # Errors
 ///
@@ -58,7 +60,8 @@ pub(in crate::deploy) async fn while_holding<T>(
         interrupt: lock.stop.clone(),
         ..operator.clone()
     };
-    let outcome = work(&lock, &stopped_with_the_lock).await;
+    let work = Box::pin(work(&lock, &stopped_with_the_lock));
+    let outcome = audit::recorded_if_changing(project, operator, command, work).await;
     if let Err(error) = &outcome {
         lock.keep_failure(error).await;
     }
@@ -73,18 +76,33 @@ pub(in crate::deploy) async fn while_holding<T>(
     }
 }
 
-/// Removes the project's lock and returns its holder, if any. The holder stops before its next
-/// step.
+/// What [`unlock`] has removed.
+#[derive(Debug)]
+pub struct Unlocked {
+    /// The holder of the lock, if any.
+    pub holder: Option<Holder>,
+    /// Descriptions of the objects without a valid MAC.
+    pub forged: Vec<String>,
+}
+
+/// Removes the project's lock, and objects without a valid MAC. The holder of the lock stops before
+/// its next step.
 ///
 /// # Errors
 ///
 /// No engine answers, or the lock cannot be removed.
-pub async fn unlock(project: &Project, operator: &Operator) -> Result<Option<Holder>, DeployError> {
-    let pool = pool::reached(project, operator).await?;
-    match &pool.engines.manager {
-        Some(manager) => Ok(cluster::remove(manager, &project.name).await?),
-        None => file::remove(&file::path(operator, &project.name)),
-    }
+pub async fn unlock(project: &Project, operator: &Operator) -> Result<Unlocked, DeployError> {
+    let work = async {
+        let pool = pool::reached(project, operator).await?;
+        match &pool.engines.manager {
+            Some(manager) => Ok(cluster::remove(manager, &project.name).await?),
+            None => Ok(Unlocked {
+                holder: file::remove(&file::path(operator, &project.name))?,
+                forged: Vec::new(),
+            }),
+        }
+    };
+    audit::recorded(&project.name, operator, "unlock", work).await
 }
 
 /// How the lock was taken.
@@ -262,6 +280,7 @@ impl Lock {
             watch,
             _tunnels: tunnels.to_vec(),
         });
+        audit::begin(&self.operator).await;
         Ok(match waited_for {
             None => Taken::AtOnce,
             Some(_) => Taken::AfterWaiting,

@@ -1,9 +1,11 @@
-//! State that outlives a command: locks, revisions, known projects and content digests.
+//! State that outlives a command: locks, revisions, audit records, known projects and digests.
 
-pub(in crate::deploy) mod command_text;
+pub mod audit;
+pub(crate) mod command_text;
 pub mod contents;
-pub(in crate::deploy) mod digest_key;
+pub mod digest_key;
 pub(super) mod json_file;
 pub mod known_projects;
 pub mod lock;
 pub(in crate::deploy) mod revisions;
+pub(in crate::deploy) mod signing;

@@ -16,11 +16,11 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
 pub(in crate::deploy) use failed::result_of;
-pub(in crate::deploy) use load::load;
+pub(in crate::deploy) use load::{check_files, load};
 
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
-use crate::plan::operations::revision::{Applied, AppliedService, Revision};
+use crate::plan::operations::revision::{Applied, AppliedService, Obsolete, Revision};
 use hoist_engine::error::unless_missing;
 use hoist_engine::objects::object_name;
 use hoist_engine::observation::ObservedObject;
@@ -28,6 +28,10 @@ use hoist_engine::{Engine, EngineError, Engines, labels};
 
 /// Number of revisions that are kept per project.
 const KEPT: usize = 10;
+/// Largest size of a stored revision in bytes. No cluster accepts a larger config.
+const LARGEST_COMPRESSED: usize = 1 << 20;
+/// Largest size of a revision after decompression, in bytes.
+const LARGEST: usize = 16 << 20;
 
 /// The revisions of one project.
 pub(in crate::deploy) struct Revisions {
@@ -68,11 +72,9 @@ impl Revisions {
         match &self.storage {
             Storage::Cluster(manager) => {
                 let label = format!("{}={}", labels::REVISION, self.project);
-                for config in manager.configs(&[&label]).await? {
-                    // Another process may have removed the config in the meantime.
-                    if let Some(content) = manager.config_content(&config.id).await? {
-                        found.push(self.read(&config.name, &content)?);
-                    }
+                for config in manager.versioned_configs(&[&label]).await? {
+                    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
+                    found.push(self.read(number, &config.content())?);
                 }
             }
             Storage::Folder(folder) => {
@@ -171,6 +173,26 @@ impl Revisions {
         Ok(())
     }
 
+    /// Removes obsolete revisions, configs and secrets, and all failed changes. Returns what it has
+    /// removed, which excludes objects that a service of another project uses.
+    pub(in crate::deploy) async fn prune(&self, mut obsolete: Obsolete) -> Result<Obsolete, DeployError> {
+        self.remove(|number| obsolete.revisions.contains(&number)).await?;
+        self.keep_failed(0).await?;
+        if let Storage::Cluster(manager) = &self.storage {
+            for config in std::mem::take(&mut obsolete.configs) {
+                if unless_in_use(manager.remove_config(&config.id).await)? {
+                    obsolete.configs.push(config);
+                }
+            }
+            for secret in std::mem::take(&mut obsolete.secrets) {
+                if unless_in_use(manager.remove_secret(&secret.id).await)? {
+                    obsolete.secrets.push(secret);
+                }
+            }
+        }
+        Ok(obsolete)
+    }
+
     /// Removes all revisions. Used by `down`, which also removes the configs and secrets that they
     /// refer to.
     ///
@@ -188,10 +210,7 @@ impl Revisions {
     }
 
     fn read(&self, name: &str, content: &[u8]) -> Result<Revision, DeployError> {
-        let mut text = Vec::new();
-        GzDecoder::new(content)
-            .read_to_end(&mut text)
-            .map_err(|error| self.unreadable(name, &error))?;
+        let text = decompressed(content).map_err(|error| self.unreadable(name, &error))?;
         serde_json::from_slice(&text).map_err(|error| self.unreadable(name, &error))
     }
 
@@ -238,17 +257,39 @@ fn objects(applied: &Applied) -> impl Iterator<Item = &str> {
     all.map(String::as_str)
 }
 
-fn unless_in_use(outcome: Result<(), EngineError>) -> Result<(), EngineError> {
+/// Returns whether an object is gone after its removal. One that is in use stays.
+fn unless_in_use(outcome: Result<(), EngineError>) -> Result<bool, EngineError> {
     match outcome {
-        Err(error) if error.is_in_use() => Ok(()),
-        other => unless_missing(other),
+        Err(error) if error.is_in_use() => Ok(false),
+        other => unless_missing(other).map(|()| true),
     }
 }
 
 fn compressed(revision: &Revision) -> std::io::Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-    serde_json::to_writer(&mut encoder, revision)?;
-    encoder.finish()
+    let text = serde_json::to_vec(revision)?;
+    check_size(&text, LARGEST)?;
+    encoder.write_all(&text)?;
+    let content = encoder.finish()?;
+    check_size(&content, LARGEST_COMPRESSED)?;
+    Ok(content)
+}
+
+fn decompressed(content: &[u8]) -> std::io::Result<Vec<u8>> {
+    check_size(content, LARGEST_COMPRESSED)?;
+    let mut text = Vec::new();
+    GzDecoder::new(content)
+        .take(LARGEST as u64 + 1)
+        .read_to_end(&mut text)?;
+    check_size(&text, LARGEST)?;
+    Ok(text)
+}
+
+fn check_size(content: &[u8], limit: usize) -> std::io::Result<()> {
+    match content.len() > limit {
+        true => Err(std::io::Error::other(format!("it is larger than {} MiB", limit >> 20))),
+        false => Ok(()),
+    }
 }
 
 /// Returns the revision files in a folder, or none if the folder does not exist.

@@ -29,7 +29,11 @@ pub(in crate::deploy) async fn fill_in(
         log: Vec::new(),
     };
     if let Some(references) = container.configs.as_mut().filter(|references| !references.is_empty()) {
-        let ids = ids(manager.configs(&[]).await?);
+        let names: Vec<&str> = references
+            .iter()
+            .filter_map(|reference| reference.config_name.as_deref())
+            .collect();
+        let ids = manager.config_ids(&names).await?;
         for reference in references {
             let name = reference.config_name.as_deref().unwrap_or_default();
             let id = ids.get(name).ok_or_else(|| missing("config", name))?;

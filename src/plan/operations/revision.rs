@@ -6,6 +6,8 @@
 
 mod difference;
 mod failed;
+mod prune;
+mod redaction;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +18,8 @@ use serde_json::{Map, Value};
 
 pub use difference::{Change, Section, Side, differences};
 pub use failed::{FailedChange, FailedResult};
+pub use prune::{Obsolete, obsolete};
+pub use redaction::Redaction;
 
 use crate::plan::resources::{images, objects};
 use crate::plan::swarm::service_changes;

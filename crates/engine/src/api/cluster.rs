@@ -220,7 +220,7 @@ impl Engine {
     }
 
     /// Returns the id of the engine's cluster, and the address ranges of its overlay networks.
-    pub(crate) async fn cluster_id_and_ranges(&self) -> Result<(String, Vec<String>), EngineError> {
+    pub async fn cluster_id_and_ranges(&self) -> Result<(String, Vec<String>), EngineError> {
         let cluster = self.inspect_cluster().await?;
         Ok((
             cluster.id.unwrap_or_default(),

@@ -46,13 +46,13 @@ fn drop_inherited(own: &mut BTreeMap<String, String>, image: &HashMap<String, St
         .into_iter()
         .any(|key| own.get(key).is_some_and(|value| !inherited(key, value)));
     own.retain(|key, value| {
-        let decides = key.starts_with("com.docker.") || key.starts_with(labels::OWN);
+        let decides = labels::is_reserved(key);
         let always_set = made_for_a_project && key.starts_with("com.docker.compose.");
         !decides || always_set || key == labels::HOST_IMAGE_BASE || !inherited(key, value)
     });
 }
 
-fn holds(own: &BTreeMap<String, String>, condition: &str) -> bool {
+pub(super) fn holds(own: &BTreeMap<String, String>, condition: &str) -> bool {
     match condition.split_once('=') {
         Some((key, value)) => own.get(key).is_some_and(|found| found == value),
         None => own.contains_key(condition),

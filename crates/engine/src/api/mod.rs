@@ -17,4 +17,5 @@ mod networks;
 pub mod nodes;
 pub mod objects;
 pub mod services;
+pub(crate) mod signing;
 mod volumes;

@@ -1,5 +1,7 @@
 //! Lists, creates, relabels and removes the configs and secrets of a cluster. The engine must be a
 //! manager. It never returns the content of a secret.
+//!
+//! An engine with a signer signs configs, and treats those without a valid MAC as missing.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +11,7 @@ use sha2::{Digest, Sha256};
 
 use bollard::query_parameters::{ListConfigsOptions, ListSecretsOptions, UpdateConfigOptions, UpdateSecretOptions};
 
-use crate::error::EngineError;
+use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::observation::ObservedObject;
 use crate::transport::connection::Engine;
@@ -25,7 +27,28 @@ pub struct VersionedConfig {
     /// Time of creation or of the last change, by the cluster's clock (RFC 3339).
     pub updated_at: String,
     version: i64,
-    spec: models::ConfigSpec,
+    pub(super) spec: models::ConfigSpec,
+}
+
+impl VersionedConfig {
+    fn of(found: models::Config) -> VersionedConfig {
+        let spec = found.spec.unwrap_or_default();
+        let version = found.version.and_then(|version| version.index).unwrap_or_default();
+        VersionedConfig {
+            id: found.id.unwrap_or_default(),
+            labels: spec.labels.clone().unwrap_or_default().into_iter().collect(),
+            updated_at: found.updated_at.unwrap_or_default(),
+            version: i64::try_from(version).unwrap_or(i64::MAX),
+            spec,
+        }
+    }
+
+    /// Returns the content.
+    pub fn content(&self) -> Vec<u8> {
+        // The engine itself encodes the content.
+        let encoded = self.spec.data.as_deref().unwrap_or_default();
+        STANDARD.decode(encoded).unwrap_or_default()
+    }
 }
 
 impl Engine {
@@ -34,35 +57,47 @@ impl Engine {
     /// The response includes the content of the configs. Large ones that are not part of every
     /// observation should have other labels.
     pub async fn configs(&self, labels: &[&str]) -> Result<Vec<ObservedObject>, EngineError> {
-        let options = ListConfigsOptions {
-            filters: Some(filters(&[("label", labels)])),
-        };
-        let listed = self
-            .docker
-            .list_configs(Some(options))
-            .await
-            .map_err(self.failed("list configs"))?;
+        let listed = self.versioned_configs(labels).await?.into_iter();
         Ok(listed
-            .into_iter()
-            .map(|config| {
-                let spec = config.spec.unwrap_or_default();
-                observed_object(config.id, spec.name, spec.labels)
-            })
+            .map(|found| observed_object(Some(found.id), found.spec.name, found.spec.labels))
             .collect())
+    }
+
+    /// Does the same as [`Engine::configs`], and includes versions and contents.
+    pub async fn versioned_configs(&self, labels: &[&str]) -> Result<Vec<VersionedConfig>, EngineError> {
+        let mut listed = self.unverified_configs(&[("label", labels)]).await?;
+        listed.retain(|found| self.verify_config(&found.spec));
+        Ok(listed)
+    }
+
+    pub(super) async fn unverified_configs(
+        &self,
+        wanted: &[(&str, &[&str])],
+    ) -> Result<Vec<VersionedConfig>, EngineError> {
+        let options = ListConfigsOptions {
+            filters: Some(filters(wanted)),
+        };
+        let listed = self.docker.list_configs(Some(options)).await;
+        let listed = listed.map_err(self.failed("list configs"))?;
+        Ok(listed.into_iter().map(VersionedConfig::of).collect())
+    }
+
+    /// Returns the ids of the configs with these names. Needs no MAC, because external configs have
+    /// none.
+    pub async fn config_ids(&self, names: &[&str]) -> Result<BTreeMap<String, String>, EngineError> {
+        if names.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let listed = self.unverified_configs(&[("name", names)]).await?;
+        let ids = listed
+            .into_iter()
+            .filter_map(|found| Some((found.spec.name?, found.id)));
+        Ok(ids.filter(|(name, _)| names.contains(&name.as_str())).collect())
     }
 
     /// Returns those of `names` that the cluster has a config for.
     pub async fn existing_configs(&self, names: &[&str]) -> Result<BTreeSet<String>, EngineError> {
-        if names.is_empty() {
-            return Ok(BTreeSet::new());
-        }
-        let options = ListConfigsOptions {
-            filters: Some(filters(&[("name", names)])),
-        };
-        let listed = self.docker.list_configs(Some(options)).await;
-        let listed = listed.map_err(self.failed("list configs"))?;
-        let found = listed.into_iter().filter_map(|config| config.spec?.name);
-        Ok(among(names, found))
+        Ok(self.config_ids(names).await?.into_keys().collect())
     }
 
     /// Returns those of `names` that the cluster has a secret for.
@@ -80,7 +115,7 @@ impl Engine {
     }
 
     /// Creates a config and returns its id. Names are unique in the cluster; a duplicate is a
-    /// conflict.
+    /// conflict. A config of that name without a valid MAC is replaced.
     pub async fn create_config(
         &self,
         name: &str,
@@ -93,42 +128,43 @@ impl Engine {
             data: Some(STANDARD.encode(content)),
             templating: None,
         };
-        let made = self
-            .docker
-            .create_config(spec)
-            .await
-            .map_err(self.failed(format!("create config `{name}`")))?;
-        Ok(made.id)
+        let spec = self.signed_config(spec)?;
+        let action = format!("create config `{name}`");
+        let create = || async {
+            let made = self.docker.create_config(spec.clone()).await;
+            made.map(|made| made.id).map_err(self.failed(&action))
+        };
+        let conflict = match create().await {
+            Err(error) if error.is_conflict() && self.signer.get().is_some() => error,
+            other => return other,
+        };
+        let found = self.config(name, &action).await?.map(VersionedConfig::of);
+        let Some(forged) = found.filter(|found| !self.verify_config(&found.spec)) else {
+            return Err(conflict);
+        };
+        match unless_missing(self.remove_config(&forged.id).await) {
+            Ok(()) => create().await,
+            // Only its labels are wrong.
+            Err(error) if error.is_in_use() && forged.content() == content && forged.spec.templating.is_none() => {
+                self.relabel_config(&forged, labels).await?;
+                Ok(forged.id)
+            }
+            // This must not be a conflict, after which callers use the existing config.
+            Err(error) => Err(self.refused(&action, None, &format!("a forged config has its name: {error}"))),
+        }
     }
 
     /// Returns the content of a config, by id or name; `None` if it does not exist.
     pub async fn config_content(&self, config: &str) -> Result<Option<Vec<u8>>, EngineError> {
-        let action = format!("read config `{config}`");
-        let Some(found) = self.config(config, &action).await? else {
-            return Ok(None);
-        };
-        let data = found.spec.and_then(|spec| spec.data).unwrap_or_default();
-        let content = STANDARD
-            .decode(data)
-            .map_err(|error| self.refused(&action, None, &error.to_string()))?;
-        Ok(Some(content))
+        Ok(self.versioned_config(config).await?.map(|found| found.content()))
     }
 
     /// Returns a config with its version, by id or name; `None` if it does not exist.
     pub async fn versioned_config(&self, config: &str) -> Result<Option<VersionedConfig>, EngineError> {
-        let action = format!("read config `{config}`");
-        let found = self.config(config, &action).await?;
-        Ok(found.map(|found| {
-            let spec = found.spec.unwrap_or_default();
-            let version = found.version.and_then(|version| version.index).unwrap_or_default();
-            VersionedConfig {
-                id: found.id.unwrap_or_default(),
-                labels: spec.labels.clone().unwrap_or_default().into_iter().collect(),
-                updated_at: found.updated_at.unwrap_or_default(),
-                version: i64::try_from(version).unwrap_or(i64::MAX),
-                spec,
-            }
-        }))
+        let found = self.config(config, &format!("read config `{config}`")).await?;
+        Ok(found
+            .map(VersionedConfig::of)
+            .filter(|found| self.verify_config(&found.spec)))
     }
 
     async fn config(&self, config: &str, action: &str) -> Result<Option<models::Config>, EngineError> {
@@ -160,7 +196,7 @@ impl Engine {
         };
         let options = UpdateConfigOptions { version: found.version };
         self.docker
-            .update_config(&found.id, spec, options)
+            .update_config(&found.id, self.signed_config(spec)?, options)
             .await
             .map_err(self.failed(format!("change config `{name}`")))
     }

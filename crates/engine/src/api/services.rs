@@ -32,18 +32,19 @@ impl Engine {
         let listed: Vec<models::Service> = self
             .read("list services", listing("/services", &[("label", labels)]))
             .await?;
-        Ok(listed.into_iter().map(observed_service).collect())
+        Ok(self.verified_services(listed.into_iter().map(observed_service), labels))
     }
 
     /// Returns the service with this id or name; `None` if it does not exist.
     pub async fn service(&self, service: &str) -> Result<Option<ObservedService>, EngineError> {
         let action = format!("inspect service `{service}`");
         match self.read(&action, Target::new(format!("/services/{service}"))).await {
-            Ok(found) => Ok(Some(observed_service(found))),
+            Ok(found) => Ok(Some(self.verified_service(observed_service(found)))),
             Err(error) if error.is_not_found() => {
                 let listed: Vec<models::Service> = self.named("/services", service, &action).await?;
                 let mut listed = listed.into_iter().map(observed_service);
-                Ok(listed.find(|found| found.name == service))
+                let found = listed.find(|found| found.name == service);
+                Ok(found.map(|found| self.verified_service(found)))
             }
             Err(error) => Err(error),
         }
@@ -59,7 +60,7 @@ impl Engine {
         let shown = image_of(&spec).and_then(|image| credentials.for_image(&ImageName::parse(image)));
         let made = self
             .docker
-            .create_service(spec, shown)
+            .create_service(self.signed_service(spec)?, shown)
             .await
             .map_err(self.failed(action.clone()))?;
         made.id
@@ -137,6 +138,7 @@ impl Engine {
             rollback: None,
         };
         let shown = image_of(&spec).and_then(|image| credentials.for_image(&ImageName::parse(image)));
+        let spec = self.signed_service(spec)?;
         let updated = self.docker.update_service(service, spec, options, shown).await;
         updated.map(drop).map_err(self.failed(action))
     }

@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 
+pub use hoist_compose::reserved_labels::is_reserved;
+
 /// The project's name, which `docker compose ls` reads.
 pub const PROJECT: &str = "com.docker.compose.project";
 /// The service's name in the Compose file.
@@ -151,6 +153,12 @@ pub const REVISION_OBJECTS: &str = "dev.hoist.revision.objects";
 pub const FAILED_CHANGE: &str = "dev.hoist.failed-change";
 /// On the same config: the time of the failure in milliseconds since the epoch.
 pub const FAILED_CHANGE_AT: &str = "dev.hoist.failed-change.at";
+/// On a config with an audit record: its number.
+pub const AUDIT: &str = "dev.hoist.audit";
+/// On the config that names the last audit record: its number and hash, as JSON.
+pub const AUDIT_LAST: &str = "dev.hoist.audit.last";
+/// On a config: its MAC. On a service: the MACs of Hoist's labels, separated by commas.
+pub const MAC: &str = "dev.hoist.mac";
 
 /// Returns whether a container belongs to `docker compose run`. Such a container is not a replica.
 pub fn is_one_off(labels: &BTreeMap<String, String>) -> bool {

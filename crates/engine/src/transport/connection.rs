@@ -6,7 +6,7 @@
 //! requests omit it. Each engine therefore answers in its newest version, and engines of different
 //! versions can share a cluster. Fields that only some versions have are optional in the models.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use indexmap::IndexMap;
@@ -16,6 +16,7 @@ use super::managers::{Managers, Route};
 use super::request::ORIGIN;
 use super::wire::Wire;
 use crate::api::container_definitions::ImageConfigs;
+use crate::api::signing::Signer;
 use crate::error::EngineError;
 use crate::models;
 
@@ -31,6 +32,8 @@ pub struct Engine {
     pub(super) route: Route,
     pub(super) endpoint: Arc<str>,
     pub(crate) image_configs: ImageConfigs,
+    pub(crate) signer: Arc<OnceLock<Arc<Signer>>>,
+    client_certificate: Option<Arc<str>>,
 }
 
 impl Engine {
@@ -53,6 +56,11 @@ impl Engine {
             route,
             endpoint: endpoint.to_string().into(),
             image_configs: Default::default(),
+            signer: Arc::default(),
+            client_certificate: match endpoint {
+                Endpoint::Tls { identity, .. } => Some(identity.certificate.as_str().into()),
+                Endpoint::Unix { .. } | Endpoint::Tcp { .. } => None,
+            },
         })
     }
 
@@ -89,6 +97,11 @@ impl Engine {
     /// Returns the engine's address for messages.
     pub fn endpoint(&self) -> &str {
         &self.endpoint
+    }
+
+    /// Returns the certificate that this client presents to the engine, in PEM.
+    pub fn client_certificate(&self) -> Option<&str> {
+        self.client_certificate.as_deref()
     }
 
     /// Checks that the engine responds.

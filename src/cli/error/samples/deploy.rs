@@ -108,6 +108,10 @@ pub fn deployments() -> Vec<Sample> {
             project: "shop".into(),
             known: lines(["db", "web"])
         },
+        AuditBroken {
+            pool: "dev".into(),
+            faults: lines(["record 7 is missing or was changed"])
+        },
         NoSuchRevision {
             project: "shop".into(),
             number: 9,

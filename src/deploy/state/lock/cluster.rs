@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use super::holder::Holder;
-use super::{Attempt, LockCheck};
+use super::{Attempt, LockCheck, Unlocked};
 use hoist_engine::error::unless_missing;
 use hoist_engine::objects::{VersionedConfig, object_name};
 use hoist_engine::{Engine, EngineError, Engines, labels};
@@ -150,15 +150,19 @@ impl ClusterLock {
     }
 }
 
-/// Removes a project's lock, even if another command holds it.
-pub(super) async fn remove(manager: &Engine, project: &str) -> Result<Option<Holder>, EngineError> {
-    match manager.versioned_config(&name(project)).await? {
-        Some(found) if found.labels.contains_key(labels::LOCK) => {
-            remove_found(manager, &found).await?;
-            Ok(Some(Holder::of_labels(&found.labels)))
+/// Removes forged objects and a project's lock, even if another command holds it.
+pub(super) async fn remove(manager: &Engine, project: &str) -> Result<Unlocked, EngineError> {
+    let mut forged = manager.remove_forged(project).await?;
+    let mut holder = None;
+    // A config with the name of the lock may have any labels.
+    for (name, id) in manager.config_ids(&[&name(project)]).await? {
+        match manager.versioned_config(&id).await? {
+            Some(found) => holder = Some(Holder::of_labels(&found.labels)),
+            None => forged.push(format!("config `{name}`")),
         }
-        _ => Ok(None),
+        unless_missing(manager.remove_config(&id).await)?;
     }
+    Ok(Unlocked { holder, forged })
 }
 
 async fn remove_found(manager: &Engine, found: &VersionedConfig) -> Result<(), EngineError> {

@@ -1,11 +1,15 @@
 //! Loads the project of a revision.
+//!
+//! Root on a host has the pool key and can sign a revision. A revision therefore must not make this
+//! machine build, log in anywhere, or send files that are not part of the project.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::deploy::error::DeployError;
 use crate::plan::operations::revision::Revision;
 use hoist_compose::model::FileSource;
+use hoist_compose::reserved_labels::is_reserved;
 use hoist_compose::{Project, Request, Stages};
 
 /// Loads the project of a revision, with the hosts of the current Compose file.
@@ -22,7 +26,8 @@ pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<
         profiles: vec!["*".to_owned()],
         services: Vec::new(),
         stages: Stages::default(),
-        read: &|path| std::fs::read(path),
+        // `include`, `extends`, `env_file` and `label_file` are resolved before a revision is stored.
+        read: &|_| Err(std::io::Error::other("a revision must not refer to other files")),
     };
     let loaded = hoist_compose::load(&request).map_err(|found| {
         let said: Vec<&str> = found.iter().map(|finding| finding.message.as_str()).collect();
@@ -53,5 +58,61 @@ pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<
         service.image = Some(service.image_name(&former.name));
         service.build = None;
     }
+    drop_reserved_labels(&mut former);
     Ok(former)
+}
+
+/// Drops labels that former versions accepted. Hoist would sign them as its own.
+fn drop_reserved_labels(project: &mut Project) {
+    let services = project.services.values_mut();
+    let all = services
+        .flat_map(|service| [&mut service.labels, &mut service.deploy.labels])
+        .chain(project.networks.values_mut().map(|network| &mut network.labels))
+        .chain(project.volumes.values_mut().map(|volume| &mut volume.labels))
+        .chain(project.configs.values_mut().map(|config| &mut config.labels))
+        .chain(project.secrets.values_mut().map(|secret| &mut secret.labels));
+    for labels in all {
+        labels.retain(|label, _| !is_reserved(label));
+    }
+}
+
+/// Checks the files that a revision from a cluster would send to the hosts. Each one must be named by
+/// the current project, or be in its directory and neither hidden nor in the `state` directory.
+pub(in crate::deploy) fn check_files(
+    former: &Project,
+    project: &Project,
+    state: &Path,
+    number: u64,
+) -> Result<(), DeployError> {
+    let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let (named, directory, state) = (files(project), real(&project.directory), real(state));
+    let is_visible = |inner: &Path| inner.iter().all(|part| !part.as_encoded_bytes().starts_with(b"."));
+    for file in files(former).into_iter().filter(|file| !named.contains(file)) {
+        let target = real(file);
+        if target.starts_with(&state) || !target.strip_prefix(&directory).is_ok_and(is_visible) {
+            return Err(DeployError::Content {
+                kind: "revision",
+                key: number.to_string(),
+                reason: format!(
+                    "it would send {} to the hosts; to allow that, pass a Compose file that uses this file with `-f`",
+                    file.display()
+                ),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Returns the files with the contents of configs, secrets and certificates.
+fn files(project: &Project) -> Vec<&PathBuf> {
+    let objects = project.configs.values().chain(project.secrets.values());
+    let contents = objects.filter_map(|object| match &object.source {
+        FileSource::File(path) => Some(path),
+        _ => None,
+    });
+    let routes = project.services.values().flat_map(|service| &service.ingress);
+    let certificates = routes.filter_map(|route| route.tls.as_ref());
+    contents
+        .chain(certificates.flat_map(|tls| tls.key.iter().chain([&tls.cert])))
+        .collect()
 }

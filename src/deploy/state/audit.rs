@@ -1,0 +1,220 @@
+//! Records in the cluster who runs which changing command, and its result.
+//!
+//! A command writes one record before it changes the cluster and one at its end, so that a killed
+//! command is recorded too. [`chain`] stores and verifies the records.
+
+pub mod chain;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
+
+use self::chain::{Chain, Log};
+use crate::bootstrap::Tunnel;
+use crate::deploy::commands::manage_hosts::needs_groups;
+use crate::deploy::error::DeployError;
+use crate::deploy::event::Event;
+use crate::deploy::hosts::pool;
+use crate::deploy::operator::Operator;
+use crate::plan::digest;
+use hoist_compose::Project;
+use hoist_engine::Engines;
+use hoist_engine::error::cause_chain;
+
+/// Time limit for writing a record.
+const LIMIT: Duration = Duration::from_secs(10);
+/// The same limit after Ctrl-C.
+const INTERRUPTED_LIMIT: Duration = Duration::from_secs(3);
+
+/// One audit record. It has no error message, because those can quote values of the project.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// Position in the chain, from 1.
+    pub number: u64,
+    /// RFC 3339, by the clock of the operator's machine.
+    pub at: String,
+    /// The common name of the client certificate, or else `user@machine`.
+    pub identity: String,
+    /// SHA-256 of the client certificate.
+    pub fingerprint: Option<String>,
+    pub user: String,
+    pub machine: String,
+    pub project: String,
+    pub command: String,
+    /// `started`, `succeeded`, `failed` or `interrupted`.
+    pub result: String,
+    /// The hash of the previous record.
+    pub previous: String,
+}
+
+impl Record {
+    /// Returns the SHA-256 of the record's compact JSON.
+    pub fn hash(&self) -> String {
+        digest::hexadecimal(&Sha256::digest(self.json()))
+    }
+
+    fn json(&self) -> String {
+        serde_json::json!(self).to_string()
+    }
+}
+
+/// The audit state of the running command. The default records nothing.
+#[derive(Clone, Default)]
+pub struct Audit(Arc<Mutex<Option<Command>>>);
+
+struct Command {
+    project: String,
+    text: String,
+    /// Whether the command is known to change something.
+    changes: bool,
+    started: bool,
+    chain: Option<Chain>,
+    /// Connections to the engines, kept open for the last record.
+    tunnels: Vec<Arc<Tunnel>>,
+}
+
+/// Runs `work`, a changing command that uses `operator`, and records its start and its result in the
+/// cluster that it connects to. `command` must contain no value that may be secret.
+///
+/// # Errors
+///
+/// The errors of `work`. A record that cannot be written is a warning, because a damaged cluster
+/// could not be repaired otherwise.
+pub async fn recorded<T>(
+    project: &str,
+    operator: &Operator,
+    command: &str,
+    work: impl Future<Output = Result<T, DeployError>>,
+) -> Result<T, DeployError> {
+    let work = Box::pin(work);
+    recorded_if_changing(project, operator, command, async {
+        begin(operator).await;
+        work.await
+    })
+    .await
+}
+
+/// Does the same as [`recorded`], but only if `work` calls [`begin`] or fails.
+pub(super) async fn recorded_if_changing<T>(
+    project: &str,
+    operator: &Operator,
+    command: &str,
+    work: impl Future<Output = Result<T, DeployError>>,
+) -> Result<T, DeployError> {
+    let mut running = operator.audit.0.lock().await;
+    let is_part_of_another = running.is_some();
+    running.get_or_insert_with(|| Command {
+        project: project.to_owned(),
+        text: command.to_owned(),
+        changes: false,
+        started: false,
+        chain: None,
+        tunnels: Vec::new(),
+    });
+    drop(running);
+    let outcome = work.await;
+    let ended = operator.audit.0.lock().await.take_if(|_| !is_part_of_another);
+    if let Some(command) = ended.filter(|command| command.changes || outcome.is_err()) {
+        let result = match &outcome {
+            Ok(_) => "succeeded",
+            Err(DeployError::Interrupted { .. } | DeployError::LockLost { .. }) => "interrupted",
+            Err(_) => "failed",
+        };
+        command.write(operator, result).await;
+    }
+    outcome
+}
+
+/// Records the start of the command, as soon as a manager answers.
+pub(in crate::deploy) async fn begin(operator: &Operator) {
+    if let Some(command) = &mut *operator.audit.0.lock().await {
+        command.changes = true;
+        command.write_start(operator).await;
+    }
+}
+
+/// Writes further records through these engines.
+pub(super) async fn connected(pool: &str, operator: &Operator, engines: &Engines, tunnels: &[Arc<Tunnel>]) {
+    if let (Some(command), Some(manager)) = (&mut *operator.audit.0.lock().await, &engines.manager) {
+        // The command may remove this manager and promote any other host.
+        command.chain = Some(Chain::new(
+            manager.backed_by(engines.hosts.values()),
+            &operator.state,
+            pool,
+        ));
+        command.tunnels.extend_from_slice(tunnels);
+        command.write_start(operator).await;
+    }
+}
+
+/// Writes no further record, because the cluster is being removed.
+pub(in crate::deploy) async fn end_with_cluster(operator: &Operator) {
+    operator.audit.0.lock().await.take();
+}
+
+impl Command {
+    async fn write_start(&mut self, operator: &Operator) {
+        if self.changes && self.chain.is_some() && !self.started {
+            self.started = true;
+            self.write(operator, "started").await;
+        }
+    }
+
+    async fn write(&self, operator: &Operator, result: &str) {
+        let Some(chain) = &self.chain else { return };
+        let (name, fingerprint) = chain.manager.client_certificate().and_then(identity).unzip();
+        let record = Record {
+            at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+            identity: name.unwrap_or_else(|| format!("{}@{}", operator.user, operator.machine)),
+            fingerprint,
+            user: operator.user.clone(),
+            machine: operator.machine.clone(),
+            project: self.project.clone(),
+            command: self.text.clone(),
+            result: result.to_owned(),
+            ..Record::default()
+        };
+        let limit = if operator.interrupt.is_cancelled() {
+            INTERRUPTED_LIMIT
+        } else {
+            LIMIT
+        };
+        let reason = match tokio::time::timeout(limit, Box::pin(chain.append(record))).await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => cause_chain(&error),
+            Err(_) => format!("no answer within {} s", limit.as_secs()),
+        };
+        operator.events.emit(Event::Warning {
+            message: format!("an audit record of this command cannot be written: {reason}"),
+            hint: Some("check the records with `hoist audit`".to_owned()),
+        });
+    }
+}
+
+/// Returns the common name and the fingerprint of the first certificate in a PEM text.
+fn identity(certificate: &str) -> Option<(String, String)> {
+    let (_, pem) = x509_parser::pem::parse_x509_pem(certificate.as_bytes()).ok()?;
+    let parsed = pem.parse_x509().ok()?;
+    let name = parsed.subject().iter_common_name().next()?.as_str().ok()?.to_owned();
+    Some((name, digest::hexadecimal(&Sha256::digest(&pem.contents))))
+}
+
+/// Reads and verifies the records of the project's pool.
+///
+/// # Errors
+///
+/// The project has no pool, or no manager answers.
+pub async fn read(project: &Project, operator: &Operator) -> Result<Log, DeployError> {
+    needs_groups(project)?;
+    let name = &project.pool.name;
+    let pool = pool::reached(project, operator).await?;
+    let manager = pool
+        .engines
+        .manager
+        .clone()
+        .ok_or_else(|| DeployError::NoHosts { pool: name.clone() })?;
+    Ok(Chain::new(manager, &operator.state, name).read().await?)
+}
