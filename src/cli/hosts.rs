@@ -6,8 +6,6 @@ use std::os::unix::process::CommandExt;
 
 use clap::{Args, Subcommand};
 
-pub(super) use change::shown;
-
 use super::error::CliError;
 use super::format::TableFormat;
 use super::project;

@@ -4,7 +4,6 @@ use clap::{ArgGroup, Args, Subcommand};
 
 use super::error::CliError;
 use super::format::TableFormat;
-use super::hosts::shown;
 use super::project;
 use super::settings::Settings;
 use crate::bootstrap::pki::Protection;
@@ -121,7 +120,7 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
         }
     };
     let command = async |operator: &Operator| rotate(&project, operator, rotation).await;
-    shown(settings, output, None, command).await
+    Ok(settings.with_progress(output, None, command).await?)
 }
 
 async fn migrate(yes: bool, project: &Project, settings: &Settings, output: &Output) -> Result<(), CliError> {
@@ -135,7 +134,7 @@ async fn migrate(yes: bool, project: &Project, settings: &Settings, output: &Out
         return Ok(());
     }
     let command = async |operator: &Operator| migrate::migrate(project, operator).await;
-    shown(settings, output, None, command).await
+    Ok(settings.with_progress(output, None, command).await?)
 }
 
 /// Enrols this machine, or approves the request of another one.
@@ -146,7 +145,7 @@ pub async fn trust(
     output: &Output,
 ) -> Result<(), CliError> {
     let command = async |operator: &Operator| {
-        Ok(match &arguments.approve {
+        Ok::<_, CliError>(match &arguments.approve {
             Some(fingerprint) => format!(
                 "`{}` is enrolled.\n",
                 enrol::approve(project, operator, fingerprint).await?
@@ -154,6 +153,6 @@ pub async fn trust(
             None => ui::pki::requested(&enrol::request(project, operator, arguments.name.as_deref()).await?),
         })
     };
-    output.data(&shown(settings, output, None, command).await?);
+    output.data(&settings.with_progress(output, None, command).await?);
     Ok(())
 }

@@ -160,6 +160,19 @@ impl Settings {
         ProgressDisplay::start(self.progress, output)
     }
 
+    /// Runs a command that changes something, and shows its progress.
+    pub async fn with_progress<T>(
+        &self,
+        output: &Output,
+        service_timeout: Option<u64>,
+        command: impl AsyncFnOnce(&Operator) -> T,
+    ) -> T {
+        let progress = self.progress(output);
+        let outcome = Box::pin(command(&self.operator(progress.events(), service_timeout))).await;
+        progress.finish();
+        outcome
+    }
+
     /// Returns the operator for a deployment. The first Ctrl-C or `SIGTERM` asks it to stop at a
     /// point where the next run can continue.
     pub fn operator(&self, events: Events, service_timeout: Option<u64>) -> Operator {
@@ -201,6 +214,7 @@ impl Settings {
             service_timeout: Duration::from_secs(service_timeout.unwrap_or(600)),
             events,
             interrupt,
+            audit: Default::default(),
         }
     }
 

@@ -53,6 +53,7 @@ pub fn requested(requested: &Requested) -> String {
 pub fn migration(migration: &Migration) -> String {
     let on_hosts = |step: &str, hosts: &[String]| (!hosts.is_empty()).then(|| format!("{step}: {}", hosts.join(", ")));
     let steps = [
+        Some("add MACs to the revisions and ingress routes of all projects".to_owned()),
         Some("create a new CA, whose key stays on this machine".to_owned()),
         Some("write the trust record and the pool key to all hosts".to_owned()),
         on_hosts(
@@ -63,7 +64,6 @@ pub fn migration(migration: &Migration) -> String {
             "drain these hosts and restart their engines, one after another",
             &migration.restarts,
         ),
-        Some("add MACs to the revisions and ingress routes of all projects".to_owned()),
         Some("replace the join tokens of the cluster".to_owned()),
     ];
     let mut text = format!("Steps to migrate pool `{}`:\n", migration.pool);

@@ -23,6 +23,7 @@ pub use state::{labels, observation, observe, quorum};
 pub use transport::tls;
 
 pub use api::image_name::ImageName;
+pub use api::signing::Signer;
 pub use cluster::SwarmState;
 pub use credentials::Credentials;
 pub use error::EngineError;

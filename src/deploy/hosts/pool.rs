@@ -17,6 +17,7 @@ use crate::bootstrap::{self, CertificateStore, Tunnel, applied_settings};
 use crate::deploy::error::{DeployError, HostFailure, LeaderLoss};
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
+use crate::deploy::state::signing;
 use crate::deploy::wait::published;
 use crate::hosts::groups::HostDifference;
 use crate::hosts::openstack::{Asked, Caller};
@@ -386,10 +387,10 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
     let (held, not_replaced) = keep_hosts_with_data(&mut difference, &data);
     let own = |host: &Host| project.hosts.contains_key(&host.group);
     let known = certificate_store.trust().map_err(trust::of_pool(&settings.pool))?;
-    let signer = known.filter(|known| known.ca_key.is_some());
+    let signer = known.as_ref().filter(|known| known.ca_key.is_some());
     let tls_failures = quorum.tls_failures();
     let why = |host: &Host| {
-        let due = || NodeTrust::of(ObservedNode::of_host(&nodes, &host.name)?)?.why_renew(signer.as_ref()?);
+        let due = || NodeTrust::of(ObservedNode::of_host(&nodes, &host.name)?)?.why_renew(signer?);
         let certificate = tls_failures.get(host.name.as_str()).cloned().or_else(due);
         why_unready(host, own(host), &settings, &quorum, &nodes).or(certificate.map(Reason::from))
     };
@@ -405,6 +406,11 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
         &nodes,
     )
     .await?;
+    // Audit records must not go to another pool, and objects have no MAC before a migration.
+    let is_foreign = matches!(access, Err(TrustError::ForeignHost { .. } | TrustError::OtherCa { .. }));
+    if access.is_ok() || (known.is_some() && !is_foreign) {
+        signing::attach(&project.pool.name, operator, &engines, &tunnels).await?;
+    }
     let total = difference.keep.len() + difference.make.len();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
     Ok(Survey {

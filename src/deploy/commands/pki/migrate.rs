@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{known, log_in, refused, rotate};
-use crate::bootstrap::pki::{HostTrust, TrustError};
+use crate::bootstrap::pki::{HostTrust, TrustError, pool_key};
 use crate::deploy::commands::manage_hosts::finished;
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Survey;
@@ -65,10 +65,13 @@ pub async fn migrate(project: &Project, operator: &Operator) -> Result<(), Deplo
         if has_hosts {
             rotate::check_hosts(project, &survey)?;
         }
+        // If this fails, the former version can still use the pool.
+        add_macs(project, operator, &survey).await?;
         if store.trust().map_err(failed)?.is_none() && store.unmigrated_ca().map_err(failed)?.is_none() {
             adopt_ca(project, operator, &survey, &logins)?;
         }
         store.start_migration().map_err(failed)?;
+        add_macs(project, operator, &survey.again(project, operator).await?).await?;
         let changes = match has_hosts {
             true => rotate::update_hosts(project, operator, &survey, logins, lock).await?,
             false => store
@@ -80,6 +83,21 @@ pub async fn migrate(project: &Project, operator: &Operator) -> Result<(), Deplo
         Ok(())
     })
     .await
+}
+
+/// Adds MACs to the objects of the cluster, if this machine has the pool key by now.
+async fn add_macs(project: &Project, operator: &Operator, survey: &Survey) -> Result<(), DeployError> {
+    let pool = &project.pool.name;
+    let key = pool_key(&operator.state, pool).map_err(of_pool(pool))?;
+    // After the migration, an object without a MAC is forged.
+    match (
+        key.filter(|_| survey.access == Err(TrustError::NotMigrated)),
+        &survey.engines.manager,
+    ) {
+        (Some(key), Some(manager)) => Ok(manager.sign_existing(&key).await.map(drop)?),
+        (Some(_), None) if survey.may_have_a_cluster() => Err(survey.not_ready(project)),
+        _ => Ok(()),
+    }
 }
 
 /// Takes the former CA from the hosts, so that their engines accept this machine until their turn.
