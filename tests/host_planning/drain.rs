@@ -174,3 +174,11 @@ fn drain_does_not_overlap_replicas_that_complete() {
         Draining::default()
     );
 }
+
+#[test]
+fn drain_does_not_wait_for_replicas_beyond_the_requested_number() {
+    let nodes = [1, 2, 3].map(|number| node(number, &[]));
+    let tasks = [1, 2, 3].map(|number| task("web", number));
+    let found = drained(&nodes, &[service("web", Some(2), &[])], &tasks);
+    assert_eq!(found.moves[0].running, 2);
+}

@@ -87,7 +87,7 @@ pub async fn drain(
             Purpose::Update => Ok(false),
         };
     }
-    put_numbers_back(manager).await.map_err(draining_it)?;
+    replicas::undo_killed_drain(manager).await.map_err(draining_it)?;
     let found = plan_drain(host, engines, manager).await.map_err(draining_it)?;
     announce(host, &found, operator);
     serving::announce_ports(

@@ -95,7 +95,8 @@ pub fn draining(
                 id: service.id.clone(),
                 service: service.name.clone(),
                 replicas,
-                running: running.iter().filter(|task| task.state == TaskState::Running).count() as u64,
+                // More may run for a moment after the service was scaled down.
+                running: replicas.min(running.iter().filter(|task| task.state == TaskState::Running).count() as u64),
                 here: here as u64,
                 onto: fitting.iter().map(|node| node.host_name().to_owned()).collect(),
                 image: images::image_of(service).filter(ImageName::is_id),

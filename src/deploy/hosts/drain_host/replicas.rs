@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::{INTERVAL, NO_ROOM};
 use crate::plan::swarm::replicas::is_job;
-use hoist_engine::observation::{ObservedService, TaskState};
+use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -25,24 +25,55 @@ pub async fn lower(manager: &Engine, project: &str, replicas: &BTreeMap<String, 
     for (id, wanted) in &lowered {
         change_replicas(manager, id, |_| Some((*wanted, None))).await?;
     }
+    for (id, wanted) in &lowered {
+        wait_briefly(manager, id, |tasks| tasks.len() as u64 <= *wanted).await?;
+    }
+    Ok(())
+}
+
+/// Waits until the tasks that should run fulfil a condition. A timeout is no error, because the drain
+/// moves whatever runs by then.
+async fn wait_briefly(
+    manager: &Engine,
+    service: &str,
+    is_met: impl Fn(&[ObservedTask]) -> bool,
+) -> Result<(), EngineError> {
     let settled = wait_until(NO_ROOM, INTERVAL, || async {
-        for (id, wanted) in &lowered {
-            let tasks = manager.tasks_of(&[id]).await?;
-            let current = tasks
-                .iter()
-                .filter(|task| task.desired_state <= TaskState::Running)
-                .count() as u64;
-            if current > *wanted {
-                return Ok(Waiting::Pending(format!("{current} replicas of {wanted}")));
-            }
-        }
-        Ok(Waiting::Ready(()))
+        let mut tasks = manager.tasks_of(&[service]).await?;
+        tasks.retain(|task| task.desired_state <= TaskState::Running);
+        Ok(match is_met(&tasks) {
+            true => Waiting::Ready(()),
+            false => Waiting::Pending(format!("{} replicas", tasks.len())),
+        })
     });
     match settled.await {
-        // The drain moves replicas that Swarm has not stopped by now.
         Ok(()) | Err(WaitError::TimedOut { .. }) => Ok(()),
         Err(WaitError::Failed(error)) => Err(error),
     }
+}
+
+/// Removes the additional replicas that a killed drain has left, and waits until they no longer count.
+pub(super) async fn undo_killed_drain(manager: &Engine) -> Result<(), EngineError> {
+    let raised = manager.services(&[labels::REPLICAS_BEFORE]).await?;
+    for service in &raised {
+        // Swarm may stop a running replica and keep one that is starting.
+        wait_briefly(manager, &service.id, |tasks| {
+            tasks.iter().all(|task| task.state >= TaskState::Running)
+        })
+        .await?;
+    }
+    put_numbers_back(manager).await?;
+    for service in &raised {
+        let before = service
+            .labels
+            .get(labels::REPLICAS_BEFORE)
+            .and_then(|text| text.parse().ok());
+        wait_briefly(manager, &service.id, |tasks| {
+            before.is_none_or(|before: usize| tasks.len() <= before)
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 /// Restores the number of replicas of all services that this drain or an interrupted one scaled up.
