@@ -31,11 +31,17 @@ const TEMPLATES: [(&str, &str); 10] = [
     ),
     (
         "install-docker.apt.sh",
-        include_str!("../../provision/install-docker.apt.sh.j2"),
+        concat!(
+            include_str!("../../provision/trust-key.sh"),
+            include_str!("../../provision/install-docker.apt.sh.j2")
+        ),
     ),
     (
         "install-docker.dnf.sh",
-        include_str!("../../provision/install-docker.dnf.sh.j2"),
+        concat!(
+            include_str!("../../provision/trust-key.sh"),
+            include_str!("../../provision/install-docker.dnf.sh.j2")
+        ),
     ),
     (
         "install-docker.zypper.sh",

@@ -318,6 +318,7 @@ fn of_bootstrap(error: &BootstrapError) -> u8 {
         BootstrapError::Install { .. } => 25,
         BootstrapError::ApiUnreachable { .. } => 26,
         BootstrapError::Unsuitable { .. }
+        | BootstrapError::Unprotected { .. }
         | BootstrapError::DaemonJson { .. }
         | BootstrapError::Step { .. }
         | BootstrapError::FirstContainer { .. } => 28,

@@ -93,6 +93,10 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
         HostsCommand::Ssh(arguments) => {
             let operator = settings.read_only_operator(output);
             let host = deploy::commands::read_state::host(&project, &operator, &arguments.name).await?;
+            if matches!(host.login.host_key, crate::hosts::HostKey::AcceptNew(_)) {
+                // Unlike `ssh`, this shows the fingerprint. `ssh` reports failures, or asks for a password.
+                drop(bootstrap::Session::connect(&host, &operator.runtime, operator.ssh_timeout, &|_| ()).await);
+            }
             let terminal = output.is_terminal(Stream::Stdout) && arguments.command.is_empty();
             let folder = settings.state.join("pools").join(&host.pool);
             let fail = |source| CliError::Program {

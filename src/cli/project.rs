@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use super::discovery::{self, ProjectFiles, is_stdin};
 use super::error::CliError;
@@ -12,6 +12,7 @@ use crate::deploy::state::known_projects::{self, KnownProject};
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
 use hoist_compose::load::LoadedModel;
+use hoist_compose::model::DockerApi;
 use hoist_compose::{Diagnostic, Loaded, Project, Request, Stages};
 
 /// Loads the project and shows its warnings.
@@ -52,9 +53,9 @@ pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Projec
     let said = settings.project_name.as_deref().filter(|_| settings.files.is_empty());
     let known = said.and_then(|name| Some((name, known_projects::recall(&settings.state, name)?)));
     match known {
-        Some((name, known)) => recalled(name, known, settings),
+        Some((name, known)) => recalled(name, known, settings, output),
         None => match (load(settings, output), said) {
-            (Err(CliError::NoFile { .. }), Some(name)) => at_hand(name, settings),
+            (Err(CliError::NoFile { .. }), Some(name)) => at_hand(name, settings, output),
             (outcome, _) => outcome,
         },
     }
@@ -75,11 +76,11 @@ pub fn load_to_remove(settings: &Settings, output: &Output) -> Result<(Arc<Proje
         return Ok((load(settings, output)?, false));
     };
     let known = known_projects::recall(&settings.state, name);
-    let known = known.map(|known| recalled(name, known, settings)).transpose()?;
+    let known = known.map(|known| recalled(name, known, settings, output)).transpose()?;
     let project = match (load(settings, output), known) {
         (Ok(found), Some(known)) if found.hosts.is_empty() && !known.hosts.is_empty() => known,
         (Err(_), Some(known)) => known,
-        (Err(CliError::NoFile { .. }), None) => at_hand(name, settings)?,
+        (Err(CliError::NoFile { .. }), None) => at_hand(name, settings, output)?,
         (outcome, _) => outcome?,
     };
     Ok((project, true))
@@ -87,13 +88,13 @@ pub fn load_to_remove(settings: &Settings, output: &Output) -> Result<(Arc<Proje
 
 /// Returns a project of which only the name is known. It uses the engine of the current Docker
 /// context.
-fn at_hand(name: &str, settings: &Settings) -> Result<Arc<Project>, CliError> {
+fn at_hand(name: &str, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let directory = settings.environment.directory.clone();
     let compose = format!("name: {name:?}\n");
-    recalled(name, KnownProject { directory, compose }, settings)
+    recalled(name, KnownProject { directory, compose }, settings, output)
 }
 
-fn recalled(name: &str, known: KnownProject, settings: &Settings) -> Result<Arc<Project>, CliError> {
+fn recalled(name: &str, known: KnownProject, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let request = Request {
         files: vec![(PathBuf::from(format!("stored project `{name}`")), known.compose)],
         directory: known.directory,
@@ -105,7 +106,7 @@ fn recalled(name: &str, known: KnownProject, settings: &Settings) -> Result<Arc<
         read: &read_bytes,
     };
     let loaded = hoist_compose::load(&request).map_err(CliError::Compose)?;
-    name_in_log(&loaded.project);
+    announce(&loaded.project, output);
     Ok(Arc::new(loaded.project))
 }
 
@@ -118,11 +119,11 @@ fn load_all(settings: &Settings, output: &Output) -> Result<Loaded, CliError> {
 }
 
 /// The texts of a project's files, with the settings that belong to them.
-#[derive(Debug)]
 pub struct Files {
     found: ProjectFiles,
     texts: Vec<(PathBuf, String)>,
     strict: bool,
+    output: Output,
 }
 
 impl Files {
@@ -141,7 +142,12 @@ impl Files {
             .map(|file| read(here, file))
             .collect::<Result<_, _>>()?;
         let strict = settings.strict;
-        Ok(Files { found, texts, strict })
+        Ok(Files {
+            found,
+            texts,
+            strict,
+            output: output.clone(),
+        })
     }
 
     /// Returns the variables for interpolation.
@@ -156,7 +162,7 @@ impl Files {
     /// The loader finds errors; with `--strict`, also its warnings.
     pub fn load(&self, services: &[String], stages: Stages) -> Result<Loaded, CliError> {
         let loaded = hoist_compose::load(&self.request(services, stages)).map_err(CliError::Compose)?;
-        name_in_log(&loaded.project);
+        announce(&loaded.project, &self.output);
         let notices = if self.strict { loaded.notices() } else { Vec::new() };
         if notices.is_empty() {
             return Ok(loaded);
@@ -189,8 +195,18 @@ impl Files {
     }
 }
 
-/// Adds the project's name to the following lines of the log.
-fn name_in_log(project: &Project) {
+/// Adds the project's name to the following lines of the log, and warns about an open Docker API.
+fn announce(project: &Project, output: &Output) {
+    // Some commands load the project twice.
+    static WARNED: Once = Once::new();
+    let docker = &project.pool.docker;
+    if docker.api == DockerApi::InsecureTcp && !project.hosts.is_empty() {
+        let message = format!(
+            "`docker.api` is `insecure-tcp`: anyone who can reach port {} of a host has root access to it",
+            docker.port
+        );
+        WARNED.call_once(|| output.warning(&message, Some("set `x-pool.docker.api` to `tls` or `ssh`")));
+    }
     tracing::Span::current().record("project", tracing::field::display(&project.name));
 }
 

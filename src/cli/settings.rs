@@ -90,7 +90,7 @@ pub struct Settings {
     machine: String,
     ansi: crate::ui::output::ColourChoice,
     context: ContextInputs,
-    unknown_host_keys: UnknownHostKeys,
+    accept_new_host_keys: bool,
     adopt: bool,
     ssh_timeout: Duration,
 }
@@ -112,11 +112,6 @@ impl Settings {
         let home = environment
             .get("HOME")
             .map_or_else(|| PathBuf::from("/"), PathBuf::from);
-        let unknown = if arguments.accept_new_host_keys {
-            UnknownHostKeys::Accept
-        } else {
-            UnknownHostKeys::Refuse
-        };
         let state = state_directory(&environment, &home);
         let runtime = environment
             .get("XDG_RUNTIME_DIR")
@@ -139,7 +134,7 @@ impl Settings {
             machine: machine(&environment),
             ansi: arguments.ansi,
             context: docker_context(&environment, &home),
-            unknown_host_keys: unknown,
+            accept_new_host_keys: arguments.accept_new_host_keys,
             adopt: arguments.adopt,
             ssh_timeout: Duration::from_secs(arguments.ssh_timeout),
             environment,
@@ -185,7 +180,10 @@ impl Settings {
             runtime: self.runtime.clone(),
             context: self.context.resolve().map_err(Arc::new),
             credentials: Arc::new(self.logins(events.clone())),
-            unknown_host_keys: self.unknown_host_keys,
+            unknown_host_keys: match self.accept_new_host_keys {
+                true => UnknownHostKeys::Accept(events.warnings()),
+                false => UnknownHostKeys::Refuse,
+            },
             adopt: self.adopt,
             clouds: CloudInputs {
                 variables: self.environment.variables.clone(),

@@ -175,6 +175,12 @@ pub enum ServiceProgress {
 pub struct Events(std::sync::Arc<dyn Fn(Event) + Send + Sync>);
 
 impl Events {
+    /// Returns a receiver for the warnings of providers and SSH connections.
+    pub fn warnings(&self) -> crate::hosts::Warn {
+        let events = self.clone();
+        crate::hosts::Warn::new(move |message| events.emit(Event::Warning { message, hint: None }))
+    }
+
     /// Creates a handle for this reader.
     pub fn new(reader: impl Fn(Event) + Send + Sync + 'static) -> Self {
         Events(std::sync::Arc::new(reader))

@@ -47,6 +47,10 @@ pub enum HostError {
     /// A program that Hoist needs is missing or failed.
     #[error("`{program}` failed: {reason}")]
     Program { program: String, reason: String },
+    /// Resources on the local engine look like those of the pool, but the operator has no record of
+    /// them.
+    #[error("pool `{pool}`: this machine has no record of {}, despite the pool's labels", resources.join(", "))]
+    Unrecorded { pool: String, resources: Vec<String> },
     /// The requested `ssh` host is not in the file.
     #[error("host `{host}` is not in the file")]
     NotInFile { host: String },
@@ -70,6 +74,11 @@ impl HostError {
     pub fn hint(&self) -> Option<String> {
         match self {
             HostError::Cloud(error) => error.hint(),
+            HostError::Unrecorded { .. } => Some(
+                "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist pki migrate` for \
+                 a pool of an older version; otherwise remove them with `docker`"
+                    .into(),
+            ),
             HostError::NoLocalEngine(_) => {
                 Some("start Docker on this machine, or use `ssh:` instead of `local:` for the group".into())
             }

@@ -9,7 +9,7 @@ use indexmap::IndexMap;
 
 use super::{Host, HostRequest, ProviderKind};
 use crate::difference::{Consequence, Difference, Reason};
-use hoist_compose::model::{GroupProvider, HostGroup, Pool};
+use hoist_compose::model::{CloudNetwork, GroupProvider, HostGroup, Pool};
 
 /// The difference between the hosts that exist and those that a file requests.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -203,6 +203,17 @@ fn is_of(host: &Host, group: &HostGroup) -> bool {
     host.group == group.name && host.provider == ProviderKind::of(&group.provider)
 }
 
+/// Returns whether overlay networks should be encrypted. By default, they are if other machines may
+/// share the network of the hosts, which is any network that Hoist did not create.
+pub fn wants_encryption(groups: &IndexMap<String, HostGroup>, pool: &Pool) -> bool {
+    let is_shared = |group: &HostGroup| match &group.provider {
+        GroupProvider::Local(_) => false,
+        GroupProvider::Ssh(_) => true,
+        GroupProvider::Openstack(settings) => !matches!(settings.network, Some(CloudNetwork::Made(_))),
+    };
+    pool.encrypt.unwrap_or_else(|| groups.values().any(is_shared))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -225,7 +236,8 @@ mod tests {
         Pool {
             name: "dev".into(),
             managers: None,
-            encrypt: false,
+            encrypt: None,
+            firewall: Default::default(),
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),

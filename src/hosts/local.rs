@@ -1,8 +1,8 @@
 //! The `local` provider: hosts are containers on the operator's own engine, each with systemd and
 //! sshd.
 //!
-//! Labels on containers, volumes and the pool's network identify all resources. Only the pool's
-//! client key is stored on this machine, and Hoist replaces it if it is lost.
+//! Labels find the resources of a pool, and records in the state directory confirm them
+//! (`local/ownership.rs`). The pool's client key is there too, and Hoist replaces it if it is lost.
 //!
 //! The SSH keys are copied into a container before its first start. A container that was never
 //! started may lack them, so it does not count as a host and is created again.
@@ -15,6 +15,7 @@ mod container;
 mod image;
 mod keys;
 mod network;
+mod ownership;
 mod resources;
 mod subnets;
 
@@ -26,20 +27,22 @@ use tokio::sync::Mutex;
 
 use super::groups::sort_hosts;
 use super::key_pair::KeyPair;
+use super::records::Records;
 use super::{
     Host, HostChanges, HostError, HostRequest, MakeProgress, OnChange, OnProgress, Provider, ProviderKind,
-    ResourceChange,
+    ResourceChange, Warn,
 };
 use addresses::Addresses;
 use container::{ADDRESS, AUTHORIZED_KEYS, HOST_KEY_FILE, LOGIN_USER_ID, Making, Privilege};
 use hoist_compose::model::GroupProvider;
 use hoist_engine::containers::UploadedFile;
-use hoist_engine::error::unless_missing;
+use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::labels::{HOST, POOL};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, RetryPolicy, retry};
 use keys::ClientKey;
 use network::PoolNetwork;
+use ownership::{HostRecord, has_host_name};
 
 /// How many addresses to try if the engine refuses some that seem free.
 const ADDRESS_TRIES: usize = 8;
@@ -49,6 +52,8 @@ const ADDRESS_TRIES: usize = 8;
 pub struct LocalProvider {
     engine: Engine,
     state: PathBuf,
+    adopt: bool,
+    warn: Warn,
     images: image::HostImages,
     addresses: Addresses,
     client_keys: Mutex<()>,
@@ -63,6 +68,8 @@ impl LocalProvider {
         LocalProvider {
             engine,
             state,
+            adopt: false,
+            warn: Warn::default(),
             images: image::HostImages::default(),
             addresses: Addresses::default(),
             client_keys: Mutex::default(),
@@ -70,8 +77,19 @@ impl LocalProvider {
         }
     }
 
+    /// Sets whether hosts without a record are adopted, and who hears about such containers.
+    pub fn adopting(self, adopt: bool, warn: Warn) -> LocalProvider {
+        LocalProvider { adopt, warn, ..self }
+    }
+
     async fn list_hosts(&self, pool: &str) -> Result<Vec<Host>, HostError> {
-        let containers = self.containers(&[&label(POOL, pool), HOST], pool).await?;
+        let (containers, ignored) = self.sorted_containers(pool).await?;
+        for name in ignored {
+            self.warn.show(format!(
+                "ignoring container `{name}`: it has the labels of pool `{pool}`, but is no host"
+            ));
+        }
+        self.check_existing_network(pool).await?;
         let key = keys::client_key_file(&self.state, pool);
         if !containers.is_empty() && !key.exists() {
             self.client_key(pool).await?;
@@ -192,21 +210,25 @@ impl LocalProvider {
                 }
                 Err(error) => {
                     self.remove_volumes(&request.pool, &request.name).await?;
-                    return Err(failed(error));
+                    return Err(error);
                 }
             }
         }
     }
 
     async fn network(&self, request: &HostRequest, progress: OnProgress<'_>) -> Result<PoolNetwork, HostError> {
-        let making = || progress(MakeProgress::Preparing("network".into()));
-        let network = self.addresses.network(&self.engine, &request.pool, making).await;
-        network.map_err(|source| failed(&request.name, "creating the pool's network", source))
+        let pool = &request.pool;
+        let making = || {
+            progress(MakeProgress::Preparing("network".into()));
+            self.change_records(pool, |records| records.put_new(&network::name(pool)))
+        };
+        let network = self.addresses.network(&self.engine, pool, making).await?;
+        self.check_network(pool, &network).map(|()| network)
     }
 
     /// Starts a new container. The first host of a run tries full privilege, and all others use the
     /// privilege that worked.
-    async fn start_new(&self, making: &Making<'_>, files: &[UploadedFile]) -> Result<(), EngineError> {
+    async fn start_new(&self, making: &Making<'_>, files: &[UploadedFile]) -> Result<(), HostError> {
         let mut known = self.privilege.lock().await;
         if let Some(privilege) = *known {
             drop(known);
@@ -216,7 +238,10 @@ impl LocalProvider {
             Ok(()) => *known = Some(Privilege::Full),
             Err(error) if is_address_taken(&error) => return Err(error),
             Err(refused) => {
-                tracing::debug!(%refused, "cannot start a privileged container, trying without `SYS_RESOURCE`");
+                tracing::debug!(
+                    refused = cause_chain(&refused),
+                    "cannot start a privileged container, trying without `SYS_RESOURCE`"
+                );
                 self.start_with(making, files, Privilege::ByParts).await?;
                 *known = Some(Privilege::ByParts);
             }
@@ -229,16 +254,23 @@ impl LocalProvider {
         making: &Making<'_>,
         files: &[UploadedFile],
         privilege: Privilege,
-    ) -> Result<(), EngineError> {
+    ) -> Result<(), HostError> {
         let name = container::container_name(&making.request.pool, &making.request.name);
         let body = making.body(privilege);
-        let created = self.engine.create_container(&name, None, body).await?;
+        let failed = |source| failed(&making.request.name, "creating its container", source);
+        let created = self.engine.create_container(&name, None, body).await.map_err(failed)?;
+        let record = HostRecord {
+            name: making.request.name.clone(),
+            container: created.id.clone(),
+            host_key: making.host_key.to_owned(),
+        };
         let started = async {
-            self.engine.upload(&created.id, "/", files).await?;
-            self.engine.start_container(&created.id).await
+            self.change_records(&making.request.pool, |records| records.put(&created.id, &record))?;
+            self.engine.upload(&created.id, "/", files).await.map_err(failed)?;
+            self.engine.start_container(&created.id).await.map_err(failed)
         };
         if let Err(error) = started.await {
-            self.engine.remove_container(&created.id, true, true).await?;
+            self.remove_container(&created.id, &making.request.name).await?;
             return Err(error);
         }
         Ok(())
@@ -253,7 +285,7 @@ impl LocalProvider {
             return Ok(key);
         }
         let pair = KeyPair::generate(&format!("hoist-{pool}")).await?;
-        let hosts = self.containers(&[&label(POOL, pool), HOST], pool).await?;
+        let (hosts, _) = self.sorted_containers(pool).await?;
         let replaced = hosts.iter().filter(|host| is_whole(host)).map(|host| {
             let name = host.labels.get(HOST).map_or(pool, String::as_str);
             self.admit(&host.id, name, &pair.public)
@@ -288,15 +320,10 @@ impl LocalProvider {
     }
 
     async fn find(&self, request: &HostRequest) -> Result<Option<ObservedContainer>, HostError> {
-        let labels = [label(POOL, &request.pool), label(HOST, &request.name)];
-        let found = self.containers(&[&labels[0], &labels[1]], &request.pool).await?;
-        Ok(found.into_iter().next())
-    }
-
-    /// Lists the pool's containers with these labels.
-    async fn containers(&self, labels: &[&str], pool: &str) -> Result<Vec<ObservedContainer>, HostError> {
-        let listed = self.engine.containers(labels).await;
-        listed.map_err(|source| pool_failed(pool, "listing local hosts", source))
+        let (own, _) = self.sorted_containers(&request.pool).await?;
+        Ok(own
+            .into_iter()
+            .find(|found| found.labels.get(HOST) == Some(&request.name)))
     }
 
     async fn discard(&self, container: &str, request: &HostRequest) -> Result<(), HostError> {
@@ -331,7 +358,8 @@ impl LocalProvider {
         // Remove what an interrupted run has left. The engine may still be processing requests of
         // that run, so retry.
         let emptied = retry(RetryPolicy::default(), EngineError::is_in_use, || async {
-            for left in self.engine.containers(&[&label(POOL, pool), HOST]).await? {
+            let labelled = self.engine.containers(&[&label(POOL, pool), HOST]).await?;
+            for left in labelled.iter().filter(|left| has_host_name(left, pool)) {
                 unless_missing(self.engine.remove_container(&left.id, true, true).await)?;
             }
             network::remove(&self.engine, pool).await
@@ -345,10 +373,12 @@ impl LocalProvider {
         // Remove the volumes of containers that were removed by hand.
         let failed = |source| pool_failed(pool, "removing its volumes", source);
         let left = self.engine.volumes(&[&label(POOL, pool), HOST]).await.map_err(failed)?;
-        for volume in left {
+        let prefix = container::container_name(pool, "");
+        for volume in left.iter().filter(|volume| volume.name.starts_with(&prefix)) {
             unless_missing(self.engine.remove_volume(&volume.name, true).await).map_err(failed)?;
             done(ResourceChange::removed_with_pool("volume", &volume.name));
         }
+        self.change_records(pool, Records::remove_all)?;
         keys::remove_client_key(&keys::client_key_file(&self.state, pool))
     }
 }
@@ -359,8 +389,8 @@ fn is_whole(container: &ObservedContainer) -> bool {
 }
 
 /// Detects the error by its text, because the engine has no status code for it.
-fn is_address_taken(error: &EngineError) -> bool {
-    error.to_string().contains("Address already in use")
+fn is_address_taken(error: &HostError) -> bool {
+    cause_chain(error).contains("Address already in use")
 }
 
 fn label(key: &str, value: &str) -> String {

@@ -10,13 +10,15 @@ mod key_pair;
 pub mod local;
 pub mod openstack;
 pub mod providers;
+mod records;
 pub mod resources;
 pub mod ssh;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, ready};
 
 pub use error::HostError;
 pub use groups::{HostDifference, Replacement, difference};
@@ -76,12 +78,45 @@ pub struct Login {
 /// How the host's key is verified. It is always verified.
 #[derive(Debug, Clone, PartialEq)]
 pub enum HostKey {
-    /// Accept only this key (`ssh-ed25519 AAAA…`).
+    /// Accept only this key (`ssh-ed25519 AAAA…`). While a key is replaced, a second line has the next.
     Pinned(String),
     /// Accept only keys in the user's `known_hosts`.
     KnownHosts,
     /// Accept an unknown key and add it to the user's `known_hosts`. Refuse a changed key.
-    AcceptNew,
+    /// The operator is told the fingerprint.
+    AcceptNew(Warn),
+}
+
+/// Shows a warning to the operator. All values are equal, because they describe no host.
+#[derive(Clone)]
+pub struct Warn(Arc<dyn Fn(String) + Send + Sync>);
+
+impl Warn {
+    pub fn new(show: impl Fn(String) + Send + Sync + 'static) -> Warn {
+        Warn(Arc::new(show))
+    }
+
+    pub fn show(&self, message: String) {
+        (self.0)(message);
+    }
+}
+
+impl Default for Warn {
+    fn default() -> Warn {
+        Warn::new(drop)
+    }
+}
+
+impl PartialEq for Warn {
+    fn eq(&self, _: &Warn) -> bool {
+        true
+    }
+}
+
+impl std::fmt::Debug for Warn {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Warn")
+    }
 }
 
 /// A host to create, or to start again if it exists and is stopped.
@@ -155,6 +190,23 @@ pub trait Provider: Send + Sync {
     /// several hosts in parallel.
     fn make<'a>(&'a self, request: &'a HostRequest, progress: OnProgress<'a>)
     -> BoxFuture<'a, Result<Host, HostError>>;
+
+    /// Returns the host's public SSH key if others may know the private one, so that it must be
+    /// replaced.
+    fn exposed_host_key(&self, _host: &Host) -> Option<String> {
+        None
+    }
+
+    /// Stores the keys that a host with an exposed key may have from now on. The replacement is
+    /// complete if both are equal.
+    fn pin_host_keys<'a>(
+        &'a self,
+        _host: &'a Host,
+        _current: &'a str,
+        _next: &'a str,
+    ) -> BoxFuture<'a, Result<(), HostError>> {
+        Box::pin(ready(Ok(())))
+    }
 
     /// Removes one host and all resources that belong only to it. Removing a host that no longer
     /// exists is no error. A replacement can then use the same name.

@@ -1,9 +1,9 @@
 //! The `openstack` provider: hosts are servers in a cloud. It also manages the network, rules and
 //! keys that they share.
 //!
-//! An ownership mark identifies all resources of a pool (see `openstack/mark.rs`), so there is no
-//! state file. Hoist logs in with the first call that needs it. A file can therefore be read and
-//! checked without access to the cloud.
+//! An ownership mark finds all resources of a pool (`openstack/mark.rs`), and records confirm its
+//! servers (`openstack/ownership.rs`). Hoist logs in with the first call that needs it. A file can
+//! therefore be read and checked without access to the cloud.
 //!
 //! The provider uses `openstack_sdk` for the login. It defines the API calls itself
 //! (`openstack/request.rs`), because the SDK's thousand generated calls would double the build time.
@@ -21,6 +21,7 @@ mod login_key;
 mod lookup;
 mod mark;
 mod observed;
+mod ownership;
 mod quota;
 mod removal;
 mod request;
@@ -35,7 +36,7 @@ mod user_data;
 mod watch;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -43,6 +44,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, OnceCell};
 
 use super::groups::sort_hosts;
+use super::providers::Machine;
 use super::{
     Host, HostChanges, HostError, HostKey, HostRequest, Login, MakeProgress, OnChange, OnProgress, Provider,
     ProviderKind, ResourceChange,
@@ -60,7 +62,9 @@ use hoist_compose::model::GroupProvider;
 use location::LocationRecord;
 use login_key::{identity_file, login_key};
 use observed::{Observed, Server};
+use ownership::Ownership;
 use quota::Demand;
+use request::{Request, Service};
 use resource_creator::ResourceCreator;
 use server_body::ServerInputs;
 pub(super) use server_settings::creation_settings;
@@ -79,6 +83,7 @@ pub struct OpenstackProvider {
     watch: Watch,
     caller: Caller,
     location: LocationRecord,
+    ownership: Ownership,
     /// What the last update of the resources has prepared for new servers.
     server_inputs: Mutex<Option<Arc<ServerInputs>>>,
 }
@@ -116,12 +121,7 @@ impl OpenstackProvider {
     /// # Errors
     ///
     /// The file's settings are incomplete or contradict each other.
-    pub fn new(
-        asked: Asked<'_>,
-        inputs: CloudInputs,
-        caller: Caller,
-        state: &Path,
-    ) -> Result<Option<OpenstackProvider>, CloudError> {
+    pub fn new(asked: Asked<'_>, machine: Machine<'_>) -> Result<Option<OpenstackProvider>, CloudError> {
         let Some(mut cloud_spec) = cloud_spec::read(asked)? else {
             return Ok(None);
         };
@@ -132,10 +132,11 @@ impl OpenstackProvider {
             }
         }
         Ok(Some(OpenstackProvider {
-            location: LocationRecord::new(state, &cloud_spec.pool),
+            location: LocationRecord::new(machine.state, &cloud_spec.pool),
+            ownership: Ownership::new(machine.state, &cloud_spec.pool, machine.adopt),
             cloud_spec,
-            inputs,
-            caller,
+            inputs: machine.clouds.clone(),
+            caller: machine.caller.clone(),
             creator: OnceCell::new(),
             listed: Mutex::default(),
             watch: Watch::default(),
@@ -150,6 +151,7 @@ impl OpenstackProvider {
                 Ok(ResourceCreator::new(
                     Session::open(&access, self.caller.clone()).await?,
                     &self.cloud_spec.pool,
+                    self.ownership.clone(),
                 ))
             })
             .await
@@ -164,10 +166,8 @@ impl OpenstackProvider {
 
     async fn list_hosts(&self) -> Result<Vec<Host>, CloudError> {
         let creator = self.creator().await?;
-        let servers = survey::servers(&creator.session, &self.cloud_spec.pool).await?;
-        if servers.is_empty() {
-            self.location.check(&location::of(&creator.session)?)?;
-        }
+        self.location.check(&location::of(&creator.session)?)?;
+        let servers = survey::servers(creator).await?;
         let mut names: Vec<&str> = servers
             .iter()
             .filter_map(|server| Some(server.metadata.get(mark::HOST)?.as_str()))
@@ -192,6 +192,9 @@ impl OpenstackProvider {
             6 => fixed,
             _ => server.floating_address().or(fixed),
         };
+        let mut host_keys = vec![said(mark::HOST_KEY)?];
+        host_keys.extend(said(mark::NEXT_HOST_KEY));
+        host_keys.dedup();
         Some(Host {
             name: said(mark::HOST)?,
             group: said(mark::GROUP)?,
@@ -205,7 +208,7 @@ impl OpenstackProvider {
                     .filter(|port| *port != 22),
                 user: said(mark::USER),
                 identity_file: identity_file(self.cloud_spec.first(), &self.home()),
-                host_key: HostKey::Pinned(said(mark::HOST_KEY)?),
+                host_key: HostKey::Pinned(host_keys.join("\n")),
             },
             private_address: fixed.map(str::to_owned),
             labels: said(mark::LABELS)
@@ -298,6 +301,17 @@ impl OpenstackProvider {
         })
     }
 
+    /// Stores the keys in the server's metadata, for other operators, and then in its record.
+    async fn pin(&self, host: &Host, current: &str, next: &str) -> Result<(), CloudError> {
+        let creator = self.creator().await?;
+        let body = serde_json::json!({"metadata": {mark::HOST_KEY: current, mark::NEXT_HOST_KEY: next}});
+        let action = format!("store the SSH host key of host `{}`", host.name);
+        let request = Request::post(Service::Compute, format!("servers/{}/metadata", host.id), body, action);
+        // The call can be repeated after a lost answer.
+        creator.session.create(&request, || async { Ok(None) }).await?;
+        self.ownership.pin(&host.id, current, next)
+    }
+
     async fn withdraw(&self, project: &str) -> Result<usize, CloudError> {
         let creator = self.creator().await?;
         let there = self.observe().await?;
@@ -343,6 +357,19 @@ impl Provider for OpenstackProvider {
         self.make_host(request, progress).boxed()
     }
 
+    fn exposed_host_key(&self, host: &Host) -> Option<String> {
+        self.ownership.exposed_key(&host.id)
+    }
+
+    fn pin_host_keys<'a>(
+        &'a self,
+        host: &'a Host,
+        current: &'a str,
+        next: &'a str,
+    ) -> BoxFuture<'a, Result<(), HostError>> {
+        async move { Ok(self.pin(host, current, next).await?) }.boxed()
+    }
+
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
         async { Ok(removal::host(self.creator().await?, &self.watch, host).await?) }.boxed()
     }
@@ -354,6 +381,7 @@ impl Provider for OpenstackProvider {
     fn remove_shared<'a>(&'a self, _pool: &'a str, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
         let removing = async move {
             removal::pool(self.creator().await?, &self.watch, &self.cloud_spec, done).await?;
+            self.ownership.forget_all()?;
             Ok(self.location.store("")?)
         };
         removing.boxed()

@@ -24,7 +24,9 @@ pub struct Providers {
 pub struct Machine<'a> {
     /// Hoist's state directory.
     pub state: &'a Path,
-    pub unknown_host_keys: UnknownHostKeys,
+    pub unknown_host_keys: &'a UnknownHostKeys,
+    /// Accept hosts that this machine has no record of.
+    pub adopt: bool,
     pub clouds: &'a CloudInputs,
     pub caller: &'a Caller,
 }
@@ -46,14 +48,13 @@ impl Providers {
         let mut by_kind: Vec<Arc<dyn Provider>> = Vec::new();
         if has(ProviderKind::Local) {
             let engine = local_engine().map_err(HostError::NoLocalEngine)?;
-            by_kind.push(Arc::new(LocalProvider::new(engine, machine.state.to_owned())));
+            let local = LocalProvider::new(engine, machine.state.to_owned());
+            by_kind.push(Arc::new(local.adopting(machine.adopt, machine.caller.warn.clone())));
         }
         if has(ProviderKind::Ssh) {
             by_kind.push(Arc::new(SshProvider::new(groups, pool, machine.unknown_host_keys, &[])));
         }
-        if let Some(openstack) =
-            OpenstackProvider::new(asked, machine.clouds.clone(), machine.caller.clone(), machine.state)?
-        {
+        if let Some(openstack) = OpenstackProvider::new(asked, machine)? {
             by_kind.push(Arc::new(openstack));
         }
         Ok(Providers {
@@ -127,7 +128,8 @@ mod tests {
         let pool = Pool {
             name: "dev".into(),
             managers: None,
-            encrypt: false,
+            encrypt: None,
+            firewall: Default::default(),
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),
@@ -140,7 +142,8 @@ mod tests {
         };
         let machine = Machine {
             state: Path::new("."),
-            unknown_host_keys: UnknownHostKeys::Refuse,
+            unknown_host_keys: &UnknownHostKeys::Refuse,
+            adopt: false,
             clouds: &CloudInputs::default(),
             caller: &Caller::default(),
         };

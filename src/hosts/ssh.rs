@@ -13,18 +13,18 @@ use indexmap::IndexMap;
 use super::groups::host_name;
 use super::{
     Host, HostChanges, HostError, HostKey, HostRequest, Login, MakeProgress, OnChange, OnProgress, Provider,
-    ProviderKind, ResourceChange,
+    ProviderKind, ResourceChange, Warn,
 };
 use hoist_compose::model::{GroupProvider, HostGroup, Pool, SshHost};
 pub use known_machine::KnownMachine;
 
 /// How to handle a machine whose host key is neither in the file nor in `known_hosts`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Default)]
 pub enum UnknownHostKeys {
     #[default]
     Refuse,
     /// Accept the key, because the operator explicitly requested it.
-    Accept,
+    Accept(Warn),
 }
 
 /// The machines that one file lists.
@@ -39,7 +39,7 @@ impl SshProvider {
     pub fn new(
         groups: &IndexMap<String, HostGroup>,
         pool: &Pool,
-        unknown: UnknownHostKeys,
+        unknown: &UnknownHostKeys,
         known: &[KnownMachine],
     ) -> SshProvider {
         let mut hosts = Vec::new();
@@ -78,12 +78,12 @@ fn host(
     pool: &str,
     labels: &BTreeMap<String, String>,
     machine: &SshHost,
-    unknown: UnknownHostKeys,
+    unknown: &UnknownHostKeys,
 ) -> Host {
     let host_key = match (&machine.host_key, unknown) {
         (Some(key), _) => HostKey::Pinned(key.clone()),
         (None, UnknownHostKeys::Refuse) => HostKey::KnownHosts,
-        (None, UnknownHostKeys::Accept) => HostKey::AcceptNew,
+        (None, UnknownHostKeys::Accept(warn)) => HostKey::AcceptNew(warn.clone()),
     };
     Host {
         name: name.to_owned(),
@@ -195,12 +195,13 @@ mod tests {
         let pool = Pool {
             name: "dev".into(),
             managers: None,
-            encrypt: false,
+            encrypt: None,
+            firewall: Default::default(),
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),
         };
-        SshProvider::new(&[("db".to_owned(), group)].into(), &pool, unknown, &[])
+        SshProvider::new(&[("db".to_owned(), group)].into(), &pool, &unknown, &[])
     }
 
     #[tokio::test]
@@ -227,7 +228,10 @@ mod tests {
         pinned.host_key = Some("ssh-ed25519 AAAA".into());
         for (unknown, other) in [
             (UnknownHostKeys::Refuse, HostKey::KnownHosts),
-            (UnknownHostKeys::Accept, HostKey::AcceptNew),
+            (
+                UnknownHostKeys::Accept(Warn::default()),
+                HostKey::AcceptNew(Warn::default()),
+            ),
         ] {
             let hosts = provider(vec![pinned.clone(), machine("b")], unknown)
                 .list("dev")

@@ -46,6 +46,9 @@ pub enum PlanError {
     /// `hoist scale` or `--scale` names a global service.
     #[error("service `{service}` is global and cannot be scaled: it has one replica on each host")]
     GlobalScaled { service: String },
+    /// An overlay network must be encrypted, but hosts cannot do that. `path` is the attribute.
+    #[error("overlay networks cannot be encrypted: the kernel of {} has no ESP", hosts.join(", "))]
+    NoEsp { hosts: Vec<String>, path: String },
     /// The service's volumes are on different hosts.
     #[error("service `{service}`: its volumes are on different hosts: {}", volumes.iter().map(|(volume, host)| format!("`{volume}` on {host}")).collect::<Vec<_>>().join(", "))]
     VolumesApart {
@@ -129,6 +132,7 @@ impl PlanError {
             PlanError::NobodyNear { service, .. } => (service, "labels"),
             PlanError::RuntimeImpossible { service, .. } => (service, "x-runtime"),
             PlanError::DependencyCycle { path } => (path.first()?, "depends_on"),
+            PlanError::NoEsp { path, .. } => return Some(path.clone()),
             PlanError::ExternalMissing { kind, key, .. } => return Some(format!("{kind}s.{key}")),
             PlanError::Ingress(error) => (error.service()?, "x-ingress"),
             PlanError::Preflight(error) => return Some(error.path()),
@@ -151,6 +155,7 @@ impl PlanError {
             PlanError::GlobalScaled { .. } => {
                 "add or remove hosts, or change `deploy.mode` to `replicated` and run `hoist up`".into()
             }
+            PlanError::NoEsp { .. } => "use a kernel with the module `esp4`, or accept unencrypted traffic: set `x-pool.encrypt: false` and no `encrypted` in `driver_opts`".into(),
             PlanError::VolumesApart { .. } => "run `hoist volumes move VOLUME HOST` to move all of them to one host".into(),
             PlanError::VolumeElsewhere { volume, .. } => {
                 format!("change the constraint, or run `hoist volumes move {volume} HOST` to move the data to a host that meets it")

@@ -3,6 +3,9 @@
 
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
+mod firewall;
+mod look_alikes;
+mod open_settings;
 
 use hoist_test_support::{Project, docker};
 

@@ -53,7 +53,8 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
     let pool = Pool {
         name: "dev".into(),
         managers: None,
-        encrypt: false,
+        encrypt: None,
+        firewall: Default::default(),
         docker: DockerSettings::default(),
         networks: None,
         host_updates: Default::default(),

@@ -208,6 +208,7 @@ impl Pool {
         for server in inventory["servers"].as_array_mut().unwrap() {
             let metadata = server["metadata"].as_object_mut().unwrap();
             metadata.shift_remove("hoist-host-key");
+            metadata.shift_remove("hoist-next-host-key");
             metadata.sort_keys();
         }
         let all: Vec<&Value> = inventory

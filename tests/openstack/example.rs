@@ -250,6 +250,7 @@ fn example_is_deployed_to_empty_cloud_and_removed() {
     let expected = BTreeSet::from(expected.map(str::to_owned));
     assert_eq!(rules(cloud), expected);
     assert_only_published_ports_respond(&lab, &servers);
+    crate::attacks::assert_metadata_is_blocked(&lab, &servers[1]);
 
     let first = page(&servers[1]);
     let replica = first

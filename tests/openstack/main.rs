@@ -5,6 +5,7 @@
 
 #![expect(clippy::print_stdout, reason = "a test that kills at random points prints them")]
 
+mod attacks;
 mod changes;
 mod cloud;
 mod example;

@@ -29,26 +29,49 @@ fn services_without_ipvs_use_dnsrr_and_host_ports() {
     );
 }
 
+fn with_esp(esp: &str) -> Observation {
+    let mut observed = cluster(3);
+    for node in &mut observed.cluster.as_mut().unwrap().nodes {
+        node.labels.insert(labels::ESP.to_owned(), esp.to_owned());
+    }
+    observed
+}
+
+fn shop_on(group: &str, pool: &str) -> Project {
+    project(&format!("{SHOP}x-hosts: {{lab: {{{group}}}}}\nx-pool: {{{pool}}}\n"))
+}
+
 #[test]
-fn overlay_is_encrypted_only_if_all_kernels_support_esp() {
-    let text = format!("{SHOP}x-hosts: {{lab: {{count: 3, local: {{}}}}}}\nx-pool: {{encrypt: true}}\n");
-    let encrypted = |esp: &str| {
-        let mut observed = cluster(3);
-        for node in &mut observed.cluster.as_mut().unwrap().nodes {
-            node.labels.insert(labels::ESP.to_owned(), esp.to_owned());
-        }
-        let plan = up(&project(&text), &observed);
-        let Action::CreateNetwork { network } = &plan.steps[0].action else {
-            panic!("no network is created")
-        };
-        let options = network.request.options.clone().unwrap_or_default();
-        (
-            options.contains_key("encrypted"),
-            plan.notes.iter().any(|note| note.message.contains("NOT encrypted")),
-        )
-    };
-    assert_eq!(encrypted("true"), (true, false));
-    assert_eq!(encrypted("false"), (false, true));
+fn encryption_depends_on_file_network_and_kernel() {
+    let (local, shared) = ("count: 3, local: {}", "ssh: [a, b, c]");
+    for (group, pool, esp, expected) in [
+        (local, "encrypt: true", "true", Some(true)),
+        (local, "encrypt: true", "false", None),
+        (local, "", "true", Some(false)),
+        (shared, "", "true", Some(true)),
+        (shared, "", "false", Some(false)),
+        (shared, "encrypt: false", "true", Some(false)),
+    ] {
+        let plan = try_up(&shop_on(group, pool), &with_esp(esp), &plan::UpOptions::default());
+        let encrypted = plan.ok().map(|plan| match &plan.steps[0].action {
+            Action::CreateNetwork { network } => {
+                network.request.options.iter().any(|all| all.contains_key("encrypted"))
+            }
+            _ => panic!("no network is created"),
+        });
+        assert_eq!(encrypted, expected, "{group}; {pool}; ESP: {esp}");
+    }
+}
+
+#[test]
+fn default_encryption_recreates_no_network() {
+    let shop = |pool| shop_on("ssh: [a, b, c]", pool);
+    let observed = carried_out(with_esp("true"), &up(&shop("encrypt: false"), &with_esp("true")));
+    let recreates = |plan: &Plan| lines(plan).iter().any(|line| line.contains("remove network"));
+    let plan = up(&shop(""), &observed);
+    assert!(!recreates(&plan));
+    assert!(plan.notes.iter().any(|note| note.message.contains("NOT encrypted")));
+    assert!(recreates(&up(&shop("encrypt: true"), &observed)));
 }
 
 #[test]

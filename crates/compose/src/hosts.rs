@@ -13,8 +13,8 @@ use indexmap::IndexMap;
 
 use super::findings::Findings;
 use super::model::{
-    Cidr, DockerApi, DockerInstall, DockerSettings, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts,
-    Openstack, Pool,
+    Cidr, DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates,
+    LocalHosts, Openstack, Pool,
 };
 use super::names;
 use super::paths::Base;
@@ -224,7 +224,8 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
     Pool {
         name: text(node, "name").unwrap_or_else(|| project_name.to_owned()),
         managers: managers(node, findings),
-        encrypt: node.get("encrypt").is_some_and(Node::is_true),
+        encrypt: node.get("encrypt").map(Node::is_true),
+        firewall: firewall(node, findings),
         networks: address_range(node, findings),
         docker: DockerSettings {
             install: match text(docker, "install").as_deref() {
@@ -243,6 +244,53 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
         },
         host_updates: host_updates(node, findings),
     }
+}
+
+fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {
+    let enabled = pool.get("firewall");
+    let allowed = pool.get("allow").and_then(Node::as_list).unwrap_or_default();
+    if let Some(node) = enabled.filter(|node| node.is_true() && allowed.is_empty()) {
+        let hint = "list the networks of the operators in `x-pool.allow`, such as `[203.0.113.0/24]`";
+        findings.error_hint(
+            "`firewall` needs `allow`".to_owned(),
+            &node.place,
+            Some(hint.to_owned()),
+        );
+    }
+    for key in ["allow", "publish_to"] {
+        if let Some(node) = pool.get(key).filter(|_| enabled.is_none()) {
+            let hint = "set `firewall: true` in `x-pool`".to_owned();
+            findings.error_hint(
+                format!("`{key}` has no effect without `firewall`"),
+                &node.place,
+                Some(hint),
+            );
+        }
+    }
+    Firewall {
+        enabled: enabled.map(Node::is_true),
+        allow: cidrs(pool, "allow", findings).unwrap_or_default(),
+        publish_to: cidrs(pool, "publish_to", findings),
+        metadata_access: pool.get("metadata_access").is_some_and(Node::is_true),
+    }
+}
+
+fn cidrs(settings: &Node, key: &str, findings: &mut Findings) -> Option<Vec<Cidr>> {
+    let mut cidrs = Vec::new();
+    for node in settings.get(key)?.as_list()? {
+        match node.as_text().map(Cidr::parse) {
+            Some(Some(cidr)) => cidrs.push(cidr),
+            Some(None) => no_cidr(key, node, findings),
+            None => {}
+        }
+    }
+    Some(cidrs)
+}
+
+fn no_cidr(key: &str, node: &Node, findings: &mut Findings) {
+    let text = node.as_text().unwrap_or_default();
+    let message = format!("`{key}` must be a network such as `203.0.113.0/24`, not `{text}`");
+    findings.error(message, &node.place);
 }
 
 /// Returns `networks`. Each network takes 256 addresses, and the cluster needs one for itself.

@@ -23,8 +23,8 @@ pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
 pub use hook::Hook;
 pub use hosts::{
-    DockerApi, DockerInstall, DockerSettings, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts, Pool,
-    SshHost,
+    DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts,
+    Pool, SshHost,
 };
 pub use ingress::{IngressProtocol, IngressRoute, IngressTls};
 pub use limits::{BlockIo, DeviceRate, DeviceRequest, GenericResource, MemoryUse, Scheduling};

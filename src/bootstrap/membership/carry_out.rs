@@ -282,6 +282,8 @@ impl MembershipChange<'_> {
                     self.leave(&identity.name, engine).await.map_err(Failure::Final)?;
                 }
                 let Some(node) = &identity.node else { return Ok(()) };
+                // The host knows the tokens. After an interruption, its node leads here again.
+                manager()?.rotate_join_tokens().await?;
                 match manager()?.remove_node(node, true).await {
                     Err(error) if !error.is_not_found() => Err(error.into()),
                     _ => Ok(()),

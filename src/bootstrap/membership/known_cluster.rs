@@ -5,7 +5,6 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 const FILE: &str = "cluster";
@@ -24,8 +23,7 @@ pub fn remember_cluster(folder: &Path, id: &str) -> io::Result<()> {
     if fs::read_to_string(&file).is_ok_and(|known| known == id) {
         return Ok(());
     }
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-    fs::write(file, id)
+    crate::private_file::write(&file, id)
 }
 
 /// Removes the record after all hosts of the pool have left their cluster.

@@ -4,7 +4,6 @@
 //! consulted.
 
 use std::ffi::OsString;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -95,7 +94,7 @@ pub(in crate::bootstrap) fn login_options(host: &Host, known_hosts: Option<&Path
             option(file);
         }
         (HostKey::KnownHosts, _) => option("StrictHostKeyChecking=yes".into()),
-        (HostKey::AcceptNew, _) => option("StrictHostKeyChecking=accept-new".into()),
+        (HostKey::AcceptNew(_), _) => option("StrictHostKeyChecking=accept-new".into()),
     }
     if let Some(file) = &login.identity_file {
         option("IdentitiesOnly=yes".into());
@@ -116,7 +115,7 @@ pub(in crate::bootstrap) fn login_options(host: &Host, known_hosts: Option<&Path
 pub(in crate::bootstrap) fn pinned_key(host: &Host) -> Option<&str> {
     match &host.login.host_key {
         HostKey::Pinned(key) => Some(key),
-        HostKey::KnownHosts | HostKey::AcceptNew => None,
+        HostKey::KnownHosts | HostKey::AcceptNew(_) => None,
     }
 }
 
@@ -136,17 +135,15 @@ fn alias(host: &Host) -> String {
 }
 
 pub(in crate::bootstrap) fn write_known_hosts(folder: &Path, host: &Host, key: &str) -> std::io::Result<PathBuf> {
-    std::fs::create_dir_all(folder)?;
     let path = folder.join(format!("{}.known_hosts", alias(host)));
-    let line = format!("{} {}\n", alias(host), key.trim());
-    if std::fs::read_to_string(&path).is_ok_and(|there| there == line) {
-        return Ok(path);
+    let lines: String = key
+        .trim()
+        .lines()
+        .map(|key| format!("{} {key}\n", alias(host)))
+        .collect();
+    if !std::fs::read_to_string(&path).is_ok_and(|there| there == lines) {
+        crate::private_file::write(&path, lines)?;
     }
-    let mut file = tempfile::Builder::new()
-        .permissions(std::fs::Permissions::from_mode(0o600))
-        .tempfile_in(folder)?;
-    std::io::Write::write_all(&mut file, line.as_bytes())?;
-    file.persist(&path)?;
     Ok(path)
 }
 
@@ -193,7 +190,10 @@ mod tests {
     #[test]
     fn host_key_checking_is_never_disabled() {
         let (mut host, _) = test_host();
-        for (key, expected) in [(HostKey::KnownHosts, "yes"), (HostKey::AcceptNew, "accept-new")] {
+        for (key, expected) in [
+            (HostKey::KnownHosts, "yes"),
+            (HostKey::AcceptNew(Default::default()), "accept-new"),
+        ] {
             host.login.host_key = key;
             assert!(words(&host, &[]).contains(&format!("StrictHostKeyChecking={expected}")));
         }

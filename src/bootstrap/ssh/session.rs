@@ -23,7 +23,8 @@ use tracing::Instrument;
 use super::failure::{Failure, FailureKind, classify};
 use super::options::{login_options, pinned_key, write_known_hosts};
 use crate::bootstrap::BootstrapError;
-use crate::hosts::{Host, ProviderKind};
+use crate::bootstrap::templates::with_variables;
+use crate::hosts::{Host, HostKey, ProviderKind};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{RetryPolicy, retry};
 
@@ -173,6 +174,22 @@ impl Session {
         }
     }
 
+    /// Does the same as [`Self::run_as_root_to_success`], with these shell variables.
+    pub(in crate::bootstrap) async fn run_with_variables(
+        &self,
+        step: &'static str,
+        script: &str,
+        variables: &[(&str, &str)],
+    ) -> Result<Output, BootstrapError> {
+        let script = with_variables(script, variables).map_err(|error| BootstrapError::Step {
+            host: self.host.clone(),
+            step,
+            reason: error.to_string(),
+            output: Vec::new(),
+        })?;
+        self.run_as_root_to_success(step, &script).await
+    }
+
     /// Returns the host's name.
     pub(in crate::bootstrap) fn host(&self) -> &str {
         &self.host
@@ -246,6 +263,11 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
     let left = deadline.saturating_duration_since(Instant::now()).min(TRY_TIMEOUT);
     let left = left.max(Duration::from_secs(1));
 
+    let log_level = match host.login.host_key {
+        // Only this level has the fingerprint.
+        HostKey::AcceptNew(_) => "LogLevel=DEBUG1",
+        HostKey::Pinned(_) | HostKey::KnownHosts => "LogLevel=INFO",
+    };
     let mut ssh = tokio::process::Command::new("ssh");
     ssh.stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -257,7 +279,7 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
         .arg(&log)
         .arg("-S")
         .arg(directory.path().join("master"))
-        .args(["-M", "-f", "-N", "-T", "-o", "BatchMode=yes", "-o", "LogLevel=INFO"])
+        .args(["-M", "-f", "-N", "-T", "-o", "BatchMode=yes", "-o", log_level])
         .args(["-o", &format!("ControlPersist={PERSIST_SECONDS}")])
         .args(["-o", &format!("ConnectTimeout={}", left.as_secs().max(1))])
         .args(["-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=4"])
@@ -266,6 +288,8 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
         .arg("--")
         .arg(&host.login.address);
     let ended = tokio::time::timeout(left + Duration::from_secs(2), ssh.status()).await;
+    let said = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
+    report_accepted_key(host, &said);
     let status = match ended {
         Ok(Ok(status)) => status,
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -290,9 +314,23 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
     if status.success() {
         return Ok(directory);
     }
-    let said = std::fs::read(&log).unwrap_or_default();
-    let pinned = known_hosts.is_some();
-    Err(classify(&String::from_utf8_lossy(&said), pinned))
+    let said: Vec<&str> = said.lines().filter(|line| !line.starts_with("debug1: ")).collect();
+    Err(classify(&said.join("\n"), known_hosts.is_some()))
+}
+
+/// Shows the fingerprint if `ssh` has accepted an unknown key. It does so even if the login fails.
+fn report_accepted_key(host: &Host, log: &str) {
+    if let HostKey::AcceptNew(warn) = &host.login.host_key
+        && (log.contains("Permanently added") || log.contains("Failed to add the host"))
+        && let Some(key) = log
+            .lines()
+            .find_map(|line| line.strip_prefix("debug1: Server host key: "))
+    {
+        let (name, address) = (&host.name, &host.login.address);
+        warn.show(format!(
+            "host `{name}` ({address}): accepted the new SSH host key {key}"
+        ));
+    }
 }
 
 /// Creates a directory for this connection. Uses `/tmp` if the path of the runtime directory is too
@@ -303,6 +341,6 @@ fn session_directory(control_directory: &Path) -> std::io::Result<TempDir> {
     if control_directory.as_os_str().len() > LONGEST_CONTROL_DIRECTORY {
         return builder.tempdir_in("/tmp");
     }
-    std::fs::create_dir_all(control_directory)?;
+    crate::private_file::create_folder(control_directory)?;
     builder.tempdir_in(control_directory)
 }

@@ -13,7 +13,7 @@ use crate::deploy::hosts::decommission::{Removal, decommission, settle_managers}
 use crate::deploy::hosts::drain_host::{self, Purpose};
 use crate::deploy::hosts::make_ready::HostOptions;
 use crate::deploy::hosts::pool::{Survey, machines, survey};
-use crate::deploy::hosts::{host_data, make_ready, remove_hosts, serving};
+use crate::deploy::hosts::{firewall, host_data, make_ready, remove_hosts, serving};
 use crate::deploy::operator::Operator;
 use crate::hosts::groups::difference;
 use crate::hosts::{Host, ProviderKind};
@@ -67,6 +67,7 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
             pool: project.pool.name.clone(),
         });
     }
+    firewall::check_mentioned(project, &survey.nodes)?;
     let data = host_data::of(&named, &survey.engines, &survey.nodes).await;
     let objections: Vec<(String, String)> = (named.iter())
         .filter_map(|host| Some((host.name.clone(), data.get(&host.name)?.objection(host.provider)?)))
@@ -93,6 +94,7 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     let managers = requested.unwrap_or_else(|| bootstrap::usual_managers(left.len()));
     settle_managers(&project.pool.name, &mut engines, managers).await?;
     machines::remember(project, operator, &left);
+    Box::pin(firewall::update(project, operator, &left, &engines)).await?;
     say_what_the_file_says(project, operator, &left);
     ended(failed, named.len())?;
     finished("hosts rm", project, operator, removed, started);

@@ -8,6 +8,7 @@ use indexmap::IndexMap;
 use tracing::Instrument;
 
 use super::pool::{Pool, settings};
+use super::{firewall, protection};
 use crate::bootstrap::{self, AbsentHosts, CertificateStore, Deferred, Prepared, ReadyHost, known_cluster};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
@@ -58,6 +59,7 @@ impl HostContext<'_> {
             ..
         } = *self;
         let settings = settings(project, operator);
+        firewall::admit(project, operator, &there.iter().collect::<Vec<_>>(), &[]).await;
         let there = there.into_iter().map(Wanted::There);
         let all: Vec<Wanted> = there.chain(make.into_iter().map(Wanted::ToMake)).collect();
         let total = all.len();
@@ -138,6 +140,8 @@ impl HostContext<'_> {
         ready.sort_by_key(|ready| order(project, &ready.host));
         let is_ready = |host: &Host| ready.iter().any(|ready| ready.host.name == host.name);
         let absent: Vec<Host> = (self.existing.iter()).filter(|host| !is_ready(host)).cloned().collect();
+        let members: Vec<&Host> = ready.iter().map(|ready| &ready.host).chain(&absent).collect();
+        firewall::admit(project, operator, &members, &ready).await;
         let on_progress = |host: &str, progress| tell(operator, host, progress);
         let absent = AbsentHosts {
             hosts: &absent,
@@ -239,6 +243,7 @@ impl HostContext<'_> {
                         .await?
                 }
             };
+            let host = Box::pin(protection::before_bootstrap(self, host)).await?;
             let tell = |progress| self::tell(operator, &name, progress);
             let prepared = match self.all_at_once {
                 true => {

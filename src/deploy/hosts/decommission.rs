@@ -55,7 +55,7 @@ pub async fn decommission(
     };
     for (turn, host) in hosts.iter().enumerate() {
         let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
-        let taken = one(operator, providers, host, engines, removal).await;
+        let taken = one(operator, providers, host, &nodes, engines, removal).await;
         if taken.is_err() && was_open {
             reopen(&host.name, engines).await;
         }
@@ -85,6 +85,7 @@ async fn one(
     operator: &Operator,
     providers: &Providers,
     host: &Host,
+    nodes: &[ObservedNode],
     engines: &mut Engines,
     removal: Removal,
 ) -> Result<(), HostFailure> {
@@ -103,6 +104,7 @@ async fn one(
         if let Some(engine) = remaining {
             // The node of a demoted manager may be removed while its engine reconnects.
             bootstrap::leave(host, engine, &operator.runtime).await?;
+            super::firewall::release(host, nodes, operator).await?;
         }
         let provider = providers.of_host(host)?;
         match removal {

@@ -7,7 +7,7 @@ use super::connect::{Connected, HostContext};
 use super::decommission::{Removal, decommission, settle_managers};
 use super::drain_host;
 use super::pool::{Pool, Survey, machines, survey, without_hosts};
-use super::{resources, serving, update_hosts};
+use super::{firewall, protection, resources, serving, update_hosts};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
@@ -62,6 +62,7 @@ pub async fn make_ready_from(
     let Some(survey) = survey else {
         return Ok(without_hosts(operator.local_engine()?));
     };
+    Box::pin(protection::check(project, operator, survey)).await?;
     // This comes first, because a missing rule or address may be why the cluster has no leader.
     let changes = survey.host_changes(options.replace);
     let updated = resources::update(project, operator, &survey.providers, &changes).await?;
@@ -77,6 +78,7 @@ pub async fn make_ready_from(
         for host in &hosts {
             operator.tell_host(&host.name, HostProgress::UpToDate);
         }
+        protection::warn_if_unencrypted(project, operator, &survey.nodes);
         return Ok(Pool {
             hosts,
             engines: survey.engines.clone(),
@@ -115,6 +117,10 @@ pub async fn make_ready_from(
     if options.replace && pool.failed.is_empty() {
         replace_hosts(&work, survey, &mut pool).await?;
     }
+    let firewalls = Box::pin(firewall::update(project, operator, &pool.hosts, &pool.engines)).await?;
+    // A host counts once.
+    pool.changed = pool.changed.max(firewalls);
+    protection::warn_if_unencrypted(project, operator, &pool.nodes);
     if pool.failed.is_empty() {
         machines::remember(project, operator, &pool.hosts);
         if !(changes.remove.is_empty() && changes.replace.is_empty()) {

@@ -3,9 +3,11 @@
 mod connect;
 pub(in crate::deploy) mod decommission;
 pub(in crate::deploy) mod drain_host;
+pub(in crate::deploy) mod firewall;
 pub(in crate::deploy) mod host_data;
 pub(in crate::deploy) mod make_ready;
 pub mod pool;
+mod protection;
 pub(in crate::deploy) mod remove_hosts;
 mod resources;
 pub(in crate::deploy) mod serving;

@@ -319,12 +319,14 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
     let caller = Caller {
         report: Arc::new(move |message| events.emit(Event::Note { message, place: None })),
         interrupt: operator.interrupt.clone(),
+        warn: operator.events.warnings(),
     };
     let machine = Machine {
         caller: &caller,
         state: &operator.state,
-        unknown_host_keys: operator.unknown_host_keys,
+        unknown_host_keys: &operator.unknown_host_keys,
         clouds: &operator.clouds,
+        adopt: operator.adopt,
     };
     Providers::new(asked, machine, || operator.local_engine()).map_err(DeployError::Provider)
 }
@@ -365,7 +367,7 @@ async fn survey_with(
     let data = host_data::of(&leaving, &engines, &nodes).await;
     let (held, not_replaced) = keep_hosts_with_data(&mut difference, &data);
     let own = |host: &Host| project.hosts.contains_key(&host.group);
-    let unready: Vec<(Host, Reason)> = difference
+    let mut unready: Vec<(Host, Reason)> = difference
         .keep
         .iter()
         .filter_map(|host| Some((host.clone(), why_unready(host, own(host), &settings, &quorum, &nodes)?)))
@@ -377,6 +379,7 @@ async fn survey_with(
         &nodes,
     )
     .await?;
+    super::protection::add_unready(project, operator, &providers, &difference.keep, &nodes, &mut unready);
     let total = difference.keep.len() + difference.make.len();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
     Ok(Survey {

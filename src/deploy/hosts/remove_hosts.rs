@@ -162,6 +162,7 @@ async fn remove_with_all(host: &Host, survey: &Survey, operator: &Operator) -> R
         // The machine of an SSH host continues to exist, so it must leave the cluster.
         if let (ProviderKind::Ssh, Some(engine)) = (host.provider, survey.engines.hosts.get(&host.name)) {
             bootstrap::leave(host, engine, &operator.runtime).await?;
+            super::firewall::release(host, &survey.nodes, operator).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };

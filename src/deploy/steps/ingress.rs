@@ -85,7 +85,8 @@ async fn bring_up(deployment: &Deployment, system: &System, running: &[ObservedS
     if !manager.networks(&[]).await?.iter().any(|network| network.name == NAME) {
         // The network is usually created with the first claim. It is missing if someone removed it
         // later.
-        let network = ingress::network(deployment.project.pool.encrypt);
+        let encrypt = crate::plan::resources::encryption::is_on(&deployment.project, &manager.nodes().await?);
+        let network = ingress::network(encrypt);
         manager.create_network(network.request).await?;
     }
     let own = [(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())].into();

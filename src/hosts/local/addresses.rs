@@ -9,6 +9,7 @@ use tokio::sync::Mutex;
 
 use super::container::ADDRESS;
 use super::network::{self, PoolNetwork};
+use crate::hosts::HostError;
 use hoist_engine::labels::{HOST, POOL};
 use hoist_engine::{Engine, EngineError};
 
@@ -30,23 +31,24 @@ struct PoolAddresses {
 
 impl Addresses {
     /// Returns the pool's network, and creates it if it is missing. Calls `making` before the
-    /// creation.
+    /// creation, for the key of the network's record.
     pub async fn network(
         &self,
         engine: &Engine,
         pool: &str,
-        making: impl FnOnce() + Send,
-    ) -> Result<PoolNetwork, EngineError> {
+        making: impl FnOnce() -> Result<String, HostError> + Send,
+    ) -> Result<PoolNetwork, HostError> {
+        let failed = |source| super::pool_failed(pool, "creating its network", source);
         let mut addresses = self.by_pool.lock().await;
         let own = addresses.entry(pool.to_owned()).or_default();
         if let Some(known) = &own.network {
             return Ok(known.clone());
         }
-        let network = match network::find(engine, pool).await? {
+        let network = match network::find(engine, pool).await.map_err(failed)? {
             Some(found) => found,
             None => {
-                making();
-                network::make(engine, pool).await?
+                let record = making()?;
+                network::make(engine, pool, &record).await.map_err(failed)?
             }
         };
         own.network = Some(network.clone());

@@ -29,7 +29,7 @@ pub struct HostImages {
 }
 
 impl HostImages {
-    /// Returns the name of the host image for `base`, and builds it if it is missing. Parallel
+    /// Returns the id of the host image for `base`, and builds it if it is missing. Parallel
     /// calls build it only once.
     pub async fn ensure(
         &self,
@@ -69,9 +69,10 @@ async fn ensure(engine: &Engine, host: &str, base: &str, building: &(dyn Fn() + 
     let name = image_name(&dockerfile, &base_id);
     if engine.image(&name).await.map_err(failed)?.is_none() {
         building();
-        build(engine, &name, base, &dockerfile).await.map_err(failed)?;
     }
-    Ok(name)
+    // Any project can give this name to its own image, so only the result of a build counts. The
+    // engine takes it from its cache.
+    build(engine, &name, base, &dockerfile).await.map_err(failed)
 }
 
 /// Returns the base image's id. Pulls the image if it is missing.
@@ -125,7 +126,7 @@ fn image_name(dockerfile: &str, base_id: &str) -> String {
     format!("{REPOSITORY}:{hex}")
 }
 
-async fn build(engine: &Engine, name: &str, base: &str, dockerfile: &str) -> Result<(), EngineError> {
+async fn build(engine: &Engine, name: &str, base: &str, dockerfile: &str) -> Result<String, EngineError> {
     let context = context().map_err(|source| EngineError::BuildContext {
         path: std::env::temp_dir(),
         source,
@@ -136,8 +137,7 @@ async fn build(engine: &Engine, name: &str, base: &str, dockerfile: &str) -> Res
         labels: [(HOST_IMAGE_BASE.to_owned(), base.to_owned())].into(),
         ..Build::default()
     };
-    engine.build(name, &build, &Credentials::default(), |_| {}).await?;
-    Ok(())
+    engine.build(name, &build, &Credentials::default(), |_| {}).await
 }
 
 /// Creates a temporary folder with the files that the Dockerfile copies.

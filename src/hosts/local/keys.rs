@@ -1,7 +1,6 @@
 //! Stores the SSH client key of a pool's local hosts on this machine.
 
 use std::io::Write;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
@@ -49,11 +48,7 @@ pub async fn write_client_key(file: &Path, pair: &KeyPair) -> Result<ClientKey, 
         source,
     };
     let folder = file.parent().unwrap_or(Path::new("."));
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(folder)
-        .map_err(failed)?;
+    crate::private_file::create_folder(folder).map_err(failed)?;
     // Temporary files have mode 0600.
     let mut private = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
     private.write_all(pair.private.as_bytes()).map_err(failed)?;
@@ -65,7 +60,7 @@ pub async fn write_client_key(file: &Path, pair: &KeyPair) -> Result<ClientKey, 
         }
         Err(error) => return Err(failed(error.error)),
     }
-    std::fs::write(file.with_extension("pub"), format!("{}\n", pair.public)).map_err(failed)?;
+    crate::private_file::write(&file.with_extension("pub"), format!("{}\n", pair.public)).map_err(failed)?;
     Ok(ClientKey {
         file: file.to_owned(),
         public: pair.public.clone(),

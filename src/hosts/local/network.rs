@@ -10,11 +10,15 @@ use super::subnets::{Subnet, free_subnet, routes};
 
 /// How many subnets to try if the engine refuses some that seem free.
 const TRIES: usize = 16;
+/// Label with the random key of the network's record in the state directory.
+const RECORD: &str = "dev.hoist.record";
 
 /// A pool's network on the operator's engine.
 #[derive(Debug, Clone, PartialEq)]
 pub struct PoolNetwork {
     id: String,
+    /// The key of its record. Networks of older versions have no label, and use their id.
+    pub record: String,
     pub name: String,
     pub subnet: Subnet,
 }
@@ -40,23 +44,25 @@ pub async fn find(engine: &Engine, pool: &str) -> Result<Option<PoolNetwork>, En
         };
         if let Some(subnet) = subnets(network.ipam).next() {
             let created = network.created.map(|date| date.to_string());
-            found.push((created, listed.id, subnet));
+            let record = listed.labels.get(RECORD).unwrap_or(&listed.id).clone();
+            found.push((created, listed.id, subnet, record));
         }
     }
     found.sort();
-    Ok(found.into_iter().next().map(|(_, id, subnet)| PoolNetwork {
+    Ok(found.into_iter().next().map(|(_, id, subnet, record)| PoolNetwork {
         id,
+        record,
         name: name(pool),
         subnet,
     }))
 }
 
 /// Creates the pool's network on a subnet that neither the engine nor this machine uses.
-pub async fn make(engine: &Engine, pool: &str) -> Result<PoolNetwork, EngineError> {
+pub async fn make(engine: &Engine, pool: &str, record: &str) -> Result<PoolNetwork, EngineError> {
     let mut taken = used_subnets(engine).await?;
     for _ in 0..TRIES {
         let Some(subnet) = free_subnet(&taken) else { break };
-        match engine.create_network(request(pool, subnet)).await {
+        match engine.create_network(request(pool, subnet, record)).await {
             Ok(id) => return keep_the_oldest(engine, pool, id).await,
             // Another run has just used the subnet, or it is in use in a way that the lists do not
             // show.
@@ -72,7 +78,7 @@ pub async fn make(engine: &Engine, pool: &str) -> Result<PoolNetwork, EngineErro
     })
 }
 
-fn request(pool: &str, subnet: Subnet) -> NetworkCreateRequest {
+fn request(pool: &str, subnet: Subnet, record: &str) -> NetworkCreateRequest {
     NetworkCreateRequest {
         name: name(pool),
         driver: Some("bridge".into()),
@@ -84,7 +90,13 @@ fn request(pool: &str, subnet: Subnet) -> NetworkCreateRequest {
             }]),
             ..Ipam::default()
         }),
-        labels: Some([(POOL.to_owned(), pool.to_owned())].into()),
+        labels: Some(
+            [
+                (POOL.to_owned(), pool.to_owned()),
+                (RECORD.to_owned(), record.to_owned()),
+            ]
+            .into(),
+        ),
         ..NetworkCreateRequest::default()
     }
 }
@@ -128,7 +140,8 @@ fn subnets(ipam: Option<Ipam>) -> impl Iterator<Item = Subnet> {
 
 /// Removes every network of the pool. If there is none, this is no error.
 pub async fn remove(engine: &Engine, pool: &str) -> Result<(), EngineError> {
-    for network in engine.networks(&[&label(pool)]).await? {
+    let labelled = engine.networks(&[&label(pool)]).await?;
+    for network in labelled.iter().filter(|network| network.name == name(pool)) {
         match engine.remove_network(&network.id).await {
             Err(error) if !error.is_not_found() => return Err(error),
             _ => {}

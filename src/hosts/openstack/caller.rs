@@ -7,6 +7,7 @@ use tokio::time::{Instant, interval_at};
 use tokio_util::sync::CancellationToken;
 
 use super::error::CloudError;
+use crate::hosts::Warn;
 
 /// A wait is reported after this time, and then repeatedly.
 const FIRST_REPORT: Duration = Duration::from_secs(10);
@@ -17,6 +18,7 @@ const NEXT_REPORT: Duration = Duration::from_secs(60);
 pub struct Caller {
     /// Receives a line about each long wait.
     pub report: Arc<dyn Fn(String) + Send + Sync>,
+    pub warn: Warn,
     pub interrupt: CancellationToken,
 }
 
@@ -24,6 +26,7 @@ impl Default for Caller {
     fn default() -> Caller {
         Caller {
             report: Arc::new(drop),
+            warn: Warn::default(),
             interrupt: CancellationToken::new(),
         }
     }

@@ -118,7 +118,7 @@ pub fn read(asked: Asked<'_>) -> Result<Option<CloudSpec>, CloudError> {
         network: network(&asked.pool.name, first),
         published: asked.published.to_vec(),
         docker_port: (docker.api != DockerApi::Ssh).then_some(docker.port),
-        encrypt: asked.pool.encrypt,
+        encrypt: crate::hosts::groups::wants_encryption(asked.groups, asked.pool),
         labels: (groups.keys())
             .map(|name| (name.clone(), serde_json::json!(asked.groups[name].labels).to_string()))
             .collect(),

@@ -4,7 +4,6 @@
 //! create the pool a second time and leave the first one running.
 
 use std::fs;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use super::error::CloudError;
@@ -73,9 +72,7 @@ impl LocationRecord {
         if fs::read_to_string(self.file()).unwrap_or_default() == location {
             return Ok(());
         }
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.folder);
-        let written = created.and_then(|()| fs::write(self.file(), location));
-        written.map_err(|source| CloudError::File {
+        crate::private_file::write(&self.file(), location).map_err(|source| CloudError::File {
             action: "writing",
             path: self.file(),
             source,

@@ -18,6 +18,8 @@ pub const GROUP: &str = "hoist-group";
 pub const HOST: &str = "hoist-host";
 /// The public half of the server's SSH host key.
 pub const HOST_KEY: &str = "hoist-host-key";
+/// The key that replaces the one from `user_data`. It equals [`HOST_KEY`] once it has done so.
+pub const NEXT_HOST_KEY: &str = "hoist-next-host-key";
 /// The login user and the SSH port.
 pub const USER: &str = "hoist-user";
 pub const PORT: &str = "hoist-port";

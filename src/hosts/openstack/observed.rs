@@ -218,6 +218,9 @@ pub struct Server {
     pub id: String,
     pub name: String,
     pub status: String,
+    /// The server's project, and the user who created it.
+    pub tenant_id: Option<String>,
+    pub user_id: Option<String>,
     #[serde(rename = "OS-EXT-STS:task_state")]
     pub task_state: Option<String>,
     /// When the server first started; `None` if Nova could not build it.

@@ -77,7 +77,7 @@ pub async fn pool(
     cloud_spec: &CloudSpec,
     done: OnChange<'_>,
 ) -> Result<(), CloudError> {
-    for server in survey::servers(&creator.session, &creator.pool).await? {
+    for server in survey::servers(creator).await? {
         if !server.is_gone() {
             let host = server.recorded(mark::HOST).unwrap_or(&server.name);
             servers::delete(creator, watch, host, &server.id, TIMEOUT).await?;

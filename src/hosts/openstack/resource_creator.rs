@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 use super::error::CloudError;
 use super::mark;
 use super::observed::Tagged;
+use super::ownership::Ownership;
 use super::request::{Request, Service};
 use super::session::Session;
 
@@ -44,13 +45,15 @@ pub const RULE: ResourceType = kind(
 pub struct ResourceCreator {
     pub session: Session,
     pub pool: String,
+    pub ownership: Ownership,
 }
 
 impl ResourceCreator {
-    pub fn new(session: Session, pool: &str) -> ResourceCreator {
+    pub fn new(session: Session, pool: &str, ownership: Ownership) -> ResourceCreator {
         ResourceCreator {
             session,
             pool: pool.to_owned(),
+            ownership,
         }
     }
 
@@ -74,6 +77,9 @@ impl ResourceCreator {
             let mut request =
                 Request::get(Service::Network, kind.path, action.clone()).query("description", mark.clone());
             request.query.extend(found_by.iter().cloned());
+            request
+                .query
+                .extend(self.session.project_id.clone().map(|id| ("project_id", id)));
             Ok(self.session.list(&request, kind.many).await?.into_iter().next())
         };
         let request = Request::post(Service::Network, kind.path, json!({kind.one: body}), action.clone());

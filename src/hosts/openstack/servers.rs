@@ -94,8 +94,9 @@ async fn ask(creator: &ResourceCreator, server_inputs: &ServerInputs, request: &
     let name = mark::host_resource(&creator.pool, &request.name);
     let action = format!("create server `{name}`");
     let body = body(server_inputs, request, &key)?;
+    creator.ownership.expect(request, &key.public)?;
     let find = || async {
-        let servers = survey::servers(&creator.session, &creator.pool).await?;
+        let servers = survey::servers(creator).await?;
         Ok(Server::of_host(&servers, &request.name).map(|server| json!({"id": server.id})))
     };
     let request = Request::post(Service::Compute, "servers", body, action);

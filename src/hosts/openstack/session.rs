@@ -42,6 +42,15 @@ const LOGIN: RetryPolicy = RetryPolicy {
     limit: Duration::MAX,
 };
 
+/// Parts of the messages of rustls.
+const TLS_FAILURES: [&str; 5] = [
+    "certificate",
+    "handshake",
+    "fatal alert",
+    "corrupt message",
+    "peer is incompatible",
+];
+
 /// A logged-in session.
 pub struct Session {
     access: CloudAccess,
@@ -50,6 +59,7 @@ pub struct Session {
     catalog: Vec<Endpoint>,
     /// The id of the project of this login.
     pub project_id: Option<String>,
+    pub user_id: Option<String>,
     pub caller: Caller,
 }
 
@@ -75,6 +85,12 @@ impl Session {
     /// [`CloudError::Login`] if the cloud refuses the credentials. [`CloudError::NotListening`] or
     /// [`CloudError::NoAnswer`] if it does not answer.
     pub async fn open(access: &CloudAccess, caller: Caller) -> Result<Session, CloudError> {
+        if Url::parse(&access.auth_url).is_ok_and(|url| url.scheme() == "http") {
+            caller.warn.show(format!(
+                "Keystone at {} uses no TLS: the credentials travel unencrypted; use an `https://` address",
+                access.auth_url
+            ));
+        }
         let client = caller
             .wait(&format!("log in at {}", access.auth_url), log_in(access))
             .await?;
@@ -93,6 +109,7 @@ impl Session {
             access: access.clone(),
             catalog: catalog.collect(),
             project_id: client.get_auth_info().and_then(|login| login.token.project?.id),
+            user_id: client.get_auth_info().map(|login| login.token.user.id),
             client: Mutex::new((client, 0)),
             caller,
         })
@@ -317,31 +334,45 @@ async fn log_in(access: &CloudAccess) -> Result<AsyncOpenStack, CloudError> {
         })
     };
     let connected = Box::pin(retry(LOGIN, |error| !is_refusal(error), connect)).await;
-    let is_closed = connected.is_err() && refuses_connections(&access.auth_url).await;
-    connected.map_err(|error| match cause_chain(&error) {
-        reason if is_refusal(&error) => CloudError::Login {
+    let error = match connected {
+        Ok(client) => return Ok(client),
+        Err(error) => error,
+    };
+    let reason = cause_chain(&error);
+    if is_refusal(&error) {
+        return Err(CloudError::Login {
             cloud: access.name.clone(),
             reason,
-        },
-        _ if is_closed => CloudError::NotListening {
+        });
+    }
+    Err(match connection_failure(access).await {
+        Some(cause) if is_closed_port(&cause) => CloudError::NotListening {
             service: "Keystone",
             url: access.auth_url.clone(),
         },
-        reason => CloudError::NoAnswer {
+        Some(cause) if TLS_FAILURES.iter().any(|sign| cause.contains(sign)) => CloudError::Configuration {
+            message: format!("the TLS connection to Keystone at {} failed: {cause}", access.auth_url),
+            hint: "check `auth_url`; for a cloud with its own CA, set `cacert` to the certificate of that CA".into(),
+        },
+        cause => CloudError::NoAnswer {
             action: format!("log in to OpenStack at {} with `{}`", access.auth_url, access.name),
-            reason,
+            reason: cause.unwrap_or(reason),
         },
     })
 }
 
-/// Tries the port of a URL, because the SDK does not say why it found no Keystone there.
-async fn refuses_connections(url: &str) -> bool {
-    let address = |url: Url| Some(format!("{}:{}", url.host_str()?, url.port_or_known_default()?));
-    let Some(address) = url.parse().ok().and_then(address) else {
-        return false;
-    };
-    let connected = tokio::time::timeout(Duration::from_secs(5), tokio::net::TcpStream::connect(address)).await;
-    matches!(connected, Ok(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
+/// Requests Keystone's address without credentials, and returns the innermost cause of a failure.
+/// The SDK does not say why it found no Keystone there.
+async fn connection_failure(access: &CloudAccess) -> Option<String> {
+    let mut client = reqwest::Client::builder()
+        .timeout(Duration::from_secs(5))
+        .tls_danger_accept_invalid_certs(access.config.verify == Some(false));
+    if let Some(file) = &access.config.cacert {
+        client = client.tls_certs_merge(reqwest::Certificate::from_pem_bundle(&std::fs::read(file).ok()?).ok()?);
+    }
+    let error = client.build().ok()?.get(&access.auth_url).send().await.err()?;
+    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
+    causes.last().map(ToString::to_string)
 }
 
 fn is_closed_port(reason: &str) -> bool {

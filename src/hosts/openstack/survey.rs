@@ -4,13 +4,37 @@ use super::error::CloudError;
 use super::mark;
 use super::observed::{Observed, Server, read};
 use super::request::{Request, Service};
-use super::resource_creator::{FLOATING_IP, NETWORK, PORT, ROUTER, ResourceType, SECURITY_GROUP, SUBNET};
+use super::resource_creator::{
+    FLOATING_IP, NETWORK, PORT, ROUTER, ResourceCreator, ResourceType, SECURITY_GROUP, SUBNET,
+};
 use super::session::Session;
 
-/// Lists the pool's servers in any state.
-pub async fn servers(session: &Session, pool: &str) -> Result<Vec<Server>, CloudError> {
+/// Lists the pool's servers in any state. Fails if another server has the pool's mark.
+pub async fn servers(creator: &ResourceCreator) -> Result<Vec<Server>, CloudError> {
+    let ResourceCreator {
+        session,
+        pool,
+        ownership,
+    } = creator;
     let request = Request::get(Service::Compute, "servers/detail", "list servers").query("tags", mark::of_pool(pool));
-    list(session, &request, "servers").await
+    let mut servers: Vec<Server> = list(session, &request, "servers").await?;
+    servers.retain(|server| !server.is_gone() && !is_foreign(session, server.tenant_id.as_deref()));
+    let unknown = ownership.confirm(&mut servers, session.user_id.as_deref())?;
+    if !unknown.is_empty() {
+        ownership.adopt(
+            &unknown,
+            &servers,
+            &of_project(session, PORT).await?,
+            &session.caller.warn,
+        )?;
+    }
+    Ok(servers)
+}
+
+fn is_foreign(session: &Session, project: Option<&str>) -> bool {
+    project
+        .zip(session.project_id.as_deref())
+        .is_some_and(|(its, own)| its != own)
 }
 
 /// Queries the resources of the cloud's project and adds `servers`. Resources without the pool's
@@ -75,7 +99,14 @@ async fn list<T: for<'a> serde::Deserialize<'a>>(
     request: &Request,
     key: &str,
 ) -> Result<Vec<T>, CloudError> {
-    read(session.list(request, key).await?).map_err(|error| CloudError::Answer {
+    let mut items = session.list(request, key).await?;
+    for item in &mut items {
+        // Other projects can share their networks with this one, with any description.
+        if is_foreign(session, item["project_id"].as_str().or(item["tenant_id"].as_str())) {
+            item["description"] = serde_json::Value::Null;
+        }
+    }
+    read(items).map_err(|error| CloudError::Answer {
         action: request.action.clone(),
         reason: error.to_string(),
     })

@@ -29,7 +29,7 @@ impl Watch {
             return Ok(Arc::clone(servers));
         }
         let when = Instant::now();
-        let servers = Arc::new(survey::servers(&creator.session, &creator.pool).await?);
+        let servers = Arc::new(survey::servers(creator).await?);
         *last = Some((when, Arc::clone(&servers)));
         Ok(servers)
     }

@@ -42,7 +42,7 @@ impl KnownMachine {
             user: login.user,
             host_key: match login.host_key {
                 HostKey::Pinned(key) => Some(key),
-                HostKey::KnownHosts | HostKey::AcceptNew => None,
+                HostKey::KnownHosts | HostKey::AcceptNew(_) => None,
             },
             private_address: host.private_address.clone(),
             identity_file: login.identity_file,

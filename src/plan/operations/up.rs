@@ -13,10 +13,10 @@ use crate::plan::plan_builder::{PlanBuilder, Situation};
 use crate::plan::preflight::PreflightError;
 use crate::plan::resources::objects::{self, Objects};
 use crate::plan::resources::volumes::Pins;
-use crate::plan::resources::{images, networks, recreated};
+use crate::plan::resources::{encryption, images, networks, recreated};
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::swarm::service_changes::is_global;
-use crate::plan::{Action, Intent, Plan, PlanError, order, placement, preflight};
+use crate::plan::{Action, Intent, Plan, PlanError, order, preflight};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{Cluster, TaskState};
 use hoist_engine::{Observation, labels};
@@ -84,22 +84,16 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
             builder.images.insert(image, index);
         }
     }
-    let can_encrypt = cluster.is_some_and(|cluster| placement::every_kernel_has(&cluster.nodes, labels::ESP));
-    if project.pool.encrypt && cluster.is_some() && !can_encrypt {
-        let message =
-            "the hosts' kernel has no ESP: overlay networks are NOT encrypted, although `x-pool.encrypt` is set";
-        builder.note(message.to_owned(), Some("x-pool.encrypt".to_owned()));
-    }
+    let encrypt = cluster.is_some_and(|cluster| encryption::is_on(project, &cluster.nodes));
     let scope = match cluster {
-        Some(_) => networks::Scope::Cluster {
-            encrypt: project.pool.encrypt && can_encrypt,
-        },
+        Some(_) => networks::Scope::Cluster { encrypt },
         None => networks::Scope::Engine(crate::plan::containers::container_changes::only_engine(
             situation.observed,
         )),
     };
     let mut errors = Vec::new();
     let removed = recreated::remove_networks(&mut builder, &chosen, scope);
+    errors.extend(encryption::check(&mut builder, &removed).err());
     recreated::recreate_volumes(&mut builder, &chosen);
     recreated::note_renamed_volumes(&mut builder);
     handovers.stop_first(&mut builder);
@@ -108,7 +102,6 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         Err(error) => errors.push(error),
     }
     if cluster.is_some() && chosen.iter().any(|service| !service.ingress.is_empty()) {
-        let encrypt = project.pool.encrypt && can_encrypt;
         networks::ingress_step(&mut builder, encrypt);
     }
     let objects = if cluster.is_some() {

@@ -122,7 +122,7 @@ pub(super) fn request(
             // `docker stack ls` counts resources with this label.
             all.insert(labels::STACK_NAMESPACE.to_owned(), project.name.clone());
             if encrypt {
-                options.insert("encrypted".to_owned(), String::new());
+                options.entry("encrypted".to_owned()).or_default();
             }
             // A bridge network exists on one host only.
             network

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::networks::{self, Scope};
-use super::volumes;
+use super::{encryption, volumes};
 use crate::plan::comparison;
 use crate::plan::containers::container_changes;
 use crate::plan::operations::orphans;
@@ -41,6 +41,13 @@ pub(in crate::plan) fn remove_networks(
         };
         let Some(found) = observed.networks.iter().find(is_own) else {
             continue;
+        };
+        // The default for encryption alone never stops services.
+        let scope = match scope {
+            Scope::Cluster { .. } if project.pool.encrypt.is_none() => Scope::Cluster {
+                encrypt: encryption::is_encrypted(&found.definition),
+            },
+            other => other,
         };
         let wanted = networks::request(project, key, network, scope);
         let differences = comparison::network::differences(&found.definition, &wanted);

@@ -86,8 +86,8 @@ pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openst
         },
         port_security: reader.flag("port_security"),
         security_groups: reader.references("security_groups"),
-        allow: reader.cidrs("allow").unwrap_or(usual.allow),
-        publish_to: reader.cidrs("publish_to").unwrap_or(usual.publish_to),
+        allow: super::cidrs(reader.node, "allow", reader.findings).unwrap_or(usual.allow),
+        publish_to: super::cidrs(reader.node, "publish_to", reader.findings).unwrap_or(usual.publish_to),
     }
 }
 
@@ -266,7 +266,7 @@ impl Reader<'_> {
         let text = node.as_text()?;
         let cidr = Cidr::parse(text).filter(|_| text.contains('/'));
         match cidr {
-            None => self.no_cidr("cidr", node),
+            None => super::no_cidr("cidr", node, self.findings),
             Some(cidr) if cidr.network() != cidr.address => {
                 let fit = Cidr {
                     address: cidr.network(),
@@ -343,24 +343,6 @@ impl Reader<'_> {
                 reference(node, "floating_ip", self.findings).map_or(FloatingIp::Unset, FloatingIp::From)
             }
         }
-    }
-
-    fn cidrs(&mut self, key: &str) -> Option<Vec<Cidr>> {
-        let mut cidrs = Vec::new();
-        for node in self.node.get(key)?.as_list()? {
-            match node.as_text().map(Cidr::parse) {
-                Some(Some(cidr)) => cidrs.push(cidr),
-                Some(None) => self.no_cidr(key, node),
-                None => {}
-            }
-        }
-        Some(cidrs)
-    }
-
-    fn no_cidr(&mut self, key: &str, node: &Node) {
-        let text = node.as_text().unwrap_or_default();
-        let message = format!("`{key}` must be a network such as `203.0.113.0/24`, not `{text}`");
-        self.findings.error(message, &node.place);
     }
 }
 

@@ -67,14 +67,29 @@ pub struct Pool {
     pub name: String,
     /// `None`: 1, 3 or 5, depending on the number of hosts.
     pub managers: Option<u32>,
-    /// Whether to encrypt overlay networks between hosts.
-    pub encrypt: bool,
+    /// Whether to encrypt overlay networks between hosts. `None`: depends on the hosts' network.
+    pub encrypt: Option<bool>,
+    /// Which traffic the hosts filter.
+    pub firewall: Firewall,
     /// The address range from which overlay networks get their subnets. `None`: Hoist chooses it.
     pub networks: Option<Cidr>,
     /// How Hoist installs and reaches the engines.
     pub docker: DockerSettings,
     /// How Hoist updates hosts whose engine has to restart.
     pub host_updates: HostUpdates,
+}
+
+/// `firewall`, `allow`, `publish_to` and `metadata_access` of `x-pool`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Firewall {
+    /// Whether hosts filter incoming traffic. `None`: the file does not say.
+    pub enabled: Option<bool>,
+    /// The networks that can reach SSH and the Docker API.
+    pub allow: Vec<Cidr>,
+    /// The networks that can reach published ports. `None`: all.
+    pub publish_to: Option<Vec<Cidr>>,
+    /// Whether containers can reach the metadata service of a cloud.
+    pub metadata_access: bool,
 }
 
 /// `x-pool.host_updates`: the order and speed of host updates that stop the engine.

@@ -2,7 +2,7 @@
 
 use super::attribute::{Object, Shape, closed, key};
 use super::openstack::OPENSTACK_SETTINGS;
-use super::shape::{BOOLEAN, DURATION, INTEGER, LIST_OR_MAP, NOT_EMPTY, TEXT, choice};
+use super::shape::{BOOLEAN, DISTINCT_TEXTS, DURATION, INTEGER, LIST_OR_MAP, NOT_EMPTY, TEXT, choice};
 use Shape::{Any, Either, List, Map, Object as In};
 
 pub const HOSTS: Shape = Map(&NOT_EMPTY, &In(&GROUP));
@@ -34,6 +34,10 @@ const POOL: Object = closed(&[
     key("name", TEXT),
     key("managers", INTEGER),
     key("encrypt", BOOLEAN),
+    key("firewall", BOOLEAN),
+    key("allow", DISTINCT_TEXTS),
+    key("publish_to", DISTINCT_TEXTS),
+    key("metadata_access", BOOLEAN),
     key("networks", TEXT),
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),

@@ -214,6 +214,27 @@ impl Engine {
         })
     }
 
+    /// Replaces both join tokens, so that the former ones admit no engine. Members are not affected.
+    /// The engine must be a manager.
+    pub async fn rotate_join_tokens(&self) -> Result<(), EngineError> {
+        let rotate = || async {
+            let cluster = self.inspect_cluster().await?;
+            let version = cluster.version.and_then(|version| version.index).unwrap_or_default();
+            let options = UpdateSwarmOptions {
+                version: i64::try_from(version).unwrap_or(i64::MAX),
+                rotate_worker_token: true,
+                rotate_manager_token: true,
+                ..UpdateSwarmOptions::default()
+            };
+            let updated = self
+                .docker
+                .update_swarm(cluster.spec.unwrap_or_default(), options)
+                .await;
+            updated.map_err(self.failed("rotate the join tokens"))
+        };
+        retry(CHANGED_MEANWHILE, EngineError::is_out_of_sequence, rotate).await
+    }
+
     /// Returns the id of the engine's cluster. The engine must be a manager.
     pub async fn cluster_id(&self) -> Result<String, EngineError> {
         Ok(self.inspect_cluster().await?.id.unwrap_or_default())

@@ -111,6 +111,13 @@ fn observed_node(node: models::Node) -> ObservedNode {
     let platform = description.platform.unwrap_or_default();
     let resources = description.resources.unwrap_or_default();
     let reachable = |status: &models::ManagerStatus| status.reachability == Some(models::Reachability::REACHABLE);
+    // A leader's connection to itself can have no real address.
+    let reported = status.addr.unwrap_or_default();
+    let advertised = node
+        .manager_status
+        .as_ref()
+        .and_then(|status| status.addr.as_ref()?.parse::<std::net::SocketAddr>().ok());
+    let advertised = advertised.filter(|_| matches!(reported.as_str(), "0.0.0.0" | "127.0.0.1"));
     ObservedNode {
         id: node.id.unwrap_or_default(),
         name: description.hostname.unwrap_or_default(),
@@ -120,7 +127,7 @@ fn observed_node(node: models::Node) -> ObservedNode {
         leader: node.manager_status.and_then(|status| status.leader).unwrap_or_default(),
         ready: status.state == Some(models::NodeState::READY),
         active: spec.availability == Some(models::NodeSpecAvailabilityEnum::ACTIVE),
-        address: status.addr.unwrap_or_default(),
+        address: advertised.map_or(reported, |address| address.ip().to_string()),
         engine_version: engine.engine_version.unwrap_or_default(),
         operating_system: platform.os.unwrap_or_default(),
         architecture: platform.architecture.unwrap_or_default(),

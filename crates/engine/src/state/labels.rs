@@ -60,6 +60,8 @@ pub const UPDATING: &str = "dev.hoist.updating";
 pub const IPVS: &str = "dev.hoist.ipvs";
 /// On a node: `true` if the kernel has ESP, which encrypted overlay networks need.
 pub const ESP: &str = "dev.hoist.esp";
+/// On a node: the kind of its host's firewall rules, and their digest.
+pub const FIREWALL: &str = "dev.hoist.firewall";
 /// On a service: the host to which its local volumes pin it.
 pub const PINNED_TO: &str = "dev.hoist.pinned-to";
 /// On a service while a host is drained: its number of replicas, without those that the drain

@@ -42,6 +42,11 @@ pub fn bootstraps() -> Vec<Sample> {
             user: "debian".into(),
             reason: "sudo asks for a password".into()
         },
+        Unprotected {
+            host: "web-2".into(),
+            reason: "the new firewall rules lock this machine out, and were rolled back".into(),
+            hint: "add the address of this machine to `x-pool.allow`; the host sees it as 203.0.113.9".into()
+        },
         Unsuitable {
             host: "web-2".into(),
             reason: "systemd is not running".into()

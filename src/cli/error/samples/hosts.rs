@@ -49,6 +49,10 @@ pub fn providers() -> Vec<Sample> {
             program: "ssh-keygen".into(),
             reason: "No such file or directory (os error 2)".into()
         },
+        Unrecorded {
+            pool: "dev".into(),
+            resources: lines(["container `hoist-dev-lab-4`"])
+        },
         NotInFile { host: "web-3".into() },
         Cloud(Box::new(CloudError::Ambiguous {
             kind: "network",

@@ -43,6 +43,10 @@ pub fn plans() -> Vec<Sample> {
             replicas: 3,
             hosts: 1
         },
+        NoEsp {
+            hosts: vec!["web-2".into()],
+            path: "x-pool.encrypt".into()
+        },
         GlobalScaled {
             service: "agent".into(),
         },

@@ -31,7 +31,7 @@ pub(super) async fn contact(
     fetch: bool,
 ) -> Result<Contact, DeployError> {
     let ssh =
-        |known: &[KnownMachine]| SshProvider::new(&project.hosts, &project.pool, operator.unknown_host_keys, known);
+        |known: &[KnownMachine]| SshProvider::new(&project.hosts, &project.pool, &operator.unknown_host_keys, known);
     let contact = |known: &[KnownMachine], fetch| {
         Box::pin(engines::contact(
             project,

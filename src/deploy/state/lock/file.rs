@@ -38,7 +38,7 @@ impl FileLock {
 
     fn try_to_take_file(&self) -> io::Result<Attempt> {
         if let Some(folder) = self.path.parent() {
-            std::fs::create_dir_all(folder)?;
+            crate::private_file::create_folder(folder)?;
         }
         loop {
             let mut file = OpenOptions::new()

@@ -24,7 +24,8 @@ fn asked(groups: &[(&str, u32, Openstack)]) -> Result<Option<CloudSpec>, CloudEr
     let pool = Pool {
         name: "dev".into(),
         managers: None,
-        encrypt: false,
+        encrypt: None,
+        firewall: Default::default(),
         docker: DockerSettings::default(),
         networks: None,
         host_updates: Default::default(),
@@ -56,7 +57,8 @@ fn cloud_spec_is_empty_without_openstack_groups() {
     let pool = Pool {
         name: "dev".into(),
         managers: None,
-        encrypt: false,
+        encrypt: None,
+        firewall: Default::default(),
         docker: DockerSettings::default(),
         networks: None,
         host_updates: Default::default(),
