@@ -82,6 +82,8 @@ fn container_with_name_and_labels_of_a_host_gets_no_login_and_no_file() {
 fn container_with_only_the_labels_is_never_adopted_or_removed() {
     let project = pool("labels");
     let planted = plant(&project, &format!("{}-intruder", project.name));
+    project.hoist(&["--ssh-timeout", "2", "hosts", "ls"]);
+    assert_untouched(&planted);
     let listed = project.hoist(&["--adopt", "--ssh-timeout", "2", "hosts", "ls", "--quiet"]);
     assert_untouched(&planted);
     assert_eq!(listed.trim(), "");
@@ -99,6 +101,7 @@ fn planted_network_gets_no_host() {
     docker(&[
         "network",
         "create",
+        "--subnet=10.213.250.0/24",
         &label,
         "--label=dev.hoist.record=../id_ed25519",
         &name,

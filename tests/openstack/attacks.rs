@@ -74,11 +74,11 @@ fn exposed_host_key_is_replaced(lab: &Lab) -> String {
 }
 
 fn look_alike_is_refused(lab: &Lab, key: &str) {
-    lab.cloud.typed(&format!(
-        "server create --image debian-12 --flavor m1.tiny --network app --tag hoist-pool=trial \
-         --property hoist-pool=trial --property hoist-group=web --property hoist-host=web-2 \
-         --property 'hoist-host-key={key}' --wait trial-web-2\n"
-    ));
+    let create = "server create --image debian-12 --flavor m1.tiny --network app --tag hoist-pool=trial --wait \
+                  --property hoist-pool=trial --property hoist-group=web --property hoist-host=web-2 trial-web-2";
+    let key = format!("--property=hoist-host-key={key}");
+    lab.cloud
+        .openstack(&create.split(' ').chain([key.as_str()]).collect::<Vec<_>>());
     let before = lab.cloud.inventory();
     assert_eq!(count(&before, "servers"), 2);
     for command in [&["up"][..], &["--adopt", "up"], &["down", "--hosts"]] {

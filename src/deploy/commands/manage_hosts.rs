@@ -94,7 +94,7 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     let managers = requested.unwrap_or_else(|| bootstrap::usual_managers(left.len()));
     settle_managers(&project.pool.name, &mut engines, managers).await?;
     machines::remember(project, operator, &left);
-    Box::pin(firewall::update(project, operator, &left, &engines)).await?;
+    Box::pin(firewall::update(project, operator, &left, &survey.nodes, &engines)).await?;
     say_what_the_file_says(project, operator, &left);
     ended(failed, named.len())?;
     finished("hosts rm", project, operator, removed, started);

@@ -110,6 +110,7 @@ pub(super) async fn admit(project: &Project, operator: &Operator, hosts: &[&Host
 }
 
 /// Gives `hosts` the rules for the current members of the cluster. Returns how many have changed.
+/// `known` are the nodes as last listed.
 ///
 /// # Errors
 ///
@@ -118,9 +119,15 @@ pub(in crate::deploy) async fn update(
     project: &Project,
     operator: &Operator,
     hosts: &[Host],
+    known: &[ObservedNode],
     engines: &Engines,
 ) -> Result<usize, DeployError> {
     let Some(manager) = &engines.manager else { return Ok(0) };
+    let before = Desired::new(project, operator, hosts, known);
+    let has_rules = known.iter().any(|node| node.labels.contains_key(FIREWALL));
+    if !has_rules && hosts.iter().all(|host| before.of(host.provider).is_none()) {
+        return Ok(0);
+    }
     let nodes = manager.nodes().await?;
     check_mentioned(project, &nodes)?;
     let desired = Desired::new(project, operator, hosts, &nodes);

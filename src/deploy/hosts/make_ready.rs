@@ -117,7 +117,14 @@ pub async fn make_ready_from(
     if options.replace && pool.failed.is_empty() {
         replace_hosts(&work, survey, &mut pool).await?;
     }
-    let firewalls = Box::pin(firewall::update(project, operator, &pool.hosts, &pool.engines)).await?;
+    let firewalls = Box::pin(firewall::update(
+        project,
+        operator,
+        &pool.hosts,
+        &pool.nodes,
+        &pool.engines,
+    ))
+    .await?;
     // A host counts once.
     pool.changed = pool.changed.max(firewalls);
     protection::warn_if_unencrypted(project, operator, &pool.nodes);
