@@ -70,7 +70,9 @@ impl CommandResult {
     #[track_caller]
     pub fn fails(&self, code: i32, words: &[&str]) -> &CommandResult {
         self.exits(code);
-        let error = self.error();
+        // Warnings can precede the progress of hosts, which repeats their errors.
+        let lines = self.error().split_inclusive('\n');
+        let error: String = lines.filter(|line| !line.starts_with(" host ")).collect();
         for expected in words {
             let times = error.matches(expected).count();
             assert_eq!(times, 1, "`{expected}` appears {times} times:\n{}", self.stderr);
