@@ -91,7 +91,7 @@ pub struct Settings {
     machine: String,
     ansi: crate::ui::output::ColourChoice,
     context: ContextInputs,
-    unknown_host_keys: UnknownHostKeys,
+    accept_new_host_keys: bool,
     adopt: bool,
     ca_access: CaAccess,
     ssh_timeout: Duration,
@@ -114,11 +114,6 @@ impl Settings {
         let home = environment
             .get("HOME")
             .map_or_else(|| PathBuf::from("/"), PathBuf::from);
-        let unknown = if arguments.accept_new_host_keys {
-            UnknownHostKeys::Accept
-        } else {
-            UnknownHostKeys::Refuse
-        };
         let state = state_directory(&environment, &home);
         let runtime = environment
             .get("XDG_RUNTIME_DIR")
@@ -141,7 +136,7 @@ impl Settings {
             machine: machine(&environment),
             ansi: arguments.ansi,
             context: docker_context(&environment, &home),
-            unknown_host_keys: unknown,
+            accept_new_host_keys: arguments.accept_new_host_keys,
             adopt: arguments.adopt,
             // Compose files must not be able to read the passphrase.
             ca_access: CaAccess::new(environment.variables.remove("HOIST_CA_PASSPHRASE")),
@@ -202,7 +197,10 @@ impl Settings {
             runtime: self.runtime.clone(),
             context: self.context.resolve().map_err(Arc::new),
             credentials: Arc::new(self.logins(events.clone())),
-            unknown_host_keys: self.unknown_host_keys,
+            unknown_host_keys: match self.accept_new_host_keys {
+                true => UnknownHostKeys::Accept(events.warnings()),
+                false => UnknownHostKeys::Refuse,
+            },
             adopt: self.adopt,
             ca_access: self.ca_access.clone(),
             clouds: CloudInputs {

@@ -173,7 +173,7 @@ fn revoked_operator_and_former_ca_stay_out(pool: &mut Pool) {
     pool.root("docker node update --label-rm dev.hoist.trust $(docker node ls --quiet)");
     pool.project.hoist(&revoke);
     assert!(pool.accepts(&pool.project.keys()) && !pool.accepts(&former_keys));
-    //MERGE assert_ne!(pool.root("docker swarm join-token --quiet manager"), token);
+    assert_ne!(pool.root("docker swarm join-token --quiet manager"), token);
     let status = pool.project.hoist_json(&["pki", "status", "--format", "json"]);
     let states: Vec<_> = status.as_array().unwrap().iter().map(|one| &one["state"]).collect();
     assert_eq!(states, ["valid", "valid", "valid", "valid", "revoked", "waiting"]);

@@ -4,8 +4,11 @@
 mod audit_chain;
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
+mod firewall;
 mod forged_objects;
 mod identities;
+mod look_alikes;
+mod open_settings;
 mod reserved_labels;
 mod revisions;
 

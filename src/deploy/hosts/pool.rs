@@ -340,12 +340,14 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
     let caller = Caller {
         report: Arc::new(move |message| events.emit(Event::Note { message, place: None })),
         interrupt: operator.interrupt.clone(),
+        warn: operator.events.warnings(),
     };
     let machine = Machine {
         caller: &caller,
         state: &operator.state,
-        unknown_host_keys: operator.unknown_host_keys,
+        unknown_host_keys: &operator.unknown_host_keys,
         clouds: &operator.clouds,
+        adopt: operator.adopt,
     };
     Providers::new(asked, machine, || operator.local_engine()).map_err(DeployError::Provider)
 }
@@ -394,7 +396,7 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
         let certificate = tls_failures.get(host.name.as_str()).cloned().or_else(due);
         why_unready(host, own(host), &settings, &quorum, &nodes).or(certificate.map(Reason::from))
     };
-    let unready: Vec<(Host, Reason)> = difference
+    let mut unready: Vec<(Host, Reason)> = difference
         .keep
         .iter()
         .filter_map(|host| Some((host.clone(), why(host)?)))
@@ -411,6 +413,7 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
     if access.is_ok() || (known.is_some() && !is_foreign) {
         signing::attach(&project.pool.name, operator, &engines, &tunnels).await?;
     }
+    super::protection::add_unready(project, operator, &providers, &difference.keep, &nodes, &mut unready);
     let total = difference.keep.len() + difference.make.len();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
     Ok(Survey {

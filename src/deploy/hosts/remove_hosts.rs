@@ -169,6 +169,7 @@ async fn remove_with_all(host: &Host, survey: &Survey, operator: &Operator) -> R
             let owned = login.report.check_owner(&survey.certificate_store, operator.adopt);
             owned.map_err(|error| error.of_pool(&host.pool))?;
             super::trust::leave_pool(host, engine, operator).await?;
+            super::firewall::release(host, &survey.nodes, operator).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };

@@ -192,8 +192,11 @@ pub(super) async fn update_hosts(
     lock.take(&pool).await?;
     let (store, trust) = (&survey.certificate_store, known(&survey)?);
     if let Some(manager) = &pool.engines.manager {
-        //MERGE
         check_other_nodes(project, &trust, &pool.hosts, &manager.nodes().await?)?;
+        if trust.record().is_rotating_ca() || trust.record().migrating {
+            // Each holder of a former certificate could read the tokens, and join as a manager.
+            manager.rotate_join_tokens().await?;
+        }
     }
     let logins = Logins::refresh(&pool.hosts, store, operator)
         .await?

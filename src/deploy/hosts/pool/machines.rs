@@ -30,7 +30,7 @@ pub(super) async fn contact(
     providers: &Providers,
 ) -> Result<Contact, DeployError> {
     let ssh =
-        |known: &[KnownMachine]| SshProvider::new(&project.hosts, &project.pool, operator.unknown_host_keys, known);
+        |known: &[KnownMachine]| SshProvider::new(&project.hosts, &project.pool, &operator.unknown_host_keys, known);
     let contact =
         |known: &[KnownMachine]| Box::pin(engines::contact(project, operator, providers.with_ssh(ssh(known))));
     if !providers.all().any(|provider| provider.kind() == ProviderKind::Ssh) {
