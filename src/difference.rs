@@ -86,7 +86,7 @@ impl Difference {
     pub(crate) fn between(path: &str, old: &str, new: &str, consequence: Consequence) -> Option<Difference> {
         let shown = |value: &str| (!value.is_empty()).then(|| one_line(value));
         (old != new).then(|| Difference {
-            path: path.chars().flat_map(visible).collect(),
+            path: crate::visible::line(path),
             values: match confidential::is_confidential(path, &[old.into(), new.into()]) {
                 true => Values::Hidden,
                 false => Values::Changed {
@@ -101,7 +101,7 @@ impl Difference {
     /// Returns the difference of an attribute whose values are not shown.
     pub(crate) fn hidden(path: &str, consequence: Consequence) -> Difference {
         Difference {
-            path: path.chars().flat_map(visible).collect(),
+            path: crate::visible::line(path),
             values: Values::Hidden,
             consequence,
         }
@@ -157,17 +157,9 @@ pub(crate) const LONGEST: usize = 60;
 
 /// Returns a value as a short text on one line.
 pub(crate) fn one_line(text: &str) -> String {
-    let text: String = text.chars().flat_map(visible).collect();
+    let text = crate::visible::line(text);
     match text.chars().count() > LONGEST {
         true => text.chars().take(LONGEST - 1).chain(['…']).collect(),
         false => text,
-    }
-}
-
-/// Escapes control characters, which could change what a terminal shows.
-fn visible(character: char) -> Vec<char> {
-    match character.is_control() {
-        true => character.escape_default().collect(),
-        false => vec![character],
     }
 }

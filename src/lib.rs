@@ -6,7 +6,7 @@
 //! 2. `ui`
 //! 3. `deploy`
 //! 4. `plan`, `hosts`, `bootstrap`, and the crate `hoist_import`
-//! 5. `difference`, `private_file`, and the crates `hoist_compose` and `hoist_engine`
+//! 5. `difference`, `private_file`, `visible`, and the crates `hoist_compose` and `hoist_engine`
 //!
 //! A layer uses only the ones below it, except for the plain data types in `docs/architecture.md`.
 
@@ -20,3 +20,4 @@ mod private_file;
 #[cfg(test)]
 mod testing;
 pub mod ui;
+mod visible;

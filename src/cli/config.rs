@@ -96,7 +96,7 @@ pub fn config(arguments: ConfigArguments, settings: &Settings, output: &Output) 
         output,
     };
     match command.list()? {
-        Some(text) => output.exact(&text),
+        Some(text) => output.data(&text),
         None => command.whole()?,
     }
     Ok(())

@@ -8,17 +8,16 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::Arc;
 
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::fmt::MakeWriter;
-use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::prelude::*;
 
 use super::error::CliError;
 use super::global::GlobalArguments;
 use super::settings::Environment;
-use crate::ui::output::{Output, Stream};
+use crate::ui::output::Output;
+use crate::visible;
 
 /// Starts the log if the arguments or the environment request one.
 ///
@@ -29,23 +28,20 @@ pub fn start(arguments: &GlobalArguments, environment: &Environment, output: &Ou
     let Some(level) = level(arguments, environment)? else {
         return Ok(());
     };
-    let (writer, colour) = match &arguments.log_file {
+    let destination = match &arguments.log_file {
         Some(path) => {
             let file = open(path).map_err(|source| CliError::FileUnwritable {
                 path: path.clone(),
                 source,
             })?;
-            (BoxMakeWriter::new(Mutex::new(file)), false)
+            Destination::File(file)
         }
-        None => (
-            BoxMakeWriter::new(Above(output.clone())),
-            output.has_colour(Stream::Stderr),
-        ),
+        None => Destination::Stderr(output.clone()),
     };
     let format = tracing_subscriber::fmt::layer()
         .with_target(false)
-        .with_ansi(colour)
-        .with_writer(writer);
+        .with_ansi(false)
+        .with_writer(Arc::new(destination));
     // The names of all targets in this workspace start with `hoist`.
     let own = Targets::new().with_target("hoist", level);
     // Fails only if this process already has a log.
@@ -70,23 +66,21 @@ fn open(path: &Path) -> io::Result<File> {
     OpenOptions::new().append(true).create(true).mode(0o600).open(path)
 }
 
-/// Writes log lines to stderr above the progress display.
-struct Above(Output);
-
-impl<'w> MakeWriter<'w> for Above {
-    type Writer = Line<'w>;
-
-    fn make_writer(&'w self) -> Line<'w> {
-        Line(&self.0)
-    }
+/// Where the log is written. Each record becomes one line, whatever its values contain.
+enum Destination {
+    File(File),
+    /// Above the progress display.
+    Stderr(Output),
 }
 
-struct Line<'w>(&'w Output);
-
-impl Write for Line<'_> {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.raw(Stream::Stderr, &String::from_utf8_lossy(line));
-        Ok(line.len())
+impl Write for &Destination {
+    fn write(&mut self, record: &[u8]) -> io::Result<usize> {
+        let line = visible::line(String::from_utf8_lossy(record).trim_end()) + "\n";
+        match self {
+            Destination::File(file) => (&*file).write_all(line.as_bytes())?,
+            Destination::Stderr(output) => output.message(&line),
+        }
+        Ok(record.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

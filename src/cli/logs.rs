@@ -33,6 +33,9 @@ pub struct LogsArguments {
     /// Do not colour replica names
     #[arg(long)]
     no_color: bool,
+    /// Pass colours and other control characters of the logs to the terminal
+    #[arg(long)]
+    raw: bool,
 }
 
 /// Number of lines from the end; `None` means all.
@@ -60,6 +63,7 @@ pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output
     let look = shown::LogOptions {
         prefix: !arguments.no_log_prefix,
         colour: !arguments.no_color,
+        raw: arguments.raw,
     };
     print(&project, &arguments.services, settings, &options, look, output).await
 }

@@ -14,7 +14,9 @@ pub fn report(output: &Output, diagnostics: &[Diagnostic]) {
         return;
     }
     let width = output.width(Stream::Stderr);
-    output.message(&render(diagnostics, width, output.has_colour(Stream::Stderr)));
+    // `render` replaces the control characters of files, so the remaining codes are its styles.
+    let rendered = render(diagnostics, width, output.has_colour(Stream::Stderr));
+    output.message(&super::style::trusted(&rendered));
 }
 
 #[cfg(test)]

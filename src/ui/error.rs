@@ -83,7 +83,7 @@ mod tests {
         error: host `lab-1`: installing Docker failed
           caused by: apt-get ended with code 100
           caused by: no space left
-            | E: no space left
+            | E: \u001b[31mno space\u001b[0m left
             | E: giving up
 
         hint: free some space on `lab-1`

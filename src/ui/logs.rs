@@ -1,7 +1,6 @@
 //! Prints log lines like `docker compose logs`, with an aligned and coloured `name | ` before each.
 //!
-//! The text stays unchanged, including control sequences. Programs colour their logs, and
-//! `docker compose` keeps these colours too.
+//! Control characters in the text are made visible, unless the operator asks for `--raw`.
 
 use std::collections::HashMap;
 
@@ -42,6 +41,8 @@ pub struct LogOptions {
     pub prefix: bool,
     /// `false` with `--no-color`. If `true`, the stream must also support colours.
     pub colour: bool,
+    /// `true` with `--raw`.
+    pub raw: bool,
 }
 
 impl Default for LogOptions {
@@ -49,6 +50,7 @@ impl Default for LogOptions {
         LogOptions {
             prefix: true,
             colour: true,
+            raw: false,
         }
     }
 }
@@ -80,21 +82,29 @@ impl LogPrinter {
     /// Prints one line.
     pub fn print(&mut self, line: &LogLine) {
         let stream = if line.stderr { Stream::Stderr } else { Stream::Stdout };
-        let rendered = self.render(line, self.options.colour && self.output.has_colour(stream));
-        self.output.raw(stream, &rendered);
+        let coloured = self.options.colour && self.output.has_colour(stream);
+        let prefix = self.prefix(line, coloured);
+        if self.options.raw {
+            let prefix = style::for_stream(&prefix, coloured);
+            self.output.raw(stream, &format!("{prefix}{}\n", line.text));
+        } else {
+            // Containers with a terminal end their lines with a carriage return too.
+            let text = line.text.strip_suffix('\r').unwrap_or(&line.text);
+            self.output.line(stream, &format!("{prefix}{text}\n"));
+        }
     }
 
-    fn render(&mut self, line: &LogLine, coloured: bool) -> String {
+    fn prefix(&mut self, line: &LogLine, coloured: bool) -> String {
         let timestamp = line.timestamp.as_ref().map(|at| format!("{at} ")).unwrap_or_default();
         if !self.options.prefix {
-            return format!("{timestamp}{}\n", line.text);
+            return timestamp;
         }
         let colour = self.know(&line.name);
         let mut prefix = format!("{}  | ", text::pad(&line.name, self.width));
         if coloured {
             prefix = style::paint(Style::new().fg_color(Some(Color::Ansi(colour))), &prefix);
         }
-        format!("{prefix}{timestamp}{}\n", line.text)
+        format!("{prefix}{timestamp}")
     }
 
     fn know(&mut self, name: &str) -> AnsiColor {
@@ -134,13 +144,20 @@ mod tests {
     }
 
     #[test]
-    fn prefix_colours_are_stable_and_log_colours_are_kept() {
+    fn prefix_colours_are_stable_and_raw_logs_keep_theirs() {
         let colour = Capabilities {
             colour: true,
             ..plain()
         };
         let (output, out, _) = captured(colour, false);
-        let mut printer = LogPrinter::new(&output, LogOptions::default(), []);
+        let mut printer = LogPrinter::new(
+            &output,
+            LogOptions {
+                raw: true,
+                ..LogOptions::default()
+            },
+            [],
+        );
         printer.print(&line("a", "\x1b[31mred\x1b[0m"));
         printer.print(&line("b", ""));
         printer.print(&line("a", "again"));
@@ -160,10 +177,12 @@ mod tests {
         let options = LogOptions {
             prefix: true,
             colour: false,
+            raw: false,
         };
         LogPrinter::new(&output, options, []).print(&line("a", "one"));
         let options = LogOptions {
             prefix: false,
+            raw: false,
             colour: true,
         };
         LogPrinter::new(&output, options, []).print(&line("a", "two"));

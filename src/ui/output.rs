@@ -1,6 +1,8 @@
 //! Writes all output of the program: data to stdout, everything else to stderr.
 //!
-//! Escape codes are removed if the stream shows no colours. Live progress uses a region at the
+//! Control characters from outside are made visible here, so no caller has to remember it.
+//!
+//! Styles are removed if the stream shows no colours. Live progress uses a region at the
 //! bottom of the terminal that is redrawn. All other output appears above it. If the reader of a
 //! stream ends early (`hoist ps | head -1`), the rest of the output is dropped without an error.
 //! [`Output::is_closed`] then lets endless commands stop.
@@ -8,9 +10,7 @@
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 
-use anstream::adapter::strip_str;
-
-use super::text;
+use super::{style, text};
 
 const HIDE_CURSOR: &str = "\x1b[?25l";
 const SHOW_CURSOR: &str = "\x1b[?25h";
@@ -139,9 +139,10 @@ impl Output {
         self.write(Stream::Stdout, &ended(text), false);
     }
 
-    /// Prints a result to stdout without any change, not even a line break at the end.
+    /// Prints a document to stdout. A file or pipe gets it without any change, not even a line
+    /// break at the end. On a terminal, control characters are made visible.
     pub fn exact(&self, text: &str) {
-        self.write(Stream::Stdout, text, true);
+        self.write(Stream::Stdout, text, !self.stdout.terminal);
     }
 
     /// Prints a message to stderr, except in quiet mode.
@@ -161,8 +162,13 @@ impl Output {
         self.message(&super::words::warning(message, hint));
     }
 
-    /// Prints text with its own escape codes, such as logs, without any change to them.
-    pub fn raw(&self, stream: Stream, text: &str) {
+    /// Prints a line to one of the streams, even in quiet mode.
+    pub fn line(&self, stream: Stream, text: &str) {
+        self.write(stream, &ended(text), false);
+    }
+
+    /// Prints a line with its control characters. Only for `logs --raw`.
+    pub(super) fn raw(&self, stream: Stream, text: &str) {
         self.write(stream, &ended(text), true);
     }
 
@@ -311,7 +317,8 @@ impl Output {
     /// wrapped some of its lines.
     fn rows(&self, region: &[String]) -> usize {
         let width = self.width(Stream::Stderr).max(1);
-        region.iter().map(|line| text::width(line).div_ceil(width).max(1)).sum()
+        let columns = region.iter().map(|line| text::width(&style::trusted(line)));
+        columns.map(|columns| columns.div_ceil(width).max(1)).sum()
     }
 
     /// Erases the lines one by one from the bottom. If they are erased all at once, terminals keep
@@ -321,11 +328,7 @@ impl Output {
     }
 
     fn fitting(&self, stream: Stream, text: &str) -> String {
-        if self.has_colour(stream) {
-            text.to_owned()
-        } else {
-            strip_str(text).to_string()
-        }
+        style::for_stream(text, self.has_colour(stream))
     }
 
     fn capabilities(&self, stream: Stream) -> Capabilities {

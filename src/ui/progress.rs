@@ -53,7 +53,7 @@ impl ProgressDisplay {
         let output = output.clone();
         ProgressDisplay::of(move |event| {
             let line = json::object(&event, &timestamp()).to_string();
-            output.raw(stream, &line);
+            output.line(stream, &line);
         })
     }
 

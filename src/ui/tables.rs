@@ -26,9 +26,10 @@ impl Table {
         }
     }
 
-    /// Adds a row. Missing cells are empty.
+    /// Adds a row. Missing cells are empty. A line break in a cell cannot forge another row.
     pub fn row(&mut self, cells: impl IntoIterator<Item = String>) {
-        self.rows.push(cells.into_iter().collect());
+        let cells = cells.into_iter().map(|cell| crate::visible::without_breaks(&cell));
+        self.rows.push(cells.collect());
     }
 
     /// Renders the table. The headings are printed even without rows.

@@ -2,13 +2,11 @@
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// Returns the number of columns that a text takes on a terminal. Escape codes do not count.
+use crate::visible;
+
+/// Returns the number of columns that a text takes on a terminal. Hoist's styles do not count.
 pub fn width(text: &str) -> usize {
-    if text.contains('\x1b') {
-        anstream::adapter::strip_str(text).to_string().width()
-    } else {
-        text.width()
-    }
+    super::style::for_stream(text, false).width()
 }
 
 /// Pads a text with spaces to the width.
@@ -82,29 +80,22 @@ pub fn hanging(text: &str, to: usize) -> String {
     lines.join("\n")
 }
 
-/// Converts foreign text, such as a builder's output or an engine's message, to one line without
-/// control sequences. The text can then not disturb the rows around it. If a line was redrawn with
-/// carriage returns, only its last state remains.
+/// Converts foreign text, such as an engine's message, to one line with visible control
+/// characters, so that its width is known.
 pub fn one_line(text: &str) -> String {
-    let plain = anstream::adapter::strip_str(text).to_string();
-    let lines = plain.lines().filter_map(|line| {
-        let shown = line.trim_end().rsplit('\r').next().unwrap_or_default();
-        let shown: String = shown.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-        let shown = shown.trim().to_owned();
-        (!shown.is_empty()).then_some(shown)
-    });
-    lines.collect::<Vec<_>>().join("; ")
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    visible::line(&lines.collect::<Vec<_>>().join("; ").replace('\t', " "))
 }
 
-/// Removes control sequences from a log line and keeps its indentation.
+/// Makes the control characters of a log line visible and keeps its indentation.
 pub fn log_line(text: &str) -> String {
-    let plain = anstream::adapter::strip_str(text).to_string().replace('\t', "    ");
-    plain.chars().filter(|c| !c.is_control()).collect()
+    visible::line(&text.trim_end_matches(['\r', '\n']).replace('\t', "    "))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ui::style::{BOLD, paint};
 
     #[test]
     fn text_is_truncated_by_display_width() {
@@ -122,23 +113,28 @@ mod tests {
 
     #[test]
     fn wrapped_messages_have_a_hanging_indent() {
-        assert_eq!(
-            hanging("\x1b[1mnote:\x1b[0m a b c", 9),
-            "\x1b[1mnote:\x1b[0m a b\n      c"
-        );
+        let note = paint(BOLD, "note:");
+        assert_eq!(hanging(&format!("{note} a b c"), 9), format!("{note} a b\n      c"));
         assert_eq!(hanging("warning: x\n  hint: y", 80), "warning: x\n  hint: y");
     }
 
     #[test]
-    fn escape_codes_have_no_display_width() {
-        assert_eq!(width("\x1b[31mred\x1b[0m"), 3);
-        assert_eq!(pad("\x1b[31mred\x1b[0m", 5), "\x1b[31mred\x1b[0m  ");
+    fn only_own_styles_have_no_display_width() {
+        let text = paint(BOLD, "red");
+        assert_eq!(pad(&text, 5), format!("{text}  "));
+        assert_eq!(width("\x1b[m"), r"\u001b[m".len());
     }
 
     #[test]
     fn external_text_is_reduced_to_one_safe_line() {
-        assert_eq!(one_line("10%\r55%\r\n\x1b[2Jdone\tnow\n"), "55%; done now");
+        assert_eq!(
+            one_line("10%\r55%\r\n\x1b[2Jdone\tnow\n"),
+            r"10%\r55%; \u001b[2Jdone now"
+        );
         assert_eq!(one_line("\n\n"), "");
-        assert_eq!(log_line("  \x1b[31mat\x1b[0m x\x07"), "  at x");
+        assert_eq!(
+            log_line("  \x1b[31mat\x1b[0m x\x07"),
+            r"  \u001b[31mat\u001b[0m x\u0007"
+        );
     }
 }

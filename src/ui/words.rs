@@ -277,7 +277,8 @@ fn image_line(image: &str, progress: &ImageProgress) -> Option<Line> {
 /// Returns `3/8 RUN apt-get update …` for the builder's line
 /// `Step 3/8 : RUN apt-get update     && …`; `None` for other lines.
 fn build_step(line: &str) -> Option<String> {
-    let line = text::one_line(line);
+    // The builder colours its own lines.
+    let line = text::one_line(&anstream::adapter::strip_str(line).to_string());
     let (number, instruction) = line.strip_prefix("Step ")?.split_once(" : ")?;
     let words: Vec<&str> = instruction.split_whitespace().collect();
     Some(text::cut(&format!("{number} {}", words.join(" ")), LONGEST_STEP))

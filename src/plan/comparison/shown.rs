@@ -79,7 +79,7 @@ mod tests {
             (Unit::Bytes, json!(1000), "1000"),
             (Unit::NanoCpus, json!(500_000_000), "0.5"),
             (Unit::Mode, json!(0o440), "0440"),
-            (Unit::None, json!("a\u{1b}[2J\nb"), "a\\u{1b}[2J\\nb"),
+            (Unit::None, json!("a\u{1b}[2J\nb"), "a\\u001b[2J\\nb"),
             (Unit::None, json!(["a", 1, {"b": true}]), "[a, 1, {b: true}]"),
             (Unit::None, json!(""), "\"\""),
         ] {

@@ -77,11 +77,21 @@ fn quiet_mode_suppresses_remarks_but_not_warnings() {
 }
 
 #[test]
-fn colours_are_stripped_from_data_but_not_from_raw_text() {
-    let (output, out, _) = captured(plain(), false);
-    output.data("\x1b[31mred\x1b[0m");
-    output.raw(Stream::Stdout, "\x1b[31mlog\x1b[0m");
-    assert_eq!(out.text(), "red\n\x1b[31mlog\x1b[0m\n");
+fn only_own_styles_reach_the_stream() {
+    for (colour, expected) in [(false, "\\u001b[8mred\n"), (true, "\x1b[31m\\u001b[8mred\x1b[0m\n")] {
+        let (output, out, _) = captured(Capabilities { colour, ..plain() }, false);
+        output.data(&style::paint(style::BAD, "\x1b[8mred"));
+        assert_eq!(out.text(), expected);
+    }
+}
+
+#[test]
+fn documents_are_escaped_only_on_a_terminal() {
+    for (capabilities, expected) in [(plain(), "\u{202e}"), (terminal(20, 10), "\\u202e")] {
+        let (output, out, _) = captured(capabilities, false);
+        output.exact("\u{202e}");
+        assert_eq!(out.text(), expected);
+    }
 }
 
 #[test]
