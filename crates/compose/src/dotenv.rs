@@ -35,7 +35,8 @@ pub type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
 ///
 /// # Errors
 ///
-/// Returns the first invalid statement with its position. The message never contains a value.
+/// Returns the first invalid statement with its position. Neither the message nor the text of
+/// its place contains a value.
 pub fn parse(name: &str, text: &str, lookup: &Lookup<'_>, variables: &mut Variables) -> Result<(), Box<Diagnostic>> {
     let source = Arc::new(Source::new(name, text));
     let mut reader = Reader {
@@ -199,11 +200,14 @@ impl Reader<'_> {
                 Ok(long.into_owned())
             }
             Err(failure) => {
-                // Mark only the expression: the text around it may be a secret.
+                // A malformed expression is often part of a password.
+                let message = failure
+                    .message
+                    .replace(&format!("`{}`", failure.expression), "the text after `$`");
                 let written = &self.source.text[start..start + length];
                 let found = match written.find(&failure.expression) {
-                    Some(at) => self.error(failure.message, start + at, failure.expression.len()),
-                    None => self.error(failure.message, start, 1),
+                    Some(at) => self.error(message, start + at, failure.expression.len()),
+                    None => self.error(message, start, 1),
                 };
                 Err(Box::new(Diagnostic {
                     hint: failure.hint,
@@ -219,7 +223,7 @@ impl Reader<'_> {
             start,
             length,
         };
-        Diagnostic::error(message, Some(place))
+        Diagnostic::error(message, Some(place.masked()))
     }
 }
 

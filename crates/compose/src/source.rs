@@ -97,6 +97,28 @@ pub struct Place {
 }
 
 impl Place {
+    /// Returns the same line and column in a copy of the text that consists of `*`, for files in
+    /// which any part may be a secret.
+    pub(crate) fn masked(&self) -> Place {
+        let text = &self.source.text;
+        let mask = |character: char| {
+            if character.is_ascii_whitespace() {
+                character
+            } else {
+                '*'
+            }
+        };
+        let position = |byte: usize| text[..text.floor_char_boundary(byte)].chars().count();
+        Place {
+            source: Arc::new(Source::new(
+                &self.source.name,
+                text.chars().map(mask).collect::<String>(),
+            )),
+            start: position(self.start),
+            length: position(self.start + self.length) - position(self.start),
+        }
+    }
+
     /// Returns line and column, both starting at 1. The column counts characters.
     pub fn line_column(&self) -> (usize, usize) {
         let start = self.source.text.floor_char_boundary(self.start);

@@ -39,7 +39,7 @@ pub fn parse_raw(
                 start: at + offset,
                 length: 1,
             };
-            Box::new(Diagnostic::error(message, Some(place)))
+            Box::new(Diagnostic::error(message, Some(place.masked())))
         };
         if let Some(space) = variable.find([' ', '\t']) {
             return Err(error("a variable name cannot contain a space", space));
