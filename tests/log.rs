@@ -21,6 +21,7 @@ secrets: {token: {file: ./token}}
 fn reply(method: &str, path: &str, address: &str, pulled: bool) -> (u16, String) {
     let (status, text) = match (method, path) {
         ("GET", "/containers/json" | "/networks" | "/images/json") => (200, "[]"),
+        ("DELETE", _) => (200, "[]"),
         ("GET", "/volumes") => (200, r#"{"Volumes": []}"#),
         ("GET", "/images/registry.example/web:1/json") if !pulled => (404, r#"{"message": "No such image"}"#),
         ("GET", "/images/registry.example/web:1/json") => (200, r#"{"Id": "sha256:aa", "Config": {}}"#),
@@ -75,7 +76,11 @@ fn answer(connection: TcpStream, all: &Mutex<Vec<u8>>) {
     let mut words = head.split([' ', '?']);
     let (method, path) = (words.next().unwrap(), words.next().unwrap());
     let address = connection.local_addr().unwrap().to_string();
-    let (status, text) = reply(method, path, &address, pulled);
+    let (status, text) = match head.contains("archive?path=%2Fpath") {
+        // The host accepts the secret, so that the config is sent too.
+        true => (200, String::new()),
+        false => reply(method, path, &address, pulled),
+    };
     let length = text.len();
     write!(
         &connection,

@@ -1,12 +1,13 @@
-# Run by the engine in a router or gate, with the port of its monitor as $1. Ready is one that has found its servers, once; a
-# service without a replica holds it up for four looks only. Later it is enough that it answers.
+# The healthcheck of routers and listeners. $1 is the monitoring port. A container becomes ready
+# when it has found its servers, or after four checks, because a service may have no replica. After
+# that, any answer is sufficient. The state is in /dev/shm, because the file system is read-only.
 exec 3<>"/dev/tcp/127.0.0.1/$1" || exit 1
 printf 'GET /ready HTTP/1.0\r\n\r\n' >&3
 read -r _ status _ <&3 || exit 1
-[ -e /tmp/ready ] && exit 0
-echo >>/tmp/looks
-if [ "$status" = 200 ] || [ "$(wc -l </tmp/looks)" -ge 4 ]; then
-    touch /tmp/ready
+[ -e /dev/shm/ready ] && exit 0
+echo >>/dev/shm/checks
+if [ "$status" = 200 ] || [ "$(wc -l </dev/shm/checks)" -ge 4 ]; then
+    touch /dev/shm/ready
     exit 0
 fi
 exit 1

@@ -31,6 +31,7 @@ pub struct Deployment {
     /// Images that earlier steps made available: the name in the Compose file and the reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
+    pub(super) secret_folders: Arc<super::steps::container_files::FolderLocks>,
     pub(super) tasks: super::wait::task_watch::TaskWatch,
     pub(super) definitions: Arc<Definitions>,
 }
@@ -57,6 +58,7 @@ impl Deployment {
             interrupt: operator.interrupt.clone(),
             timeout: operator.service_timeout,
             references: Arc::default(),
+            secret_folders: Arc::default(),
             tasks,
             definitions: Arc::new(definitions),
         }
@@ -66,6 +68,8 @@ impl Deployment {
     pub(super) fn for_system(&self, label: &str) -> Self {
         Deployment {
             tasks: super::wait::task_watch::TaskWatch::of_label(self.engines.manager.clone(), label),
+            // A project's own image named `haproxy` must not become that of the ingress.
+            references: Arc::default(),
             ..self.clone()
         }
     }

@@ -244,7 +244,9 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             Ok(())
         }
         Action::RemoveService { service, id, .. } => services::remove(deployment, &service, &id).await,
-        Action::SettleIngress { ingress } => ingress::settle_before_removal(deployment, &ingress.leaving).await,
+        Action::SettleIngress { ingress } => {
+            ingress::settle_as_planned(deployment, &ingress.leaving, ingress.refresh).await
+        }
         Action::RemoveNetwork {
             name,
             host,

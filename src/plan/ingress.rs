@@ -18,19 +18,23 @@ mod claims;
 mod clash;
 mod difference;
 mod error;
+mod networks;
 mod render;
 mod system;
+mod validate;
 
 pub use claims::{Claim, Protocol, Route, certificate_key, certificate_name, claims, routes};
-pub use difference::{IngressChange, IngressPlan};
+pub use difference::{ImageRefresh, IngressChange, IngressPlan};
 pub use error::IngressError;
-pub use system::{System, SystemConfig, network, system};
+pub use networks::{network, network_of};
+pub use system::{System, SystemConfig, system};
+pub use validate::valid_claims;
 
 pub(super) use certificates::missing as missing_certificates;
 pub(super) use claims::of_service;
-pub(super) use difference::{certificates, check, settle, settle_without};
+pub(super) use difference::{certificates, check, connect_routers_first, settle, settle_without};
 
-/// Name of the overlay network between routers and replicas, and of the routers' service.
+/// Name of the overlay network between listeners and routers, and of the routers' service.
 pub const NAME: &str = "hoist-ingress";
 
 #[cfg(test)]

@@ -31,6 +31,7 @@ use swarm::replicas;
 
 pub use comparison::{Consequence, Difference, Reason};
 pub use containers::container_spec::{INTERFACE_NAME, hook_command};
+pub use containers::secret_folder;
 pub use error::PlanError;
 pub use intent::{Intent, UpOptions};
 pub use operations::down::{DownOptions, down, left_running};

@@ -90,7 +90,7 @@ impl PlanBuilder<'_> {
             .copied();
         let ingress = self
             .networks
-            .get(super::ingress::NAME)
+            .get(&super::ingress::network_of(&self.project.name))
             .filter(|_| !service.ingress.is_empty());
         let image = self.images.get(&images::name(self.project, service)).copied();
         let dependencies = order::dependencies(service)

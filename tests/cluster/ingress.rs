@@ -214,10 +214,17 @@ fn ingress_loses_no_request_during_changes() {
     since("another project is removed", &load);
     assert_all_hosts_answer(&project, "http://other.example.org/", "web", "200");
 
-    // Renew the certificate.
+    // Renew the certificate and the image of the routers.
     certificate(&project);
-    project.hoist(&["up"]);
-    since("a new certificate", &load);
+    let routers = project.hosts()[0].inspect("service", "hoist-ingress");
+    project.hoist(&["up", "--pull"]);
+    since("a new certificate and the latest HAProxy", &load);
+    let image = "/Spec/TaskTemplate/ContainerSpec/Image";
+    // The official image is the latest one already.
+    if routers.pointer(image).unwrap().as_str().unwrap().starts_with("sha256:") {
+        let refreshed = project.hosts()[0].inspect("service", "hoist-ingress");
+        assert_ne!(refreshed.pointer(image), routers.pointer(image));
+    }
     assert_all_hosts_answer(&project, "https://shop.example.org/", "web", "200");
     route_conflict_names_both_services(&project, &hoist_other);
 

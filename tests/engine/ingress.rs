@@ -70,7 +70,15 @@ fn haproxy_accepts_generated_configurations() {
         let script = format!(
             "mkdir -p /run/secrets && cat >/run/secrets/certificate <<'END'\n{pem}\nEND\nhaproxy -c -f /dev/stdin"
         );
-        let run = ["run", "--rm", "--interactive", "--network", "none"];
+        let run = [
+            "run",
+            "--rm",
+            "--interactive",
+            "--network",
+            "none",
+            "--env",
+            "LISTENERS=10.64.1.0/24",
+        ];
         let mut child = docker_command(&[&run[..], &[&image, "bash", "-c", &script]].concat())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

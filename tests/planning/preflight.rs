@@ -84,11 +84,11 @@ fn ignored_tuning_attribute_is_an_error_with_strict() {
 }
 
 #[test]
-fn read_only_containers_cannot_get_secrets() {
-    let text = "services: {web: {image: web, read_only: true, secrets: [key]}}\nsecrets: {key: {file: key}}";
+fn read_only_containers_cannot_get_configs() {
+    let text = "services: {web: {image: web, read_only: true, configs: [key]}}\nconfigs: {key: {file: key}}";
     assert_eq!(
         errors(text, &one_engine()),
-        ["1:41 service `web` runs as containers, which cannot get `secrets` together with `read_only`"]
+        ["1:41 service `web` runs as containers, which cannot get `configs` together with `read_only`"]
     );
     up(&project(&text.replace("true", "false")), &one_engine());
 }

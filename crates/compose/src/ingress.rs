@@ -97,7 +97,7 @@ fn hosts(node: &Node, findings: &mut Findings) -> Vec<String> {
 }
 
 /// Returns whether a host name is valid in a `Host` header. Its first label may be `*`.
-fn is_host(text: &str) -> bool {
+pub fn is_host(text: &str) -> bool {
     let name = text.strip_prefix("*.").unwrap_or(text);
     let label = |label: &str| {
         !label.is_empty()

@@ -44,6 +44,7 @@ mod validate;
 mod values;
 pub mod variables;
 
+pub use ingress::is_host as is_ingress_host;
 pub use load::{Loaded, LoadedModel, load, load_model};
 pub use model::{Project, Service};
 pub use parse::plain as plain_yaml;

@@ -91,6 +91,8 @@ struct Host {
     faults: Vec<faults::Fault>,
     /// Existing paths on the host.
     paths: BTreeSet<String>,
+    /// Files that clients wrote to the host through bind mounts.
+    files: containers::Files,
     /// Commands in containers, with their exit codes.
     commands: BTreeMap<String, Value>,
 }
@@ -122,6 +124,7 @@ impl State {
                 discarded: Vec::new(),
                 faults: Vec::new(),
                 paths: USUAL_PATHS.map(str::to_owned).into(),
+                files: containers::Files::new(),
                 commands: BTreeMap::new(),
             };
             state.hosts.insert((*name).to_owned(), host);

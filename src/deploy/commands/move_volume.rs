@@ -24,6 +24,7 @@ use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
+use crate::deploy::steps::container_files;
 use crate::deploy::steps::{hooks, remove_resource};
 use crate::deploy::wait::condition::at_most;
 use crate::plan::digest;
@@ -336,7 +337,7 @@ impl RunningMove<'_> {
         engine.let_go(&moving_volume.name).await?;
         for found in engine.containers_with_volume(&moving_volume.name).await? {
             if found.state != "running" {
-                unless_missing(engine.remove_container(&found.id, false, false).await)?;
+                unless_missing(container_files::remove_with_secrets(self.deployment, engine, &found.id).await)?;
             }
         }
         let removed =

@@ -4,12 +4,11 @@
 
 use std::time::{Duration, Instant};
 
-use super::{carried_volumes, endpoints, hooks, networks};
+use super::{carried_volumes, container_files, endpoints, hooks, networks};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ServiceProgress};
 use crate::plan::{ContainerPlan, ContainerReplacement, Readiness};
-use hoist_engine::containers::UploadedFile;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
 
@@ -120,6 +119,7 @@ fn grace(planned: &ContainerPlan) -> Option<Duration> {
 /// Starts an existing container and waits until it is up.
 pub(in crate::deploy) async fn start(deployment: &Deployment, target: &ExistingContainer) -> Result<(), StepError> {
     let engine = deployment.engine(&target.host)?;
+    container_files::restore_secrets(deployment, engine, &target.service, &target.id).await?;
     start_and_wait(deployment, engine, &target.service, &target.id, target.must_be).await
 }
 
@@ -170,6 +170,7 @@ pub(in crate::deploy) async fn restore(
             .await?;
     }
     engine.rename_container(&kept.id, &aside.name).await?;
+    container_files::restore_secrets(deployment, engine, service, &kept.id).await?;
     start_and_wait(deployment, engine, service, &kept.id, Readiness::Running).await
 }
 
@@ -195,7 +196,7 @@ pub(in crate::deploy) async fn remove(
         Err(error) if error.is_not_found() => return Ok(()),
         other => other?,
     }
-    match engine.remove_container(id, true, false).await {
+    match container_files::remove_with_secrets(deployment, engine, id).await {
         Err(error) if error.is_not_found() || error.is_conflict() => Ok(()),
         other => Ok(other?),
     }
@@ -250,21 +251,25 @@ async fn make(
         carried_volumes::tell_left_volumes(deployment, planned, &left);
     }
     let networks = endpoints::join_at_creation(&mut body, &planned.networks);
-    let made = engine
-        .create_container(name, planned.platform.as_deref(), body)
-        .await
-        .map_err(|error| match &error {
-            EngineError::Call {
-                status: Some(404),
-                message,
-                ..
-            } if message.to_lowercase().contains("image") => StepError::ImageMissing {
-                image: planned.image.to_string(),
-                service: Some(planned.service.clone()),
-                reason: message.clone(),
-            },
-            _ => StepError::Engine(error),
-        })?;
+    let secrets = container_files::provide_secrets(deployment, engine, planned).await?;
+    let mounts = &mut body.host_config.get_or_insert_default().mounts;
+    mounts.get_or_insert_default().extend(secrets.clone());
+    let made = engine.create_container(name, planned.platform.as_deref(), body).await;
+    if let Err(EngineError::Call { .. }) = made {
+        container_files::delete_unused_secrets(engine, &secrets, None).await?;
+    }
+    let made = made.map_err(|error| match &error {
+        EngineError::Call {
+            status: Some(404),
+            message,
+            ..
+        } if message.to_lowercase().contains("image") => StepError::ImageMissing {
+            image: planned.image.to_string(),
+            service: Some(planned.service.clone()),
+            reason: message.clone(),
+        },
+        _ => StepError::Engine(error),
+    })?;
     // The engine ignores limits for which the kernel has no cgroup controller, and returns a
     // warning.
     for warning in &made.warnings {
@@ -276,30 +281,8 @@ async fn make(
     for (network, settings) in networks {
         engine.connect_network(&network, &made.id, settings).await?;
     }
-    let files = files(deployment, planned);
-    if !files.is_empty() {
-        engine.upload(&made.id, "/", &files).await?;
-    }
+    container_files::copy_configs(deployment, engine, planned, &made.id).await?;
     Ok(made.id)
-}
-
-/// Returns the configs and secrets of the service as files at their target paths.
-fn files(deployment: &Deployment, planned: &ContainerPlan) -> Vec<UploadedFile> {
-    let contents = &deployment.contents;
-    planned
-        .files
-        .iter()
-        .filter_map(|(kind, reference)| {
-            let content = contents.get(*kind, &reference.source)?;
-            Some(UploadedFile {
-                path: reference.target.trim_start_matches('/').to_owned(),
-                content: content.to_vec(),
-                mode: reference.mode.unwrap_or(0o444),
-                user: reference.uid.as_deref().and_then(|uid| uid.parse().ok()).unwrap_or(0),
-                group: reference.gid.as_deref().and_then(|gid| gid.parse().ok()).unwrap_or(0),
-            })
-        })
-        .collect()
 }
 
 async fn first_container(deployment: &Deployment, engine: &Engine, service: &str) -> Result<String, StepError> {

@@ -6,6 +6,7 @@
 //! The last one applies the latest claims.
 
 mod image;
+mod networks;
 
 use std::collections::BTreeSet;
 
@@ -14,9 +15,11 @@ use futures_util::future::try_join_all;
 use super::{remove_resource, services};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
+use crate::deploy::event::Event;
 use crate::deploy::wait::converge;
 use crate::plan::ServicePlan;
-use crate::plan::ingress::{self, Claim, NAME, System};
+use crate::plan::ingress::{self, Claim, ImageRefresh, IngressError, NAME, System, SystemConfig};
+use crate::plan::resources::images::image_of;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, ImageName, labels};
 
@@ -31,22 +34,27 @@ const ROUNDS: usize = 5;
 /// Claims of services conflict, HAProxy's image is not available, or a router or listener does not
 /// become ready.
 pub(in crate::deploy) async fn settle(deployment: &Deployment) -> Result<(), StepError> {
-    settle_before_removal(deployment, &BTreeSet::new()).await
+    settle_as_planned(deployment, &BTreeSet::new(), ImageRefresh::None).await
 }
 
-/// Does the same as [`settle`] before services are removed. `leaving` contains their names in the
-/// cluster.
+/// Does the same as [`settle`] as a step of a plan. `leaving`: the services that are removed
+/// afterwards, by their names in the cluster.
 ///
 /// # Errors
 ///
 /// The same as [`settle`].
-pub(in crate::deploy) async fn settle_before_removal(
+pub(in crate::deploy) async fn settle_as_planned(
     deployment: &Deployment,
     leaving: &BTreeSet<String>,
+    refresh: ImageRefresh,
 ) -> Result<(), StepError> {
     let deployment = deployment.for_system(&system_label());
     let manager = deployment.manager()?;
-    let mut claims = claimed(manager, leaving).await?;
+    let (mut claims, skipped) = claimed(manager, leaving).await?;
+    for error in skipped {
+        let (message, hint) = (error.skipped(), Some(error.hint()));
+        deployment.events.emit(Event::Warning { message, hint });
+    }
     for _ in 0..ROUNDS {
         let nodes = manager.nodes().await?.len();
         let running = manager.services(&[&system_label()]).await?;
@@ -54,10 +62,10 @@ pub(in crate::deploy) async fn settle_before_removal(
             // Another run added a conflicting claim in the meantime. Each error names both
             // services.
             Err(mut clashes) => return Err(StepError::Ingress(clashes.swap_remove(0))),
-            Ok(Some(system)) => bring_up(&deployment, &system, &running).await?,
+            Ok(Some(system)) => bring_up(&deployment, &system, &running, refresh).await?,
             Ok(None) => remove_all(&deployment, &running).await?,
         }
-        let now = claimed(manager, leaving).await?;
+        let (now, _) = claimed(manager, leaving).await?;
         if now == claims {
             break;
         }
@@ -70,37 +78,58 @@ fn system_label() -> String {
     format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS)
 }
 
-async fn claimed(manager: &Engine, leaving: &BTreeSet<String>) -> Result<Vec<Claim>, StepError> {
+/// Returns the valid claims, and an error for each other one.
+async fn claimed(manager: &Engine, leaving: &BTreeSet<String>) -> Result<(Vec<Claim>, Vec<IngressError>), StepError> {
     let services = manager.services(&[labels::INGRESS]).await?;
-    let mut claims = ingress::claims(&services)?;
+    let secrets = manager.secrets(&[labels::PROJECT]).await?;
+    let (mut claims, skipped) = ingress::valid_claims(&services, &secrets);
     for claim in &mut claims {
         claim.leaves = leaving.contains(&claim.name);
     }
-    Ok(claims)
+    Ok((claims, skipped))
 }
 
-async fn bring_up(deployment: &Deployment, system: &System, running: &[ObservedService]) -> Result<(), StepError> {
+async fn bring_up(
+    deployment: &Deployment,
+    system: &System,
+    running: &[ObservedService],
+    refresh: ImageRefresh,
+) -> Result<(), StepError> {
     let manager = deployment.manager()?;
-    let image = image::provide(deployment, running).await?;
-    if !manager.networks(&[]).await?.iter().any(|network| network.name == NAME) {
-        // The network is usually created with the first claim. It is missing if someone removed it
-        // later.
-        let network = ingress::network(deployment.project.pool.encrypt);
-        manager.create_network(network.request).await?;
-    }
-    let own = [(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())].into();
+    let find = |planned: &ServicePlan| running.iter().find(|service| service.name == planned.service);
+    let current = find(&system.routers).and_then(image_of);
+    let image = image::provide(deployment, current, refresh != ImageRefresh::None).await?;
+    let subnet = networks::provide(deployment, system).await?;
     for config in &system.configs {
-        match manager
-            .create_config(&config.name, &own, config.content.as_bytes())
-            .await
-        {
-            Err(error) if error.is_conflict() => {}
-            other => drop(other?),
-        }
+        create_config(manager, config).await?;
     }
-    bring_up_service(deployment, &system.routers, running, &image).await?;
-    let listeners = system.listeners.values();
-    try_join_all(listeners.map(|listener| bring_up_service(deployment, listener, running, &image))).await?;
+    let connector = system.connector();
+    if let Some(routers) = find(&system.routers)
+        && networks::lacks_any(manager, routers, system).await?
+    {
+        bring_up_service(deployment, &connector, find(&connector), image.clone()).await?;
+    }
+    let routers = system.routers_behind(&subnet);
+    bring_up_service(deployment, &routers, find(&routers), image.clone()).await?;
+    if let Some(found) = manager.service(&connector.service).await? {
+        services::remove(deployment, &found.name, &found.id).await?;
+    }
+    let mut listeners = Vec::new();
+    for listener in system.listeners.values() {
+        // A listener closes its port when it is replaced, so it keeps its image unless it changes.
+        let kept = find(listener).filter(|found| refresh != ImageRefresh::All && is_up_to_date(found, listener));
+        let image = match kept.and_then(image_of).filter(|former| *former != image) {
+            Some(former) => {
+                if refresh == ImageRefresh::Routers {
+                    note_former_image(deployment, listener);
+                }
+                image::provide(deployment, Some(former), false).await?
+            }
+            None => image.clone(),
+        };
+        listeners.push(bring_up_service(deployment, listener, find(listener), image));
+    }
+    try_join_all(listeners).await?;
     let wanted: BTreeSet<&str> = system.services().map(|planned| planned.service.as_str()).collect();
     for service in running.iter().filter(|service| !wanted.contains(service.name.as_str())) {
         services::remove(deployment, &service.name, &service.id).await?;
@@ -116,28 +145,58 @@ async fn bring_up(deployment: &Deployment, system: &System, running: &[ObservedS
             other => other?,
         }
     }
+    networks::remove_own_if_unused(deployment, system).await
+}
+
+fn note_former_image(deployment: &Deployment, listener: &ServicePlan) {
+    let message = format!(
+        "`{}` keeps its image, because a replacement closes its port for a moment (`hoist up --pull --force-recreate` replaces it)",
+        listener.service
+    );
+    deployment.events.emit(Event::Note { message, place: None });
+}
+
+/// Creates a config. Its name is predictable, so an existing one must have the same content.
+async fn create_config(manager: &Engine, config: &SystemConfig) -> Result<(), StepError> {
+    let own = [(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())].into();
+    let (name, content) = (&config.name, config.content.as_bytes());
+    match manager.create_config(name, &own, content).await {
+        Err(error) if error.is_conflict() => {}
+        other => return Ok(other.map(drop)?),
+    }
+    if manager
+        .config_content(name)
+        .await?
+        .is_some_and(|found| found != content)
+    {
+        return Err(StepError::ServiceFailed {
+            service: NAME.to_owned(),
+            reason: format!("config `{name}` was not written by Hoist; remove it with `docker config rm`"),
+            log: Vec::new(),
+        });
+    }
     Ok(())
+}
+
+/// Returns whether a service has the planned definition, apart from its image.
+fn is_up_to_date(running: &ObservedService, planned: &ServicePlan) -> bool {
+    let wanted = planned.spec.labels.as_ref();
+    running.labels.get(labels::CONFIG_HASH) == wanted.and_then(|own| own.get(labels::CONFIG_HASH))
 }
 
 async fn bring_up_service(
     deployment: &Deployment,
     planned: &ServicePlan,
-    running: &[ObservedService],
-    image: &ImageName,
+    running: Option<&ObservedService>,
+    image: ImageName,
 ) -> Result<(), StepError> {
     let planned = ServicePlan {
-        exact_image: Some(image.clone()),
+        exact_image: Some(image),
         ..planned.clone()
     };
-    let digest = |labels: Option<&String>| labels.cloned();
-    let wanted = planned
-        .spec
-        .labels
-        .as_ref()
-        .and_then(|labels| labels.get(labels::CONFIG_HASH));
-    match running.iter().find(|service| service.name == planned.service) {
+    match running {
         None => services::create(deployment, &planned).await,
-        Some(service) if digest(service.labels.get(labels::CONFIG_HASH)) == digest(wanted) => {
+        Some(service) if is_up_to_date(service, &planned) && image_of(service) == planned.exact_image => {
             converge::converge(deployment, &planned, &service.id, &BTreeSet::new()).await
         }
         Some(service) => services::update(deployment, &planned, &service.id).await,
@@ -151,9 +210,5 @@ async fn remove_all(deployment: &Deployment, running: &[ObservedService]) -> Res
     for config in manager.configs(&[&system_label()]).await? {
         remove_resource::remove_when_unused(deployment, || manager.remove_config(&config.id)).await?;
     }
-    let networks = manager.networks(&[&system_label()]).await?;
-    for network in networks.into_iter().filter(|network| network.host.is_none()) {
-        remove_resource::remove_when_unused(deployment, || manager.remove_network(&network.id)).await?;
-    }
-    Ok(())
+    networks::remove(deployment, |_| true).await
 }

@@ -2,6 +2,7 @@
 
 pub(in crate::deploy) mod batches;
 pub(in crate::deploy) mod carried_volumes;
+pub(in crate::deploy) mod container_files;
 pub(in crate::deploy) mod containers;
 mod endpoints;
 pub(in crate::deploy) mod hooks;

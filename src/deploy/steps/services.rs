@@ -39,6 +39,19 @@ pub(in crate::deploy) async fn create(deployment: &Deployment, planned: &Service
             // same state.
             let name = spec.name.clone().unwrap_or_default();
             let found = manager.service(&name).await?.ok_or(error)?;
+            // Service `b_c` of project `a` has the same name as service `c` of project `a_b`.
+            let project = spec.labels.as_ref().and_then(|own| own.get(labels::PROJECT));
+            if let Some(owner) = found
+                .labels
+                .get(labels::PROJECT)
+                .filter(|owner| Some(*owner) != project)
+            {
+                return Err(StepError::ServiceFailed {
+                    service: planned.service.clone(),
+                    reason: format!("project `{owner}` already has a service named `{name}`; rename one of them"),
+                    log: Vec::new(),
+                });
+            }
             return update(deployment, planned, &found.id).await;
         }
         Err(error) => return Err(error.into()),

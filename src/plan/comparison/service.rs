@@ -321,7 +321,7 @@ fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project:
                     .iter()
                     .find(|found| found.id == target)
                     .map_or(&target, |found| &found.name);
-                let is_ingress = name == crate::plan::ingress::NAME;
+                let is_ingress = *name == crate::plan::ingress::network_of(&project.name);
                 network.target = Some(name.clone());
                 !is_ingress
             });

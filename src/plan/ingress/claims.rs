@@ -181,7 +181,7 @@ fn of_route(
 /// # Errors
 ///
 /// [`IngressError::Unreadable`] if a label cannot be parsed. Another version of Hoist or another
-/// program wrote it.
+/// program wrote it. [`IngressError::Invalid`] if a value in it is not allowed.
 pub fn claims(services: &[ObservedService]) -> Result<Vec<Claim>, IngressError> {
     let mut all = Vec::new();
     for service in services {
@@ -202,6 +202,7 @@ pub fn claims(services: &[ObservedService]) -> Result<Vec<Claim>, IngressError> 
             leaves: false,
         });
     }
+    all.iter().try_for_each(super::validate::check)?;
     all.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(all)
 }

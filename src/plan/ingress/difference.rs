@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::claims::{Claim, claims};
+use super::claims::Claim;
 use super::error::IngressError;
+use super::networks::{self, network_of};
 use super::system::{System, system};
+use super::validate::{self, valid_claims};
 use crate::plan::plan_builder::PlanBuilder;
 use crate::plan::running_service::is_orphan;
 use crate::plan::{Action, PlanError};
@@ -23,6 +25,17 @@ pub struct IngressPlan {
     pub routes: Vec<String>,
     /// Services that are removed after this step, by their names in the cluster.
     pub leaving: BTreeSet<String>,
+    pub refresh: ImageRefresh,
+}
+
+/// The services that get the latest HAProxy image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ImageRefresh {
+    None,
+    /// `up --pull`. No request fails.
+    Routers,
+    /// `up --pull --force-recreate`. Listeners close their ports for a moment.
+    All,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,7 +49,10 @@ pub enum IngressChange {
 /// changes.
 pub(in crate::plan) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), Vec<PlanError>> {
     let observed = builder.situation.observed;
-    let outcome = after(builder).map_err(|error| vec![error]).and_then(|mut claims| {
+    let mut own = builder.claims.values().flatten();
+    let valid = networks::check(builder.project).and_then(|()| own.try_for_each(validate::check));
+    let outcome = valid.map_err(|error| vec![error]).and_then(|()| {
+        let mut claims = after(builder);
         claims.retain(|claim| !claim.leaves);
         system(&claims, cluster.nodes.len())?;
         let published = published(&claims, &observed.ingress, builder);
@@ -48,16 +64,25 @@ pub(in crate::plan) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Re
 /// Adds the step that updates the ingress to the planned services, if it differs. Called a second
 /// time after the plan has removed services with routes.
 pub(in crate::plan) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
+    let ingress = &builder.situation.observed.ingress;
+    for error in valid_claims(&ingress.services, &ingress.secrets).1 {
+        builder.note(error.skipped(), None);
+    }
+    let claims = after(builder);
     // `check` has already reported conflicts.
-    let Ok(claims) = after(builder) else { return };
     let Ok(wanted) = system(&claims, cluster.nodes.len()) else {
         return;
     };
-    let ingress = &builder.situation.observed.ingress;
+    let refresh = refresh(builder);
+    let requested =
+        (refresh != ImageRefresh::None).then(|| (IngressChange::Change, "latest image requested".to_owned()));
     let changed_before = builder
         .ingress
         .map(|_| (IngressChange::Change, "routes changed".to_owned()));
-    let Some((change, reason)) = difference(wanted.as_ref(), ingress, cluster).or(changed_before) else {
+    let Some((change, reason)) = difference(wanted.as_ref(), ingress, cluster)
+        .or(changed_before)
+        .or(requested)
+    else {
         return;
     };
     let routes = claims
@@ -71,6 +96,7 @@ pub(in crate::plan) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) 
             .map(|system| system.listeners.keys().copied().collect())
             .unwrap_or_default(),
         routes,
+        refresh,
         leaving: claims
             .iter()
             .filter(|claim| claim.leaves)
@@ -83,10 +109,44 @@ pub(in crate::plan) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) 
     builder.ingress = Some(index);
 }
 
+/// Returns which services get the latest image: once in a plan, and only for a project with routes.
+fn refresh(builder: &PlanBuilder<'_>) -> ImageRefresh {
+    let applies = builder.ingress.is_none() && builder.claims.values().any(Option::is_some);
+    match builder.intent.up().filter(|options| applies && options.images.pull) {
+        Some(options) if options.force_recreate => ImageRefresh::All,
+        Some(_) => ImageRefresh::Routers,
+        None => ImageRefresh::None,
+    }
+}
+
+/// Adds a step that connects the routers to the project's network before its routed services move
+/// there. Earlier versions of Hoist put those of all projects on the network of the listeners.
+pub(in crate::plan) fn connect_routers_first(builder: &mut PlanBuilder<'_>) {
+    let observed = builder.situation.observed;
+    let Some(shared) = observed.networks.iter().find(|network| network.name == super::NAME) else {
+        return;
+    };
+    let (claims, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    let moves = |service: &ObservedService| {
+        service.networks().any(|network| network == shared.id) && claims.iter().any(|claim| claim.name == service.name)
+    };
+    if !observed.services.iter().any(moves) {
+        return;
+    }
+    let Some((ingress, _)) = settle_without(&BTreeSet::new(), observed) else {
+        return;
+    };
+    let network = network_of(&builder.project.name);
+    let after = builder.networks.get(&network).copied().into_iter().collect();
+    let index = builder.push(Action::SettleIngress { ingress }, after, "joins the project's network");
+    // All services wait, because their changes can update nodes: see `System::connector`.
+    builder.objects.push(index);
+}
+
 /// Returns the change of the ingress when services are removed. `gone`: their names in the cluster.
 pub(in crate::plan) fn settle_without(gone: &BTreeSet<&str>, observed: &Observation) -> Option<(IngressPlan, String)> {
     let cluster = observed.cluster.as_ref()?;
-    let mut rest = claims(&observed.ingress.services).ok()?;
+    let (mut rest, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
     rest.retain(|claim| !gone.contains(claim.name.as_str()));
     let wanted = system(&rest, cluster.nodes.len()).ok()?;
     let (change, reason) = difference(wanted.as_ref(), &observed.ingress, cluster)?;
@@ -96,6 +156,7 @@ pub(in crate::plan) fn settle_without(gone: &BTreeSet<&str>, observed: &Observat
             .map(|system| system.listeners.keys().copied().collect())
             .unwrap_or_default(),
         routes: Vec::new(),
+        refresh: ImageRefresh::None,
         leaving: BTreeSet::new(),
     };
     Some((plan, reason))
@@ -103,20 +164,16 @@ pub(in crate::plan) fn settle_without(gone: &BTreeSet<&str>, observed: &Observat
 
 /// Returns the names of the secrets that routes use after the plan has been carried out.
 pub(in crate::plan) fn certificates(builder: &PlanBuilder<'_>) -> BTreeSet<String> {
-    // `check` has already reported labels that cannot be parsed.
-    let claims = after(builder).unwrap_or_default();
-    let routes = claims.into_iter().flat_map(|claim| claim.routes);
+    let routes = after(builder).into_iter().flat_map(|claim| claim.routes);
     routes.filter_map(|route| route.certificate).collect()
 }
 
 /// Returns the claims after the current steps of the plan. Marks the claims of orphans that are
 /// removed later.
-fn after(builder: &PlanBuilder<'_>) -> Result<Vec<Claim>, IngressError> {
+fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
     let observed = builder.situation.observed;
-    let mut all: BTreeMap<String, Claim> = claims(&observed.ingress.services)?
-        .into_iter()
-        .map(|claim| (claim.name.clone(), claim))
-        .collect();
+    let (running, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    let mut all: BTreeMap<String, Claim> = running.into_iter().map(|claim| (claim.name.clone(), claim)).collect();
     for (service, claim) in &builder.claims {
         let name = crate::plan::swarm::service_spec::name(&builder.project.name, service);
         match claim {
@@ -145,7 +202,7 @@ fn after(builder: &PlanBuilder<'_>) -> Result<Vec<Claim>, IngressError> {
             }
         }
     }
-    Ok(all.into_values().collect())
+    all.into_values().collect()
 }
 
 /// Returns an error for each claimed port that a service publishes itself.

@@ -34,6 +34,12 @@ pub enum IngressError {
     /// Another version of Hoist or another program wrote the label.
     #[error("the label `dev.hoist.ingress` of service `{service}` cannot be read: {reason}")]
     Unreadable { service: String, reason: String },
+    /// A value could harm the routers or other projects.
+    #[error("the routes of service `{service}` are invalid: {reason}")]
+    Invalid { service: String, reason: String },
+    /// A service on such a network could reach the routed services of another project.
+    #[error("network `{key}`: the name `{name}` is reserved for the ingress")]
+    ReservedNetwork { key: String, name: String },
 }
 
 impl IngressError {
@@ -43,8 +49,17 @@ impl IngressError {
             IngressError::PortPublished { service, .. }
             | IngressError::NoPool { service }
             | IngressError::Containers { service, .. } => Some(service),
-            IngressError::Clash { .. } | IngressError::Mixed { .. } | IngressError::Unreadable { .. } => None,
+            IngressError::Clash { .. }
+            | IngressError::Mixed { .. }
+            | IngressError::Unreadable { .. }
+            | IngressError::Invalid { .. }
+            | IngressError::ReservedNetwork { .. } => None,
         }
+    }
+
+    /// Returns the message for a claim that is skipped because of this error.
+    pub fn skipped(&self) -> String {
+        format!("{self}; the ingress skips this service")
     }
 
     /// Returns a hint: what to do about the error.
@@ -61,6 +76,8 @@ impl IngressError {
                 "publish the port with `ports`, or add hosts: `x-hosts: {lab: {count: 1, local: {}}}`".into()
             }
             IngressError::Containers { .. } => "publish the port with `ports` instead".into(),
+            IngressError::Invalid { .. } => "correct `x-ingress` of the service and run `hoist up`, or remove the service".into(),
+            IngressError::ReservedNetwork { .. } => "use a network with another name".into(),
             IngressError::Unreadable { .. } => {
                 "use the version of Hoist that created the service, or recreate the service with this version".into()
             }

@@ -1,13 +1,13 @@
 //! Renders the HAProxy configurations of routers and listeners from the templates in
 //! `provision/ingress/`.
 //!
-//! Sorts the rules as HAProxy needs them. Escapes values from Compose files, so that each stays a
-//! single word of the configuration.
+//! Sorts the rules as HAProxy needs them. Every value that a template prints passes through
+//! [`word`], so no value can add a word or a line.
 
 use std::sync::LazyLock;
 
 use minijinja::value::Value;
-use minijinja::{AutoEscape, Environment, UndefinedBehavior, context, syntax::SyntaxConfig};
+use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, syntax::SyntaxConfig};
 
 use super::NAME;
 use super::claims::{Claim, Protocol, Route};
@@ -16,11 +16,12 @@ use super::claims::{Claim, Protocol, Route};
 /// `listener.cfg.j2`.
 pub(super) const READY: &str = include_str!("../../../provision/ingress/ready.sh");
 
-const TEMPLATES: [(&str, &str); 3] = [
+const TEMPLATES: [(&str, &str); 4] = [
     (
         "resolvers.cfg",
         include_str!("../../../provision/ingress/resolvers.cfg.j2"),
     ),
+    ("host.cfg", include_str!("../../../provision/ingress/host.cfg.j2")),
     ("router.cfg", include_str!("../../../provision/ingress/router.cfg.j2")),
     (
         "listener.cfg",
@@ -35,6 +36,10 @@ const MONITOR: u16 = 8404;
 const ROUTERS_OF_A_LISTENER: u16 = 8;
 /// Minimum number of server slots for replicas, so that scaling rarely changes the configuration.
 const LEAST_SLOTS: u64 = 16;
+/// Maximum number of server slots, so that one service cannot exhaust the memory of the routers.
+const MOST_SLOTS: u64 = 2048;
+/// Maximum length of a value in bytes.
+const LONGEST_WORD: usize = 1024;
 
 static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(environment);
 
@@ -45,8 +50,8 @@ pub(super) fn monitor(listens: &[u16]) -> u16 {
         .unwrap_or(MONITOR)
 }
 
-/// Renders the configuration of the routers. `claims`: without conflicts. `nodes`: number of hosts
-/// in the cluster, and so of the replicas of a global service.
+/// Renders the configuration of the routers. `claims`: valid and without conflicts. `nodes`: number
+/// of hosts in the cluster, and so of the replicas of a global service.
 pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
     let routes: Vec<(&Claim, usize, &Route)> = claims
         .iter()
@@ -87,7 +92,7 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
                 port => route.port,
                 protocol => route.protocol.as_str(),
                 sticky => route.sticky,
-                health => route.health.as_deref().map(word),
+                health => route.health.as_deref(),
                 health_host => health_host(route),
                 slots => slots(claim.replicas.unwrap_or(nodes)),
                 awaited => has_replicas(claim) || also_serving(claims, claim, route).any(|(other, _)| has_replicas(other)),
@@ -143,7 +148,11 @@ fn backend(claim: &Claim, index: usize) -> String {
 
 /// Returns the number of server slots. While replicas are replaced, there are up to twice as many.
 fn slots(replicas: u64) -> u64 {
-    replicas.saturating_mul(2).next_power_of_two().max(LEAST_SLOTS)
+    replicas
+        .saturating_mul(2)
+        .min(MOST_SLOTS)
+        .next_power_of_two()
+        .max(LEAST_SLOTS)
 }
 
 /// Returns the host name for health checks. A replica may reject requests for other names.
@@ -193,28 +202,20 @@ fn rules<'a>(claim: &Claim, index: usize, route: &'a Route) -> Vec<Rule<'a>> {
 
 impl Rule<'_> {
     fn value(&self) -> Value {
-        let host = match self.host.strip_prefix("*.") {
-            _ if self.host.is_empty() => String::new(),
-            // `*` matches exactly one label.
-            Some(rest) => format!("{{ var(txn.host) -m reg ^[^.]+[.]{}$ }}", rest.replace('.', "[.]")),
-            None => format!("{{ var(txn.host) -m str {} }}", self.host),
-        };
-        let path = word(self.path);
-        let conditions: Vec<String> = match (host.as_str(), self.path) {
-            ("", "") => Vec::new(),
-            (host, "") => vec![host.to_owned()],
-            (host, _) => {
-                let exact = format!("{host} {{ path -m str {path} }}");
-                let below = format!("or {host} {{ path -m beg {path}/ }}");
-                vec![exact.trim_start().to_owned(), below.replace("or  {", "or {")]
-            }
-        };
-        context! { backend => self.backend.as_str(), conditions }
+        let domain: Option<Vec<String>> = self
+            .host
+            .strip_prefix("*.")
+            .map(|rest| rest.split('.').map(str::to_owned).collect());
+        context! { backend => self.backend.as_str(), host => self.host, domain, path => self.path }
     }
 }
 
-/// Escapes a text so that it is a single word of the configuration.
-fn word(text: &str) -> String {
+/// Checks a value and escapes it, so that it is a single word of the configuration. `None` if it is
+/// empty or too long, has a control character, or would be read as an option.
+pub(super) fn word(text: &str) -> Option<String> {
+    if !(1..=LONGEST_WORD).contains(&text.len()) || text.starts_with('-') || text.contains(char::is_control) {
+        return None;
+    }
     let mut word = String::new();
     for byte in text.bytes() {
         match byte {
@@ -237,19 +238,23 @@ fn word(text: &str) -> String {
             other => word.push_str(&format!("\\x{other:02x}")),
         }
     }
-    word
+    Some(word)
 }
 
 fn render(name: &str, values: Value) -> String {
     ENVIRONMENT
         .get_template(name)
         .and_then(|template| template.render(values))
-        .expect("the templates are compiled in, and tests render each of their branches")
+        .expect("claims are validated, and tests render each branch of the templates")
 }
 
 fn environment() -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_auto_escape_callback(|_| AutoEscape::None);
+    environment.set_formatter(|output, _, value| {
+        let word = word(&value.to_string()).ok_or(ErrorKind::InvalidOperation)?;
+        Ok(output.write_str(&word)?)
+    });
     environment.set_undefined_behavior(UndefinedBehavior::Strict);
     let syntax = SyntaxConfig::builder()
         .trim_blocks(true)

@@ -10,20 +10,31 @@ use super::NAME;
 use super::claims::Claim;
 use super::clash::clashes;
 use super::error::IngressError;
+use super::networks::network_of;
 use super::render::{self, READY};
 use crate::plan::engine_types::{nanoseconds, some_if_any};
-use crate::plan::{NetworkPlan, Readiness, ServicePlan, digest};
+use crate::plan::{Readiness, ServicePlan, digest};
 use hoist_engine::{ImageName, labels, models};
 
 /// Path of the configuration in a container of the ingress.
 const CONFIGURATION: &str = "/etc/hoist/haproxy.cfg";
+/// User and group of HAProxy: `nobody`, who owns no file in either image.
+const NOBODY: &str = "65534";
+/// Kernel settings of the containers. HAProxy binds low ports without a capability, and a router
+/// forwards no packets between the networks of projects.
+const SYSCTLS: [(&str, &str); 2] = [
+    ("net.ipv4.ip_unprivileged_port_start", "0"),
+    ("net.ipv4.ip_forward", "0"),
+];
 /// Minimum time for open requests and connections when a router stops.
 const LEAST_DRAIN: Duration = Duration::from_secs(30);
 
-/// The services and configurations of the ingress, without its network and certificates.
+/// The services, networks and configurations of the ingress.
 #[derive(Debug, Clone)]
 pub struct System {
     pub configs: Vec<SystemConfig>,
+    /// Names of the networks. The routers join all of them.
+    pub networks: BTreeSet<String>,
     pub routers: ServicePlan,
     /// Ingress listeners by port.
     pub listeners: BTreeMap<u16, ServicePlan>,
@@ -37,6 +48,34 @@ pub struct SystemConfig {
 }
 
 impl System {
+    /// Returns the routers with the only subnet from which they accept connections: that of the
+    /// listeners, which the cluster assigns.
+    pub fn routers_behind(&self, subnet: &str) -> ServicePlan {
+        let mut routers = self.routers.clone();
+        let template = routers.spec.task_template.get_or_insert_default();
+        template.container_spec.get_or_insert_default().env = Some(vec![format!("LISTENERS={subnet}")]);
+        routers
+    }
+
+    /// Returns an idle service that connects every host to the networks of the routers.
+    ///
+    /// Swarm updates a node when it gets its first replica in a network. At each update of a node, it
+    /// stops the outdated replicas of global services there at once, despite `start-first`
+    /// (*swarmkit*: `reconcileOneNode`). So a new router must not be that first replica.
+    pub fn connector(&self) -> ServicePlan {
+        let digest: String = digest::of(&self.networks).chars().take(8).collect();
+        let mut connector = self.routers.clone();
+        connector.service = format!("{NAME}-connect-{digest}");
+        connector.spec.name = Some(connector.service.clone());
+        connector.spec.labels = Some(system_labels());
+        connector.spec.task_template.get_or_insert_default().container_spec = Some(models::TaskSpecContainerSpec {
+            command: Some(["sleep", "infinity"].map(str::to_owned).to_vec()),
+            stop_signal: Some("SIGKILL".to_owned()),
+            ..unprivileged()
+        });
+        connector
+    }
+
     /// Returns the system services, routers first.
     pub fn services(&self) -> impl Iterator<Item = &ServicePlan> {
         std::iter::once(&self.routers).chain(self.listeners.values())
@@ -65,10 +104,13 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
     certificates.dedup();
     let drain = routes().filter_map(|route| route.drain).max().map(Duration::from_secs);
     let config = config(NAME, render::router(claims, nodes as u64));
+    let of_projects = claims.iter().map(|claim| network_of(&claim.project));
+    let networks: BTreeSet<String> = of_projects.chain([NAME.to_owned()]).collect();
     let routers = SystemService {
         name: NAME.to_owned(),
         config: &config,
         certificates,
+        networks: networks.iter().map(String::as_str).collect(),
         monitor: render::monitor(&listens),
         publishes: None,
         drain: drain.unwrap_or_default().max(LEAST_DRAIN),
@@ -83,6 +125,7 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
             name,
             config: &config,
             certificates: Vec::new(),
+            networks: vec![NAME],
             monitor: render::monitor(&[port]),
             publishes: Some(port),
             drain: LEAST_DRAIN,
@@ -92,32 +135,27 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
     }
     Ok(Some(System {
         configs,
+        networks,
         routers,
         listeners,
     }))
 }
 
-/// Returns the network on which the routers reach replicas. Containers can join it too.
-pub fn network(encrypt: bool) -> NetworkPlan {
-    let request = models::NetworkCreateRequest {
-        name: NAME.to_owned(),
-        driver: Some("overlay".to_owned()),
-        attachable: Some(true),
-        options: encrypt.then(|| HashMap::from([("encrypted".to_owned(), String::new())])),
-        labels: Some(system_labels()),
-        ..Default::default()
-    };
-    NetworkPlan {
-        name: NAME.to_owned(),
-        host: None,
-        request,
-        replaces: None,
-    }
+/// Returns the labels that all resources of the ingress have.
+pub(super) fn system_labels() -> HashMap<String, String> {
+    HashMap::from([(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())])
 }
 
-/// Returns the labels that all resources of the ingress have.
-fn system_labels() -> HashMap<String, String> {
-    HashMap::from([(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())])
+/// Returns the settings that all containers of the ingress have.
+fn unprivileged() -> models::TaskSpecContainerSpec {
+    models::TaskSpecContainerSpec {
+        labels: Some(system_labels()),
+        user: Some(format!("{NOBODY}:{NOBODY}")),
+        capability_drop: Some(vec!["ALL".to_owned()]),
+        read_only: Some(true),
+        sysctls: Some(SYSCTLS.map(|(name, value)| (name.to_owned(), value.to_owned())).into()),
+        ..Default::default()
+    }
 }
 
 fn config(stem: &str, content: String) -> SystemConfig {
@@ -133,6 +171,7 @@ struct SystemService<'a> {
     name: String,
     config: &'a SystemConfig,
     certificates: Vec<&'a str>,
+    networks: Vec<&'a str>,
     monitor: u16,
     /// The host port that the service holds. Such a service must stop a replica before the next one
     /// starts.
@@ -174,10 +213,9 @@ impl SystemService<'_> {
     fn task_template(&self) -> models::TaskSpec {
         let file = |name: &str| models::TaskSpecContainerSpecFile {
             name: Some(name.to_owned()),
-            uid: Some("0".to_owned()),
-            gid: Some("0".to_owned()),
-            // Readable for everyone, because the official image does not run as root.
-            mode: Some(0o444),
+            uid: Some(NOBODY.to_owned()),
+            gid: Some(NOBODY.to_owned()),
+            mode: Some(0o400),
         };
         let secrets = self
             .certificates
@@ -197,11 +235,14 @@ impl SystemService<'_> {
             config_name: Some(self.config.name.clone()),
             ..Default::default()
         }];
+        let networks = self.networks.iter().map(|name| models::NetworkAttachmentConfig {
+            target: Some((*name).to_owned()),
+            ..Default::default()
+        });
         let seconds = |seconds| Some(nanoseconds(Duration::from_secs(seconds)));
         let probe = ["CMD", "bash", "-c", READY, "ready", &self.monitor.to_string()].map(str::to_owned);
         models::TaskSpec {
             container_spec: Some(models::TaskSpecContainerSpec {
-                labels: Some(system_labels()),
                 command: Some(["haproxy", "-db", "-f", CONFIGURATION].map(str::to_owned).to_vec()),
                 // On this signal HAProxy accepts no new connections and finishes the open ones.
                 stop_signal: Some("SIGUSR1".to_owned()),
@@ -218,17 +259,14 @@ impl SystemService<'_> {
                 }),
                 configs: Some(configs),
                 secrets: some_if_any(secrets.collect()),
-                ..Default::default()
+                ..unprivileged()
             }),
             restart_policy: Some(models::TaskSpecRestartPolicy {
                 condition: Some(models::TaskSpecRestartPolicyConditionEnum::ANY),
                 delay: seconds(1),
                 ..Default::default()
             }),
-            networks: Some(vec![models::NetworkAttachmentConfig {
-                target: Some(NAME.to_owned()),
-                ..Default::default()
-            }]),
+            networks: Some(networks.collect()),
             ..Default::default()
         }
     }

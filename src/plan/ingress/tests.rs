@@ -100,6 +100,8 @@ fn route_without_conditions_receives_all_requests() {
     frontend listen:80
         mode http
         bind :80 accept-proxy
+        # A replica could otherwise connect to other projects, with any client address.
+        tcp-request connection reject unless { src "$LISTENERS" }
         # When the router stops, keep an idle connection until its next response, which tells the client
         # that the connection closes. Otherwise the client's next request could fail.
         option idle-close-on-response
@@ -167,6 +169,8 @@ fn tls_port_loads_the_certificates_of_all_routes() {
     frontend listen:443
         mode http
         bind :443 accept-proxy ssl ssl-min-ver TLSv1.2 alpn h2,http/1.1 crt /run/secrets/shop_cart-ingress-0_5f4e3d2c1b0a crt /run/secrets/shop_web-ingress-0_0a1b2c3d4e5f
+        # A replica could otherwise connect to other projects, with any client address.
+        tcp-request connection reject unless { src "$LISTENERS" }
         # When the router stops, keep an idle connection until its next response, which tells the client
         # that the connection closes. Otherwise the client's next request could fail.
         option idle-close-on-response
@@ -206,6 +210,8 @@ fn tcp_route_uses_tcp_mode() {
     frontend listen:5432
         mode tcp
         bind :5432 accept-proxy
+        # A replica could otherwise connect to other projects, with any client address.
+        tcp-request connection reject unless { src "$LISTENERS" }
         default_backend data_db.0
     "#);
     insta::assert_snapshot!(section(&everything(), "backend data_db.0"), @r#"
@@ -245,14 +251,14 @@ fn listener_configuration_forwards_to_the_routers() {
         monitor-uri /ready
         monitor fail if { nbsrv(routers) eq 0 }
     "#);
-    insta::assert_snapshot!(part(&listener, "frontend gate"), @r#"
-    frontend gate
+    insta::assert_snapshot!(part(&listener, "frontend listener"), @r#"
+    frontend listener
         bind :8404
         default_backend routers
     "#);
     insta::assert_snapshot!(part(&listener, "backend routers"), @r#"
     backend routers
-        # A client stays with its router, and so, where a way in is sticky, with its replica.
+        # A client keeps its router, so that sticky TCP routes keep their replica.
         balance source
         hash-type consistent
         server-template router 1-8 tasks.hoist-ingress:8404 send-proxy-v2 check-send-proxy
@@ -393,4 +399,19 @@ fn each_listener_publishes_one_port_and_routers_none() {
     assert_eq!(at_once(&system.routers), Some(3));
     assert_eq!(at_once(&system.listeners[&443]), Some(2));
     assert!(super::system(&[], 4).unwrap().is_none());
+}
+
+#[test]
+fn values_are_escaped_even_without_validation() {
+    let hostile = "a } #$x";
+    let route = Route {
+        certificate: Some(hostile.to_owned()),
+        health: Some(hostile.to_owned()),
+        ..at(hostile, None, route(80, 80))
+    };
+    let text = render::router(&[claim(hostile, hostile, vec![route])], 3);
+    assert!(
+        text.contains(r"a\x20\x7d\x20\x23\x24x") && !text.contains("$x"),
+        "{text}"
+    );
 }

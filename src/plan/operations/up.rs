@@ -110,6 +110,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     if cluster.is_some() && chosen.iter().any(|service| !service.ingress.is_empty()) {
         let encrypt = project.pool.encrypt && can_encrypt;
         networks::ingress_step(&mut builder, encrypt);
+        ingress::connect_routers_first(&mut builder);
     }
     let objects = if cluster.is_some() {
         objects::missing(&mut builder)

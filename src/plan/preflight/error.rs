@@ -38,12 +38,8 @@ pub enum PreflightError {
         name: String,
     },
     /// Engines do not copy files into a container with a read-only root file system.
-    #[error("service `{service}` runs as containers, which cannot get `{attribute}` together with `read_only`")]
-    ReadOnlyContainers {
-        service: String,
-        /// `configs` or `secrets`.
-        attribute: &'static str,
-    },
+    #[error("service `{service}` runs as containers, which cannot get `configs` together with `read_only`")]
+    ReadOnlyContainers { service: String },
     /// The name of the service in the cluster is invalid.
     #[error("the cluster does not accept the service name `{name}`: {reason}")]
     ServiceName {
@@ -177,7 +173,7 @@ impl PreflightError {
             | PreflightError::PortInUse { path, .. } => path.clone(),
             PreflightError::VolumeMissing { key, .. } => format!("volumes.{key}"),
             PreflightError::ObjectForContainers { service, kind, .. } => format!("services.{service}.{kind}s"),
-            PreflightError::ReadOnlyContainers { service, .. } => format!("services.{service}.read_only"),
+            PreflightError::ReadOnlyContainers { service } => format!("services.{service}.read_only"),
             PreflightError::ServiceName { service, .. } | PreflightError::PartnerElsewhere { service, .. } => {
                 format!("services.{service}")
             }
@@ -221,8 +217,8 @@ impl PreflightError {
             PreflightError::ObjectForContainers { kind, .. } => {
                 format!("define the {kind} with `file` or `environment` instead of `external`")
             }
-            PreflightError::ReadOnlyContainers { attribute, .. } => {
-                format!("remove `read_only`, or mount the files with `volumes` instead of `{attribute}`")
+            PreflightError::ReadOnlyContainers { .. } => {
+                "remove `read_only`, or mount the files with `volumes` instead of `configs`".into()
             }
             PreflightError::ServiceName { .. } => {
                 "rename the service, or set `x-runtime: container` to run it as containers".into()

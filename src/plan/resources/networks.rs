@@ -87,10 +87,11 @@ pub(in crate::plan) fn steps(
     Ok(made)
 }
 
-/// Adds the step for the ingress network, on which the routers reach replicas, if it does not
+/// Adds the step for the network on which the routers reach the project's replicas, if it does not
 /// exist.
 pub(in crate::plan) fn ingress_step(builder: &mut PlanBuilder<'_>, encrypt: bool) {
-    let network = crate::plan::ingress::network(encrypt);
+    let name = crate::plan::ingress::network_of(&builder.project.name);
+    let network = crate::plan::ingress::network(&name, encrypt);
     if builder
         .situation
         .observed
@@ -100,7 +101,6 @@ pub(in crate::plan) fn ingress_step(builder: &mut PlanBuilder<'_>, encrypt: bool
     {
         return;
     }
-    let name = network.name.clone();
     let network = Box::new(network);
     let index = builder.push(Action::CreateNetwork { network }, Vec::new(), "new");
     builder.networks.insert(name, index);

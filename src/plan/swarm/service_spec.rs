@@ -177,9 +177,9 @@ fn task_template(project: &Project, service: &Service, around: &ServiceInputs) -
             driver_opts: some_if_any_map(&attachment.driver_opts),
         }
     });
-    // All projects share this network, so the service gets no aliases there, only its own name.
+    // Routers resolve names in the networks of all projects, so the service gets no aliases there.
     let ingress = around.ingress.as_ref().map(|_| models::NetworkAttachmentConfig {
-        target: Some(crate::plan::ingress::NAME.to_owned()),
+        target: Some(crate::plan::ingress::network_of(&project.name)),
         ..Default::default()
     });
     models::TaskSpec {

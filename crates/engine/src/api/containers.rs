@@ -48,7 +48,8 @@ pub enum ExitCondition {
 /// A file to copy into a container.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UploadedFile {
-    /// Relative to the target folder of the upload. Missing folders are created.
+    /// Relative to the target folder of the upload. Missing folders are created. A path that ends
+    /// with `/` is a folder itself.
     pub path: String,
     /// The whole content. It is sent in one piece.
     pub content: Vec<u8>,
@@ -339,7 +340,10 @@ fn pack(files: &[UploadedFile]) -> std::io::Result<Vec<u8>> {
         header.set_mode(file.mode);
         header.set_uid(file.user);
         header.set_gid(file.group);
-        header.set_entry_type(tar::EntryType::Regular);
+        header.set_entry_type(match file.path.ends_with('/') {
+            true => tar::EntryType::Directory,
+            false => tar::EntryType::Regular,
+        });
         archive.append_data(&mut header, file.path.trim_start_matches('/'), file.content.as_slice())?;
     }
     archive.into_inner()

@@ -1,4 +1,4 @@
-//! Checks whether a path exists on an engine's host, and creates missing folders there.
+//! Checks whether a path exists on an engine's host, and creates folders and files there.
 //!
 //! No container is started for this. Engines check the source of a mount before they check the
 //! image. They also create the missing source of a `binds` entry when a client reads files of the
@@ -7,14 +7,16 @@
 use futures_util::StreamExt;
 use sha2::{Digest, Sha256};
 
+use super::containers::UploadedFile;
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::transport::connection::Engine;
 
 /// An image id that no engine has.
 const NO_IMAGE: &str = "sha256:0000000000000000000000000000000000000000000000000000000000000000";
-/// The empty image for containers that create folders.
-const EMPTY: &str = "hoist-empty:folder";
+/// The repository of the empty images of helper containers. Each helper has its own tag, because
+/// several exist at the same time.
+const EMPTY: &str = "hoist-empty";
 
 impl Engine {
     /// Returns whether a path exists on the engine's host.
@@ -50,23 +52,47 @@ impl Engine {
     /// The engine does not respond, or refuses a call.
     pub async fn make_folder(&self, path: &str) -> Result<(), EngineError> {
         let name = name_of(path);
-        self.remove_if_there(&name).await?;
-        self.make_empty_image(EMPTY).await?;
+        let helper = self.create_helper(&name, format!("{path}:/path")).await?;
+        let read = self.download_archive(&helper, "/path").next().await;
+        self.remove_helper(&name).await?;
+        read.transpose().map(|_| ())
+    }
+
+    /// Writes files for containers into a folder of the engine's host, which is created if it is
+    /// missing. A file replaces a folder of the same name with all its content. Concurrent calls
+    /// must differ in their first file.
+    ///
+    /// # Errors
+    ///
+    /// The engine does not respond, or refuses a call.
+    pub async fn write_host_files(&self, folder: &str, files: &[UploadedFile]) -> Result<(), EngineError> {
+        let first = files.first().map_or("", |file| file.path.trim_end_matches('/'));
+        let name = name_of(&format!("{folder}/{first}"));
+        // With `z`, SELinux lets containers read the files.
+        let helper = self.create_helper(&name, format!("{folder}:/path:z")).await?;
+        let written = self.upload(&helper, "/path", files).await;
+        written.and(self.remove_helper(&name).await)
+    }
+
+    /// Creates a container with a bind mount, and returns its id. It is never started.
+    async fn create_helper(&self, name: &str, bind: String) -> Result<String, EngineError> {
+        let image = format!("{EMPTY}:{name}");
+        self.remove_if_there(name).await?;
+        self.make_empty_image(&image).await?;
         let host_config = models::HostConfig {
             network_mode: Some("none".to_owned()),
-            binds: Some(vec![format!("{path}:/path")]),
+            binds: Some(vec![bind]),
             ..Default::default()
         };
-        let made = self.create_container(&name, None, body(EMPTY, host_config)).await?;
-        let mut archive = self.download_archive(&made.id, "/path");
-        let read = archive.next().await;
-        drop(archive);
-        self.remove_if_there(&name).await?;
-        match self.remove_image(EMPTY, false).await {
-            Err(error) if !error.is_not_found() && !error.is_conflict() => return Err(error),
-            _ => {}
+        Ok(self.create_container(name, None, body(&image, host_config)).await?.id)
+    }
+
+    async fn remove_helper(&self, name: &str) -> Result<(), EngineError> {
+        self.remove_if_there(name).await?;
+        match self.remove_image(&format!("{EMPTY}:{name}"), false).await {
+            Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error),
+            _ => Ok(()),
         }
-        read.transpose().map(|_| ())
     }
 
     /// Removes a container if it exists. An interrupted run may leave one.

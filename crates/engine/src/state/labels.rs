@@ -136,6 +136,8 @@ pub const ROLLBACK_PACE: &str = "dev.hoist.rollback-pace";
 /// On a container: the parts of its definition that the engine does not report, as JSON: configs,
 /// secrets, hooks and platform.
 pub const DEFINITION: &str = "dev.hoist.definition";
+/// On a container: the name of the folder with its secrets, in the memory of its host.
+pub const SECRETS: &str = "dev.hoist.secrets";
 /// On a container of a replicated job. Swarm numbers these from 0, and omits the 0 in their names.
 pub const REPLICATED_JOB: &str = "dev.hoist.replicated-job";
 /// On a config with the previous definition of a service: the service.

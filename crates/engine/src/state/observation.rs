@@ -63,6 +63,8 @@ pub struct ObservedIngress {
     pub system: Vec<ObservedService>,
     /// Tasks of [`Self::system`].
     pub tasks: Vec<ObservedTask>,
+    /// Secrets of all projects. Routes name their certificates among them.
+    pub secrets: Vec<ObservedObject>,
     /// Ports that other services publish.
     pub published: Vec<ServicePort>,
 }

@@ -226,7 +226,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide,
         manager.services(&filter),
         manager.tasks(&filter),
         manager.configs(&filter),
-        manager.secrets(&filter),
+        manager.secrets(&[labels::PROJECT]),
         manager.configs(&revision_filter),
         // External networks do not have the project's label.
         async {
@@ -237,6 +237,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide,
         manager.tasks(&system_filter),
     )?;
     let (all_services, networks) = all;
+    let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
     Ok(ClusterSide {
         cluster: Cluster { id, nodes },
         address_ranges,
@@ -244,9 +245,12 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide,
         tasks,
         networks,
         configs,
-        secrets,
+        secrets: secrets.iter().filter(is_own).cloned().collect(),
         revisions,
-        ingress: ingress_among(all_services, system_tasks),
+        ingress: ObservedIngress {
+            secrets,
+            ..ingress_among(all_services, system_tasks)
+        },
     })
 }
 

@@ -16,7 +16,7 @@ impl State {
             let containers = self.ids_of(host, "/containers/json?all=1", "Id");
             let containers = containers.iter().filter_map(|id| {
                 let mut report = self.read(host, &format!("/containers/{id}/json"));
-                report["Files"] = summaries(&self.hosts[index].containers.get(id)?.files);
+                report["Files"] = summaries(&self.container_files(index, id)?);
                 Some(report)
             });
             reports[host]["containers"] = containers.collect();

@@ -122,10 +122,7 @@ pub fn preflight() -> Vec<Sample> {
             kind: "secret",
             name: "token".into()
         },
-        ReadOnlyContainers {
-            service: "web".into(),
-            attribute: "secrets"
-        },
+        ReadOnlyContainers { service: "web".into() },
         ServiceName {
             service: "web.1".into(),
             name: "shop_web.1".into(),
@@ -253,6 +250,14 @@ pub fn ingress() -> Vec<Sample> {
         } | Containers {
             service: "web".into(),
             because: None
+        },
+        Invalid {
+            service: "shop_web".into(),
+            reason: "`x-ingress[0].host` is malformed or too large".into()
+        },
+        ReservedNetwork {
+            key: "front".into(),
+            name: "hoist-ingress".into()
         },
         Unreadable {
             service: "shop_web".into(),

@@ -1,7 +1,7 @@
 //! Provides HAProxy's image: the official one from its registry, or else one that is built on the
 //! operator's engine and streamed to the hosts.
 //!
-//! Keeps the image that the ingress already runs, so that nothing is replaced without need.
+//! Keeps the image that the ingress already runs, unless the operator asks for the latest one.
 
 use std::time::Duration;
 
@@ -12,10 +12,8 @@ use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ImageProgress};
 use crate::plan::digest;
 use crate::plan::ingress::NAME;
-use crate::plan::resources::images;
 use hoist_compose::model::Build;
 use hoist_engine::error::cause_chain;
-use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, ImageName, transfer};
 
 /// A release line with long-term support.
@@ -26,11 +24,17 @@ const REGISTRY_LIMIT: Duration = Duration::from_secs(20);
 
 /// Returns the image reference for the services of the ingress. Makes sure that all answering hosts
 /// can run it.
-pub(super) async fn provide(deployment: &Deployment, running: &[ObservedService]) -> Result<ImageName, StepError> {
+pub(super) async fn provide(
+    deployment: &Deployment,
+    current: Option<ImageName>,
+    refresh: bool,
+) -> Result<ImageName, StepError> {
     let work = async {
-        let reference = match running.iter().find_map(images::image_of) {
-            Some(reference) => reference,
-            None => choose(deployment).await?,
+        let reference = match current {
+            Some(reference) if !refresh => reference,
+            // Debian's package is older, so it never replaces the official image.
+            Some(reference) if !reference.is_id() => official(deployment).await?.map_err(|reason| missing(&reason))?,
+            _ => choose(deployment, refresh).await?,
         };
         // Hosts pull an image with a registry digest themselves.
         if reference.is_id() {
@@ -50,29 +54,40 @@ fn own_name() -> String {
     format!("{NAME}:{digest}")
 }
 
-async fn choose(deployment: &Deployment) -> Result<ImageName, StepError> {
+async fn choose(deployment: &Deployment, refresh: bool) -> Result<ImageName, StepError> {
     let own = own_name();
-    if let Some(builder) = &deployment.builder
+    if !refresh
+        && let Some(builder) = &deployment.builder
         && let Some(built) = builder.image(&own).await?
     {
         return Ok(ImageName::parse(&built.id));
     }
-    let manager = deployment.manager()?;
-    let official = ImageName::parse(OFFICIAL);
-    let credentials = deployment.credentials.for_image(&official).await;
-    let digest = manager.registry_digest(&official, &credentials);
-    let reason = match tokio::time::timeout(REGISTRY_LIMIT, digest).await {
-        Ok(Ok(digest)) => return Ok(official.with_digest(&digest)),
-        Ok(Err(error)) => cause_chain(&error),
-        Err(_) => format!("its registry does not answer within {} s", REGISTRY_LIMIT.as_secs()),
+    let reason = match official(deployment).await? {
+        Ok(official) => return Ok(official),
+        Err(reason) => reason,
     };
     let Some(builder) = &deployment.builder else {
         return Err(missing(&format!(
             "{reason}; and no Docker Engine answers on this machine to build it"
         )));
     };
-    let built = build(deployment, builder, &own).await?;
+    let built = build(deployment, builder, &own, refresh).await?;
     Ok(ImageName::parse(&built))
+}
+
+/// Returns the official image with its current digest, or the reason why it is not available.
+async fn official(deployment: &Deployment) -> Result<Result<ImageName, String>, StepError> {
+    let official = ImageName::parse(OFFICIAL);
+    let credentials = deployment.credentials.for_image(&official).await;
+    let digest = deployment.manager()?.registry_digest(&official, &credentials);
+    Ok(match tokio::time::timeout(REGISTRY_LIMIT, digest).await {
+        Ok(Ok(digest)) => Ok(official.with_digest(&digest)),
+        Ok(Err(error)) => Err(cause_chain(&error)),
+        Err(_) => Err(format!(
+            "its registry does not answer within {} s",
+            REGISTRY_LIMIT.as_secs()
+        )),
+    })
 }
 
 fn missing(reason: &str) -> StepError {
@@ -83,7 +98,7 @@ fn missing(reason: &str) -> StepError {
     }
 }
 
-async fn build(deployment: &Deployment, builder: &Engine, name: &str) -> Result<String, StepError> {
+async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: bool) -> Result<String, StepError> {
     let tell = |progress| {
         deployment.events.emit(Event::Image {
             image: name.to_owned(),
@@ -95,6 +110,8 @@ async fn build(deployment: &Deployment, builder: &Engine, name: &str) -> Result<
     let build = Build {
         context: empty.path().to_owned(),
         dockerfile_inline: Some(DOCKERFILE.to_owned()),
+        // A cached layer would keep the former package.
+        no_cache: refresh,
         ..Build::default()
     };
     let line = |line: &str| tell(ImageProgress::Building { line: line.to_owned() });

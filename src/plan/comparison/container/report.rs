@@ -8,6 +8,7 @@ use super::super::fields::{self, Names};
 use super::super::is_own_label;
 use crate::plan::ContainerPlan;
 use crate::plan::containers::container_spec::INTERFACE_NAME;
+use crate::plan::containers::secret_folder;
 use hoist_engine::observation::{ContainerDefinition, MountedVolume, ObservedContainer};
 use hoist_engine::{Observation, labels, models};
 
@@ -208,6 +209,8 @@ fn comparable(
     let is_declared = |target: &String| declared.is_some_and(|volumes| volumes.contains(target));
     let binds = host_config.binds.take().unwrap_or_default();
     let mut mounts = host_config.mounts.take().unwrap_or_default();
+    // Secrets are compared by their label.
+    mounts.retain(|mount| secret_folder::of_mount(mount).is_none());
     mounts.extend(binds.iter().map(|bind| mount_of(bind)));
     for mount in &mut mounts {
         // A new container takes over the anonymous volumes of the one that it replaces.

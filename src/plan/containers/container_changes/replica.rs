@@ -145,8 +145,11 @@ pub(super) fn why_replace(
     let made_by_compose = found.labels.contains_key(labels::COMPOSE_VERSION);
     // Containers of earlier versions of Hoist do not have a label for what the engine does not report.
     let all_known = found.labels.contains_key(labels::DEFINITION) || made_by_compose;
+    // Earlier versions of Hoist copied secrets into the container's layer.
+    let has_secrets = (planned.body.labels.as_ref()).is_some_and(|own| own.contains_key(labels::SECRETS));
     match differences {
         Some(differences) if !differences.is_empty() => Some(differences.into()),
+        _ if has_secrets && !found.labels.contains_key(labels::SECRETS) => Some("secrets move to tmpfs".into()),
         _ if same_hash => None,
         Some(_) if all_known => None,
         Some(_) => Some("an attribute changed that the engine does not report".into()),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
+use crate::plan::ingress::claims;
 use crate::plan::{self, Intent, Plan, Situation, UpOptions};
 use crate::testing::loaded;
 use hoist_engine::models;
@@ -96,7 +97,7 @@ fn first_route_adds_network_and_label_then_the_ingress() {
             _ => None,
         })
         .collect();
-    assert_eq!(networks, ["shop_default", "hoist-ingress"]);
+    assert_eq!(networks, ["shop_default", &network_of("shop")]);
     let last = plan.steps.last().unwrap();
     let Action::SettleIngress { ingress } = &last.action else {
         panic!("{last:?}")
@@ -122,7 +123,7 @@ fn first_route_adds_network_and_label_then_the_ingress() {
     );
     let template = spec.task_template.unwrap();
     let networks: Vec<Option<String>> = template.networks.unwrap().into_iter().map(|one| one.target).collect();
-    assert!(networks.contains(&Some("hoist-ingress".to_owned())));
+    assert!(networks.contains(&Some(network_of("shop"))));
     assert_eq!(template.container_spec.unwrap().stop_grace_period, Some(45_000_000_000));
 }
 
@@ -272,4 +273,40 @@ fn renamed_service_gets_route_before_old_one_is_removed() {
     let index = plan.steps.len() - 4;
     assert!(before.after.contains(&index) && removal.after.contains(&(index + 1)));
     assert!(after.after.contains(&(index + 2)));
+}
+
+#[test]
+fn pull_refreshes_listeners_only_with_force_recreate() {
+    for (pull, force_recreate, expected) in [
+        (false, true, ImageRefresh::None),
+        (true, false, ImageRefresh::Routers),
+        (true, true, ImageRefresh::All),
+    ] {
+        let mut options = UpOptions {
+            force_recreate,
+            ..UpOptions::default()
+        };
+        options.images.pull = pull;
+        let plan = up(&file(WEB), &observation("shop", &[]), &options).unwrap();
+        assert_eq!(settled(&plan).unwrap().refresh, expected);
+    }
+}
+
+#[test]
+fn routers_join_the_project_network_before_a_service_leaves_the_shared_one() {
+    let mut former = spec(&up(&file(WEB), &observation("shop", &[]), &UpOptions::default()).unwrap());
+    former.task_template.as_mut().unwrap().networks.as_mut().unwrap()[1].target = Some("shared".to_owned());
+    let mut observed = observation("shop", &[former]);
+    observed.networks.push(hoist_engine::observation::ObservedNetwork {
+        id: "shared".to_owned(),
+        name: "hoist-ingress".to_owned(),
+        ..Default::default()
+    });
+    let plan = up(&file(WEB), &observed, &UpOptions::default()).unwrap();
+    let update = plan
+        .steps
+        .iter()
+        .find(|step| matches!(step.action, Action::UpdateService { .. }));
+    let mut before = update.unwrap().after.iter().map(|index| &plan.steps[*index].action);
+    assert!(before.any(|action| matches!(action, Action::SettleIngress { .. })));
 }

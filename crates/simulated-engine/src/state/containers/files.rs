@@ -49,6 +49,38 @@ impl State {
         }
     }
 
+    /// Returns the path on the host if a path of a container is below a bind mount.
+    fn path_on_host(&self, host: usize, id: &str, path: &str) -> Option<String> {
+        let mounts = self.hosts[host].containers[id].mounts.iter();
+        mounts.filter(|mount| mount.text("Type") == "bind").find_map(|mount| {
+            let rest = path.strip_prefix(mount.text("Destination"))?.strip_prefix('/')?;
+            Some(format!("{}/{rest}", mount.text("Source")))
+        })
+    }
+
+    /// Writes a file or folder on the host. A file replaces a folder with its content.
+    fn write_on_host(&mut self, host: usize, path: String, file: File) {
+        let host = &mut self.hosts[host];
+        if !file.header.entry_type().is_dir() {
+            let below = format!("{path}/");
+            host.paths.retain(|known| !known.starts_with(&below));
+            host.files.retain(|known, _| !known.starts_with(&below));
+        }
+        host.paths.insert(path.clone());
+        host.files.insert(path, file);
+    }
+
+    /// Returns the files of a container, including single files that it mounts from the host.
+    pub(in crate::state) fn container_files(&self, host: usize, id: &str) -> Option<Files> {
+        let host = &self.hosts[host];
+        let container = host.containers.get(id)?;
+        let mounted = container.mounts.iter().filter_map(|mount| {
+            let file = host.files.get(mount.text("Source"))?;
+            Some((mount.text("Destination").to_owned(), file.clone()))
+        });
+        Some(container.files.clone().into_iter().chain(mounted).collect())
+    }
+
     pub(in crate::state) fn upload(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
         let id = self.container_id(host, wanted)?;
         let folder = cleaned(call.parameter("path"));
@@ -62,7 +94,12 @@ impl State {
                 content: Vec::new(),
             };
             entry.read_to_end(&mut file.content).map_err(broken)?;
-            let (volume, path) = self.location(host, &id, &cleaned(&format!("{folder}/{path}")));
+            let path = cleaned(&format!("{folder}/{path}"));
+            if let Some(path) = self.path_on_host(host, &id, &path) {
+                self.write_on_host(host, path, file);
+                continue;
+            }
+            let (volume, path) = self.location(host, &id, &path);
             let host = &mut self.hosts[host];
             let files = match volume.and_then(|volume| host.volumes.get_mut(&volume)) {
                 Some(volume) => &mut volume.files,
