@@ -3,6 +3,10 @@
 
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
+mod container_secrets;
+mod ingress;
+mod markers;
+mod terminal;
 
 use hoist_test_support::{Project, docker};
 
