@@ -1,6 +1,6 @@
 //! Defines the colours by their meaning. All messages are clear without colours.
 //!
-//! Messages mix Hoist's styles with text from outside. Hoist's own escape codes therefore start with
+//! Messages mix Hoist's styles with text from outside. Hoist's own escape codes start with
 //! a random number, which is never printed. [`for_stream`] makes all other codes visible.
 
 use std::hash::{BuildHasher, RandomState};

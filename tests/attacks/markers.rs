@@ -1,4 +1,4 @@
-//! Puts unique secrets into a project, runs commands at full verbosity, and searches for the secrets
+//! Puts unique secrets into a project, runs commands at full verbosity, and searches for them
 //! in output, logs, revisions, labels, process arguments, layers and files.
 
 use std::io::Read;

@@ -59,8 +59,8 @@ impl System {
 
     /// Returns an idle service that connects every host to the networks of the routers.
     ///
-    /// Swarm updates a node when it gets its first replica in a network. At each update of a node, it
-    /// stops the outdated replicas of global services there at once, despite `start-first`
+    /// Swarm updates a node when it gets its first replica in a network. At each update of a node,
+    /// it stops the outdated replicas of global services there at once, despite `start-first`
     /// (*swarmkit*: `reconcileOneNode`). So a new router must not be that first replica.
     pub fn connector(&self) -> ServicePlan {
         let digest: String = digest::of(&self.networks).chars().take(8).collect();
