@@ -4,13 +4,17 @@
 mod audit_chain;
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
+mod container_secrets;
 mod firewall;
 mod forged_objects;
 mod identities;
+mod ingress;
 mod look_alikes;
+mod markers;
 mod open_settings;
 mod reserved_labels;
 mod revisions;
+mod terminal;
 
 use hoist_test_support::{Project, docker};
 
