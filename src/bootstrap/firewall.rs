@@ -13,6 +13,7 @@ use minijinja::context;
 use sha2::{Digest, Sha256};
 use tokio::net::TcpStream;
 
+use super::pki::{CertificateStore, HostTrust};
 use super::ssh::options::real_address;
 use super::{Api, BootstrapError, Install, Session, Settings};
 use crate::hosts::Host;
@@ -151,7 +152,13 @@ pub async fn apply(host: &Host, rules: &Rules, settings: &Settings, runtime: &Pa
 /// # Errors
 ///
 /// The login or `nft` fails.
-pub async fn admit(host: &Host, hosts: &[IpAddr], settings: &Settings, runtime: &Path) -> Result<(), BootstrapError> {
+pub async fn admit(
+    host: &Host,
+    hosts: &[IpAddr],
+    settings: &Settings,
+    store: &CertificateStore,
+    runtime: &Path,
+) -> Result<(), BootstrapError> {
     let element = |address: &IpAddr| format!("hosts{} {{ {address} }}", if address.is_ipv4() { 4 } else { 6 });
     let port = api_port(settings).map(|port| format!("management_ports {{ {port} }}"));
     let commands: String = hosts
@@ -164,6 +171,10 @@ pub async fn admit(host: &Host, hosts: &[IpAddr], settings: &Settings, runtime: 
         return Ok(());
     }
     let session = connect(host, runtime).await?;
+    // The bootstrap reports a host of another pool.
+    if HostTrust::read(&session).await?.check_owner(store, false).is_err() {
+        return Ok(());
+    }
     change(
         &session,
         &[("action", "admit"), ("pool", &settings.pool), ("rules", &commands)],

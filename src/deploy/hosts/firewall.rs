@@ -98,8 +98,10 @@ pub(super) async fn admit(project: &Project, operator: &Operator, hosts: &[&Host
         .iter()
         .filter_map(|ready| ready.private_address.parse().ok())
         .collect();
+    let store = operator.certificate_store(&settings.pool);
     let running = hosts.iter().filter(|host| host.running);
-    let outcomes = join_all(running.map(|host| firewall::admit(host, &addresses, &settings, &operator.runtime))).await;
+    let outcomes =
+        join_all(running.map(|host| firewall::admit(host, &addresses, &settings, &store, &operator.runtime))).await;
     for error in outcomes.into_iter().filter_map(Result::err) {
         // One host that is down must not keep others from joining.
         operator
