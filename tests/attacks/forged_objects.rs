@@ -51,32 +51,36 @@ async fn forged_objects_have_no_effect() {
     changed_audit_record_is_noticed(&pool).await;
 }
 
+fn engine(project: &Project) -> Engine {
+    let read = |file: &str| std::fs::read_to_string(project.keys().join(file)).unwrap();
+    let identity = Arc::new(ClientIdentity {
+        authority: read("ca.pem"),
+        certificate: read("cert.pem"),
+        key: read("key.pem"),
+    });
+    let endpoint = Endpoint::Tls {
+        address: project.hosts().remove(0).address,
+        port: 2376,
+        identity,
+    };
+    Engine::new("lab-1", &endpoint).unwrap()
+}
+
+/// Signs all objects without a MAC, as a migration does, or an attacker with the pool key.
+pub async fn sign_existing(project: &Project) -> Vec<String> {
+    let key = hoist::bootstrap::pki::pool_key(&project.state().join("hoist"), &project.name);
+    engine(project).sign_existing(&key.unwrap().unwrap()).await.unwrap()
+}
+
 impl Pool {
     fn of(project: Project) -> Pool {
         let host = project.hosts().remove(0);
-        let read = |file: &str| std::fs::read_to_string(project.keys().join(file)).unwrap();
-        let identity = Arc::new(ClientIdentity {
-            authority: read("ca.pem"),
-            certificate: read("cert.pem"),
-            key: read("key.pem"),
-        });
-        let endpoint = Endpoint::Tls {
-            address: host.address.clone(),
-            port: 2376,
-            identity,
-        };
         Pool {
-            engine: Engine::new("lab-1", &endpoint).unwrap(),
+            engine: engine(&project),
             web: format!("{}_web", project.name),
             project,
             host,
         }
-    }
-
-    async fn sign_existing(&self) -> Vec<String> {
-        let state = self.project.state().join("hoist");
-        let key = hoist::deploy::state::digest_key::of(&state, Some(&self.project.name)).unwrap();
-        self.engine.sign_existing(&key).await.unwrap()
     }
 
     fn names(&self, kind: &str) -> String {
@@ -182,8 +186,12 @@ async fn migration_signs_without_restarts(pool: &Pool) {
         }
     }
     assert!(!pool.project.hoist(&["history"]).contains("applied"));
-    assert!(pool.sign_existing().await.contains(&format!("service `{}`", pool.web)));
-    assert_eq!(pool.sign_existing().await, [""; 0]);
+    assert!(
+        sign_existing(&pool.project)
+            .await
+            .contains(&format!("service `{}`", pool.web))
+    );
+    assert_eq!(sign_existing(&pool.project).await, [""; 0]);
     assert!(!pool.project.run(&["ps"]).succeeds().stderr.contains("MAC"));
     assert_eq!((tasks(), pool.definition(), pool.project.hoist(&["history"])), before);
 }
@@ -218,7 +226,7 @@ async fn signed_revision_cannot_fetch_keys(pool: &Pool) {
         &format!("{service}\nsecrets: {{stolen: {{file: {}}}}}", key.display()),
     )
     .await;
-    pool.sign_existing().await;
+    sign_existing(&pool.project).await;
     let result = pool.project.run(&["rollback", "--to", "20"]);
     assert!(!pool.names("secret").contains("stolen"));
     result.fails(9, &["key.pem"]);

@@ -241,5 +241,6 @@ fn migration_removes_the_ca_key(pool: &mut Pool) {
     for command in [&["up"][..], &["pki", "migrate", "--yes"]] {
         pool.refuses(command, &["generation 0", "generation 1"]);
     }
+    pool.project.hoist(&["hosts", "trust"]);
     assert!(!pool.accepts(&pool.project.keys()));
 }

@@ -6,7 +6,7 @@ use hoist_test_support::{CommandResult, LocalHost, Project, get, inside, run, tr
 use serde_json::json;
 
 use crate::markers::{self, Markers};
-use crate::project;
+use crate::{forged_objects, project};
 
 /// The pool with the victim's project, and the attacker's project `evil`.
 struct Pool {
@@ -140,7 +140,18 @@ fn file_cannot_join_a_network_of_the_ingress(pool: &Pool) {
 }
 
 fn secrets_appear_nowhere_in_a_pool(pool: &Pool) {
-    for command in ["hosts ls", "hosts ls --format json", "hosts up", "rebalance"] {
+    for command in [
+        "hosts ls",
+        "hosts ls --format json",
+        "hosts up",
+        "hosts trust",
+        "rebalance",
+        "recover",
+        "audit",
+        "pki status",
+        "pki migrate",
+        "pki protect --none",
+    ] {
         pool.markers.run(&pool.project, &[], command).succeeds();
     }
     pool.markers.search_commands(&pool.project);
@@ -179,6 +190,9 @@ fn forged_claims_are_skipped(pool: &Pool) {
             "busybox",
         ]);
     }
+    // The attacker has the pool key, so only the validation stops the claims.
+    let signing = forged_objects::sign_existing(&pool.project);
+    tokio::runtime::Runtime::new().unwrap().block_on(signing);
     // This changes the routers.
     let result = pool.evil("", "down");
     let configuration = pool.exec("hoist-ingress", "cat /etc/hoist/haproxy.cfg");

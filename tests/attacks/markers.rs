@@ -85,6 +85,16 @@ impl Markers {
             running.join().unwrap()
         });
         self.search(command, result.output().as_bytes());
+        // The state folder and the hosts may have these, but no output may.
+        for (file, line) in [("pool-key", 0), ("ca-key.pem", 2), ("key.pem", 2)] {
+            if let Ok(key) = std::fs::read_to_string(project.keys().join(file)) {
+                let forms = with_base64(key.lines().nth(line).unwrap().to_owned());
+                assert!(
+                    !forms.iter().any(|form| result.output().contains(form)),
+                    "`{command}` prints {file}"
+                );
+            }
+        }
         assert!(
             command.starts_with("config") || !result.output().contains(&self.variable),
             "{result}"
@@ -187,13 +197,25 @@ fn secrets_appear_nowhere_with_one_engine() {
         markers.search("a container's definition", container.to_string().as_bytes());
         markers.search("a layer", docker(&["export", id]).as_bytes());
     }
+    // These are refused, because no upgrade waits and there is no pool.
+    for command in [
+        "cancel placed",
+        "resume placed",
+        "recover --yes",
+        "hosts rm lab-1",
+        "volumes move data lab-1",
+    ] {
+        assert_ne!(markers.run(&project, &[], command).code, Some(0), "{command}");
+    }
     assert_ne!(markers.run(&project, &[("COMMAND", "exit 3")], "up").code, Some(0));
     project.compose(&format!("services:{SERVICES}").replace("busybox", "127.0.0.1:9/private"));
     assert_ne!(markers.run(&project, &[], "up").code, Some(0));
     project.compose(&format!("services:{SERVICES}"));
     project.write("token", "rotated");
     markers.search_commands(&project);
-    markers.run(&project, &[], "down").succeeds();
+    for command in ["up", "upgrade vault placed", "history prune --keep 1", "down"] {
+        markers.run(&project, &[], command).succeeds();
+    }
 
     // An error in a file with secrets must not quote them.
     let valid = std::fs::read_to_string(project.path(".env")).unwrap();

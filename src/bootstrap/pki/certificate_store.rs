@@ -25,6 +25,8 @@ const POOL_KEY: &str = "pool-key";
 const CAS: &str = "ca.pem";
 const CERTIFICATE: &str = "cert.pem";
 const KEY: &str = "key.pem";
+/// Holds a new key of this machine until the trust record names it.
+const NEXT_KEY: &str = "key.next";
 
 /// The certificate store of one pool on this machine. All hosts of a run share it by reference.
 #[derive(Debug)]
@@ -200,7 +202,7 @@ impl CertificateStore {
         let text = self.read(RECORD)?.ok_or(TrustError::NotEnrolled)?;
         let signed = SignedRecord::read(&text).ok_or_else(|| self.damaged(RECORD))?;
         let record = &signed.record;
-        ca_key::commit(&self.folder, &record.ca.certificate)?;
+        self.commit_keys(record)?;
         let ca_key = StoredKey::find(&self.folder, &record.ca.certificate).map(|stored| stored.protection);
         let pair = self.key_pair()?;
         let key = PublicKey::of(&pair);
@@ -230,6 +232,16 @@ impl CertificateStore {
         Ok(trust)
     }
 
+    /// Replaces the keys for which `record` names a successor that is in the folder.
+    fn commit_keys(&self, record: &Record) -> Result<(), TrustError> {
+        let next = self.read(NEXT_KEY)?.and_then(|text| KeyPair::from_pem(&text).ok());
+        if next.is_some_and(|next| record.operators.iter().any(|one| one.key == PublicKey::of(&next))) {
+            let path = self.folder.join(NEXT_KEY);
+            fs::rename(&path, self.folder.join(KEY)).map_err(TrustError::of_file("rename", &path))?;
+        }
+        ca_key::commit(&self.folder, &record.ca.certificate)
+    }
+
     /// Signs a certificate for this machine; `None` if it is no operator.
     fn sign_own(&self, record: &Record, authority: &Authority) -> Result<Option<Certificate>, TrustError> {
         let key = PublicKey::of(&self.key_pair()?);
@@ -242,13 +254,13 @@ impl CertificateStore {
     fn key_pair(&self) -> Result<KeyPair, TrustError> {
         match self.read(KEY)? {
             Some(text) => KeyPair::from_pem(&text).map_err(|_| self.damaged(KEY)),
-            None => self.new_key_pair(),
+            None => self.new_key_pair(KEY),
         }
     }
 
-    fn new_key_pair(&self) -> Result<KeyPair, TrustError> {
+    fn new_key_pair(&self, file: &str) -> Result<KeyPair, TrustError> {
         let pair = KeyPair::generate()?;
-        self.write(KEY, &pair.serialize_pem())?;
+        self.write(file, &pair.serialize_pem())?;
         Ok(pair)
     }
 

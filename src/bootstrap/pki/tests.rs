@@ -174,6 +174,16 @@ fn former_ca_key_cannot_continue_the_record() {
 }
 
 #[test]
+fn copy_of_the_holders_folder_is_useless_with_the_next_ca() {
+    let ann = Machine::with_pool();
+    let copy = ann.copy();
+    assert_eq!(ann.store().replace_ca(&[], false).unwrap().certificates.len(), 2);
+    assert_eq!(ann.store().replace_ca(&[], false).unwrap().certificates.len(), 3);
+    let refused = copy.store().refresh(&[&ann.host()]).unwrap().current_identity();
+    assert_eq!(refused.unwrap_err(), TrustError::NotApproved { generation: 3 });
+}
+
+#[test]
 fn interrupted_rotation_keeps_the_key_that_the_record_names() {
     for record_is_written in [false, true] {
         let ann = Machine::with_pool();

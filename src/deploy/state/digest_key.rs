@@ -29,7 +29,7 @@ pub(in crate::deploy) fn of_project(project: &Project, operator: &Operator) -> R
 /// # Errors
 ///
 /// The state directory cannot be read or written.
-pub fn of(state: &Path, pool: Option<&str>) -> Result<Vec<u8>, DeployError> {
+pub(super) fn of(state: &Path, pool: Option<&str>) -> Result<Vec<u8>, DeployError> {
     let fail = |path: &Path, error: std::io::Error| DeployError::Content {
         kind: "digest key",
         key: path.display().to_string(),

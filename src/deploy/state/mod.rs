@@ -3,7 +3,7 @@
 pub mod audit;
 pub(crate) mod command_text;
 pub mod contents;
-pub mod digest_key;
+pub(in crate::deploy) mod digest_key;
 pub(super) mod json_file;
 pub mod known_projects;
 pub mod lock;

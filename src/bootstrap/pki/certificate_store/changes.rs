@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{CAS, CERTIFICATE, CertificateStore, POOL_KEY, RECORD, Trust};
+use super::{CAS, CERTIFICATE, CertificateStore, KEY, NEXT_KEY, POOL_KEY, RECORD, Trust};
 use crate::bootstrap::known_cluster;
 use crate::bootstrap::pki::record::{Relation, SignedRecord};
 use crate::bootstrap::pki::x509::{Authority, Certificate, PublicKey, now, random};
@@ -51,7 +51,9 @@ impl CertificateStore {
     /// Stores the CA that a former version left on hosts, as that version did.
     pub fn adopt_unmigrated_ca(&self, ca: &Certificate, key: &str) -> Result<(), TrustError> {
         let _lock = self.lock()?;
-        Authority::with_key(ca, key).ok_or(TrustError::NoCaKey { generation: 0 })?;
+        let authority = Authority::with_key(ca, key).ok_or(TrustError::NoCaKey { generation: 0 })?;
+        let own = self.own_enrolment(None)?;
+        self.write(CERTIFICATE, &authority.sign_operator(&own.name, &own.key, now())?.pem)?;
         self.write(ca_key::PLAIN, key)?;
         self.write(CAS, &ca.pem)
     }
@@ -93,9 +95,17 @@ impl CertificateStore {
     }
 
     fn add_ca(&self, record: &mut Record, current: Option<&Authority>) -> Result<Authority, TrustError> {
-        // The current key is deleted next, but engines use its CA until their turn.
-        if let Some(last) = current.map(|ca| self.sign_own(record, ca)).transpose()?.flatten() {
-            self.write(CERTIFICATE, &(last.pem + &self.read(CERTIFICATE)?.unwrap_or_default()))?;
+        let key = PublicKey::of(&self.key_pair()?);
+        // In a rotation, the key is new already, and only it has a certificate of the oldest CA.
+        let replaces_key = !record.is_rotating_ca();
+        if let Some((ca, own)) = current.zip(record.operators.iter_mut().find(|own| own.key == key)) {
+            if replaces_key {
+                // Whoever has copied the CA key from this folder has this machine's key too.
+                own.key = PublicKey::of(&self.new_key_pair(NEXT_KEY)?);
+            }
+            // The current CA key is deleted next, but engines use its CA until their turn.
+            let last = ca.sign_operator(&own.name, &own.key, now())?;
+            self.write(CERTIFICATE, &(self.read(CERTIFICATE)?.unwrap_or_default() + &last.pem))?;
         }
         record.add_ca(current, now())
     }
@@ -103,8 +113,10 @@ impl CertificateStore {
     fn sign(&self, mut record: Record, authority: &Authority) -> Result<Arc<Trust>, TrustError> {
         record.serial = record.serial.saturating_add(1);
         record.signed_until = now() + client_certificate::SIGNED_AHEAD;
-        let own = self.sign_own(&record, authority)?;
-        self.write(RECORD, &SignedRecord::sign(record, authority)?.text)?;
+        let signed = SignedRecord::sign(record, authority)?;
+        self.write(RECORD, &signed.text)?;
+        self.commit_keys(&signed.record)?;
+        let own = self.sign_own(&signed.record, authority)?;
         self.load(own.into_iter().collect())
     }
 
@@ -193,7 +205,7 @@ impl CertificateStore {
     fn own_enrolment(&self, record: Option<&Record>) -> Result<Enrolment, TrustError> {
         let mut key = PublicKey::of(&self.key_pair()?);
         if record.is_some_and(|record| record.revoked.iter().any(|operator| operator.key == key)) {
-            key = PublicKey::of(&self.new_key_pair()?);
+            key = PublicKey::of(&self.new_key_pair(KEY)?);
         }
         let name = self.operator.clone();
         Ok(Enrolment { name, key })

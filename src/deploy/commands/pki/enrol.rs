@@ -32,7 +32,7 @@ pub async fn request(project: &Project, operator: &Operator, name: Option<&str>)
     };
     let trust = match (store.trust().map_err(failed)?, survey.access) {
         (_, Err(error @ TrustError::NotMigrated)) => Err(error),
-        _ if operator.adopt => store.enrol(&logins.reports()),
+        (_, Err(_)) if operator.adopt => store.enrol(&logins.reports()),
         (None, _) => store.enrol(&logins.reports()),
         (_, Err(error @ (TrustError::OtherCa { .. } | TrustError::ForeignHost { .. }))) => Err(error),
         (Some(trust), _) => Ok(trust),

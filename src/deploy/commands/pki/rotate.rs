@@ -50,7 +50,7 @@ pub async fn rotate(project: &Project, operator: &Operator, rotation: Rotation) 
         return Err(refused(
             project,
             "its engines use no certificates, because `docker.api` is not `tls`",
-            "to take away an operator's access, remove the operator's SSH key from the hosts",
+            "to end an operator's access, remove the operator's SSH key from the hosts",
         ));
     }
     lock::while_holding(
