@@ -75,7 +75,7 @@ impl HostError {
         match self {
             HostError::Cloud(error) => error.hint(),
             HostError::Unrecorded { .. } => Some(
-                "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist pki migrate` for \
+                "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist --adopt pki migrate` for \
                  a pool of an older version; otherwise remove them with `docker`"
                     .into(),
             ),

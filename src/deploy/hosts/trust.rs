@@ -1,6 +1,7 @@
 //! Keeps this machine's trust record and certificate up to date, and decides whether it may use a pool.
 
 use futures_util::future::join_all;
+use tracing::Instrument;
 
 use crate::bootstrap::pki::{self, CertificateStore, HostLogin, HostTrust, NodeTrust, Trust, TrustError};
 use crate::bootstrap::{self, BootstrapError};
@@ -31,7 +32,10 @@ impl Logins {
     /// machine knows the pool.
     pub async fn refresh(hosts: &[Host], store: &CertificateStore, operator: &Operator) -> Result<Logins, DeployError> {
         let running = hosts.iter().filter(|host| host.running);
-        let opened = running.map(|host| HostLogin::open(host, &operator.runtime, operator.ssh_timeout));
+        let opened = running.map(|host| {
+            HostLogin::open(host, &operator.runtime, operator.ssh_timeout)
+                .instrument(tracing::debug_span!("host", name = %host.name))
+        });
         let outcomes = operator.interrupt.run_until_cancelled(join_all(opened)).await;
         let unfinished = vec!["the hosts".into()];
         let mut logins = Logins::default();

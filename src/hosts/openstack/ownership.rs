@@ -120,7 +120,7 @@ impl Ownership {
             return Err(CloudError::Configuration {
                 message: format!("pool `{pool}`: this machine has no record of {}", servers.join(", ")),
                 hint:
-                    "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist pki migrate` \
+                    "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist --adopt pki migrate` \
                        for a pool of an older version; otherwise delete them"
                         .into(),
             });
