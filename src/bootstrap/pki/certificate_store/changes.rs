@@ -100,7 +100,7 @@ impl CertificateStore {
         let replaces_key = !record.is_rotating_ca();
         if let Some((ca, own)) = current.zip(record.operators.iter_mut().find(|own| own.key == key)) {
             if replaces_key {
-                // Whoever has copied the CA key from this folder has this machine's key too.
+                // A thief who has copied the CA key from this folder has this machine's key too.
                 own.key = PublicKey::of(&self.new_key_pair(NEXT_KEY)?);
             }
             // The current CA key is deleted next, but engines use its CA until their turn.
