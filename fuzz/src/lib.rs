@@ -5,6 +5,9 @@
 //! uses.
 
 pub mod ui;
+#[allow(dead_code, reason = "findings use only some of its functions")]
+#[path = "../../src/visible.rs"]
+mod visible;
 
 /// Format of the inputs. It is the format of the conformance cases, so each case can be a seed.
 #[path = "../../tests/conformance/case.rs"]
