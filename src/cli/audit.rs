@@ -24,7 +24,7 @@ pub struct AuditArguments {
 /// Loads the project and prints the audit records of its pool.
 pub async fn audit(arguments: AuditArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_or_recall(settings, output)?;
-    let log = deploy::state::audit::read(&project, &settings.read_only_operator(output)).await?;
+    let log = deploy::commands::audit::read(&project, &settings.read_only_operator(output)).await?;
     output.data(&match arguments.format {
         TableFormat::Json => shown::json(&log.records),
         TableFormat::Table => shown::table(&log.records),

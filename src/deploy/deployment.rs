@@ -31,7 +31,7 @@ pub struct Deployment {
     /// Images that earlier steps made available: the name in the Compose file and the reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
-    pub(super) secret_folders: Arc<super::steps::container_files::FolderLocks>,
+    pub(super) secret_folders: Arc<super::steps::container_files::locks::FolderLocks>,
     pub(super) tasks: super::wait::task_watch::TaskWatch,
     pub(super) definitions: Arc<Definitions>,
 }

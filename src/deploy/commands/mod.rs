@@ -1,5 +1,6 @@
 //! One module per command, with its steps in order.
 
+pub mod audit;
 pub mod down;
 pub mod history;
 pub mod in_service;

@@ -14,6 +14,7 @@ use crate::deploy::event::Event;
 use crate::deploy::execute;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
 use crate::deploy::hosts::pool::{self, Survey};
+use crate::deploy::hosts::settings::settings;
 use crate::deploy::operator::Operator;
 use crate::deploy::preflight::Preflight;
 use crate::deploy::session::{DeploymentSession, observe_project, situation};
@@ -329,7 +330,7 @@ pub async fn plan(
         }
         observed
     };
-    let restarting = survey.may_restart(&pool::settings(project, operator));
+    let restarting = survey.may_restart(&settings(project, operator));
     let pace = &project.pool.host_updates;
     let at_once = host_options(project, intent).all_at_once;
     let turns = plan::operations::host_updates::notes(&restarting, &observed, pace, at_once);

@@ -7,7 +7,8 @@ use futures_util::future::join_all;
 use indexmap::IndexMap;
 use tracing::Instrument;
 
-use super::pool::{Pool, settings};
+use super::pool::Pool;
+use super::settings::settings;
 use super::{firewall, protection};
 use crate::bootstrap::{self, AbsentHosts, CertificateStore, Deferred, Prepared, ReadyHost, known_cluster};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
@@ -245,7 +246,7 @@ impl HostContext<'_> {
                         .await?
                 }
             };
-            let host = Box::pin(protection::before_bootstrap(self, host)).await?;
+            let host = Box::pin(protection::before_bootstrap(project, operator, providers, host)).await?;
             let tell = |progress| self::tell(operator, &name, progress);
             let prepared = match self.all_at_once {
                 true => {

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use futures_util::future::join_all;
 
-use super::pool::settings;
+use super::settings::settings;
 use crate::bootstrap::firewall::{self, Rules, Sources};
 use crate::bootstrap::{BootstrapError, ReadyHost, Settings};
 use crate::deploy::error::DeployError;

@@ -84,7 +84,14 @@ pub(in crate::deploy) async fn change_hosts(
     survey: &Survey,
     options: &HostOptions,
 ) -> Result<Pool, DeployError> {
-    Box::pin(protection::check(project, operator, survey)).await?;
+    Box::pin(protection::check(
+        project,
+        operator,
+        &survey.nodes,
+        &survey.difference.make,
+        &survey.unready,
+    ))
+    .await?;
     // This comes first, because a missing rule or address may be why the cluster has no leader.
     let changes = survey.host_changes(options.replace);
     let updated = resources::update(project, operator, &survey.providers, &changes).await?;

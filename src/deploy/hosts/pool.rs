@@ -11,6 +11,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use indexmap::IndexMap;
 
+use super::settings::settings;
 use super::{host_data, trust};
 use crate::bootstrap::pki::{NodeTrust, TrustError};
 use crate::bootstrap::{self, CertificateStore, Tunnel, applied_settings};
@@ -28,7 +29,6 @@ use crate::plan::resources::host_data::{Held, keep_hosts_with_data};
 use crate::plan::{self, Note, Reason, Step};
 use engines::Contact;
 use hoist_compose::Project;
-use hoist_compose::model::{DockerApi, DockerInstall};
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::Answer;
 use hoist_engine::{Engine, Engines, Quorum, labels};
@@ -297,30 +297,6 @@ impl Survey {
             not_replaced: &self.not_replaced,
             replace,
         }
-    }
-}
-
-/// Returns the settings that bootstrap applies to all hosts of the project's pool.
-pub fn settings(project: &Project, operator: &Operator) -> bootstrap::Settings {
-    let docker = &project.pool.docker;
-    bootstrap::Settings {
-        pool: project.pool.name.clone(),
-        install: match docker.install {
-            DockerInstall::Auto => bootstrap::Install::Auto,
-            DockerInstall::Distro => bootstrap::Install::Distro,
-            DockerInstall::DockerCe => bootstrap::Install::DockerCe,
-            DockerInstall::Never => bootstrap::Install::Never,
-        },
-        version: docker.version.clone(),
-        api: match docker.api {
-            DockerApi::Tls => bootstrap::Api::Tls,
-            DockerApi::Ssh => bootstrap::Api::Ssh,
-            DockerApi::InsecureTcp => bootstrap::Api::InsecureTcp,
-        },
-        port: docker.port,
-        daemon: docker.daemon.clone(),
-        ssh_timeout: operator.ssh_timeout,
-        adopt: operator.adopt,
     }
 }
 

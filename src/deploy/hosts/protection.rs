@@ -2,16 +2,14 @@
 
 use futures_util::future::try_join_all;
 
-use super::connect::HostContext;
 use super::firewall::{self, Desired};
-use super::pool::Survey;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, Session, esp, host_key};
 use crate::deploy::error::{DeployError, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
 use crate::difference::Reason;
 use crate::hosts::groups::wants_encryption;
-use crate::hosts::{Host, HostKey, ProviderKind, Providers};
+use crate::hosts::{Host, HostKey, HostRequest, ProviderKind, Providers};
 use crate::plan::resources::encryption::hosts_without_esp;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -47,17 +45,23 @@ pub(super) fn add_unready(
 }
 
 /// Fails before the first change if the pool is known to end up less protected than requested.
-pub(super) async fn check(project: &Project, operator: &Operator, survey: &Survey) -> Result<(), DeployError> {
-    firewall::check_mentioned(project, &survey.nodes)?;
+pub(super) async fn check(
+    project: &Project,
+    operator: &Operator,
+    nodes: &[ObservedNode],
+    new: &[HostRequest],
+    unready: &[(Host, Reason)],
+) -> Result<(), DeployError> {
+    firewall::check_mentioned(project, nodes)?;
     if project.pool.encrypt != Some(true) {
         return Ok(());
     }
-    for request in &survey.difference.make {
+    for request in new {
         if ProviderKind::of(&request.settings) == ProviderKind::Local {
             esp::check_local(&request.name).map_err(DeployError::Cluster)?;
         }
     }
-    let asked = survey.unready.iter().map(|(host, _)| async move {
+    let asked = unready.iter().map(|(host, _)| async move {
         match connect(host, operator).await {
             Ok(session) => esp::check(&session).await,
             // `before_bootstrap` tries again, and reports the reason.
@@ -83,8 +87,13 @@ pub(super) fn warn_if_unencrypted(project: &Project, operator: &Operator, nodes:
 
 /// Replaces an exposed host key and checks the kernel, before the host gets any secret. Returns the
 /// host with its current key.
-pub(super) async fn before_bootstrap(context: &HostContext<'_>, mut host: Host) -> Result<Host, HostFailureCause> {
-    let (operator, provider) = (context.operator, context.providers.of_host(&host)?);
+pub(super) async fn before_bootstrap(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+    mut host: Host,
+) -> Result<Host, HostFailureCause> {
+    let provider = providers.of_host(&host)?;
     if let Some(exposed) = provider.exposed_host_key(&host) {
         let session = connect(&host, operator).await?;
         let next = host_key::prepare(&session, &exposed).await?;
@@ -95,7 +104,7 @@ pub(super) async fn before_bootstrap(context: &HostContext<'_>, mut host: Host) 
         connect(&host, operator).await?;
         provider.pin_host_keys(&host, &next, &next).await?;
     }
-    if context.project.pool.encrypt == Some(true) {
+    if project.pool.encrypt == Some(true) {
         esp::check(&connect(&host, operator).await?).await?;
     }
     Ok(host)

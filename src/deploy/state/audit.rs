@@ -12,15 +12,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
-use self::chain::{Chain, Log};
+use self::chain::Chain;
 use crate::bootstrap::Tunnel;
-use crate::deploy::commands::manage_hosts::needs_groups;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
-use crate::deploy::hosts::pool;
 use crate::deploy::operator::Operator;
 use crate::plan::digest;
-use hoist_compose::Project;
 use hoist_engine::Engines;
 use hoist_engine::error::cause_chain;
 
@@ -200,21 +197,4 @@ fn identity(certificate: &str) -> Option<(String, String)> {
     let parsed = pem.parse_x509().ok()?;
     let name = parsed.subject().iter_common_name().next()?.as_str().ok()?.to_owned();
     Some((name, digest::hexadecimal(&Sha256::digest(&pem.contents))))
-}
-
-/// Reads and verifies the records of the project's pool.
-///
-/// # Errors
-///
-/// The project has no pool, or no manager answers.
-pub async fn read(project: &Project, operator: &Operator) -> Result<Log, DeployError> {
-    needs_groups(project)?;
-    let name = &project.pool.name;
-    let pool = pool::reached(project, operator).await?;
-    let manager = pool
-        .engines
-        .manager
-        .clone()
-        .ok_or_else(|| DeployError::NoHosts { pool: name.clone() })?;
-    Ok(Chain::new(manager, &operator.state, name).read().await?)
 }

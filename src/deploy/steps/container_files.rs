@@ -4,10 +4,7 @@
 //! from there, so they are in no layer and on no disk. After a reboot of the host, its engine
 //! refuses to start the container until Hoist has written them again.
 
-use std::collections::HashMap;
-use std::sync::Arc;
-
-use tokio::sync::{Mutex, OwnedMutexGuard};
+pub(in crate::deploy) mod locks;
 
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
@@ -18,17 +15,6 @@ use hoist_engine::{Engine, EngineError, labels, models};
 
 /// Exists if the host was booted with systemd (`sd_booted(3)`).
 const SYSTEMD: &str = "/run/systemd/system";
-
-/// A lock for each folder of secrets, by its name.
-#[derive(Default)]
-pub(in crate::deploy) struct FolderLocks(Mutex<HashMap<String, Arc<Mutex<()>>>>);
-
-impl FolderLocks {
-    async fn lock(&self, name: &str) -> OwnedMutexGuard<()> {
-        let lock = Arc::clone(self.0.lock().await.entry(name.to_owned()).or_default());
-        lock.lock_owned().await
-    }
-}
 
 /// Copies the configs into a new container.
 pub(super) async fn copy_configs(

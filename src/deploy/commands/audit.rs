@@ -1,0 +1,25 @@
+//! Runs `audit`.
+
+use super::manage_hosts::needs_groups;
+use crate::deploy::error::DeployError;
+use crate::deploy::hosts::pool;
+use crate::deploy::operator::Operator;
+use crate::deploy::state::audit::chain::{Chain, Log};
+use hoist_compose::Project;
+
+/// Reads and verifies the records of the project's pool.
+///
+/// # Errors
+///
+/// The project has no pool, or no manager answers.
+pub async fn read(project: &Project, operator: &Operator) -> Result<Log, DeployError> {
+    needs_groups(project)?;
+    let name = &project.pool.name;
+    let pool = pool::reached(project, operator).await?;
+    let manager = pool
+        .engines
+        .manager
+        .clone()
+        .ok_or_else(|| DeployError::NoHosts { pool: name.clone() })?;
+    Ok(Chain::new(manager, &operator.state, name).read().await?)
+}
