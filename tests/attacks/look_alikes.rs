@@ -69,7 +69,7 @@ fn container_with_name_and_labels_of_a_host_gets_no_login_and_no_file() {
         let words: Vec<&str> = ["--ssh-timeout", "2"].into_iter().chain(command.split(' ')).collect();
         let result = project.run(&words);
         assert_untouched(&planted);
-        result.fails(27, &["no record of container", "--adopt"]);
+        result.fails(27, &["no record of container", "--adopt hosts trust"]);
     }
     project.hoist(&["--adopt", "--ssh-timeout", "1", "hosts", "ls"]);
     assert_eq!(
