@@ -231,7 +231,11 @@ impl<F: FnMut(&str)> Output<F> {
             self.image_id = Some(id);
         }
         if let Some(text) = &word.stream {
-            self.text(text);
+            // The builder wraps the stderr of a step in red, which Hoist would print as escapes.
+            let stderr = text
+                .strip_prefix("\x1b[91m")
+                .and_then(|rest| rest.strip_suffix("\x1b[0m"));
+            self.text(stderr.unwrap_or(text));
         }
         // Skip the progress bars of pulled layers. Other status messages count as output.
         if let (Some(status), None) = (&word.status, word.progress.as_ref().filter(|bar| !bar.is_empty())) {
