@@ -7,6 +7,8 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
+
 use super::holder::Holder;
 use super::{Attempt, LockCheck, Unlocked};
 use hoist_engine::error::unless_missing;
@@ -19,6 +21,8 @@ const LEASE: Duration = Duration::from_secs(60);
 const RENEWAL: Duration = Duration::from_secs(10);
 /// Time limit for releasing the lock at the end of a command.
 const LAST_CALL: Duration = Duration::from_secs(5);
+/// Time limit for a manager to contradict the loss of a lock.
+const CONFIRM_LIMIT: Duration = Duration::from_secs(2);
 
 /// The lock of a project whose pool has a cluster.
 pub(super) struct ClusterLock {
@@ -95,7 +99,7 @@ impl ClusterLock {
         };
         let found = match manager.with_timeout(LEASE / 2).versioned_config(&self.name).await {
             Ok(Some(found)) => found,
-            Ok(None) => return LockCheck::Lost(None),
+            Ok(None) => return self.confirm_loss(None).await,
             Err(_) => {
                 self.find_another_manager().await;
                 return LockCheck::Ours;
@@ -103,7 +107,7 @@ impl ClusterLock {
         };
         let holder = Holder::of_labels(&found.labels);
         if holder != self.holder {
-            return LockCheck::Lost(Some(holder));
+            return self.confirm_loss(Some(holder)).await;
         }
         let due = self.renewed().elapsed() >= RENEWAL;
         // The next check detects or repeats a failed renewal.
@@ -111,6 +115,24 @@ impl ClusterLock {
             *self.renewed.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
         }
         LockCheck::Ours
+    }
+
+    /// Asks all managers before the lock counts as lost. One that has just restarted can answer with
+    /// a state from before the lock was taken.
+    async fn confirm_loss(&self, to: Option<Holder>) -> LockCheck {
+        let engines = self.engines();
+        let mut asked = Vec::new();
+        for engine in engines.hosts.values() {
+            asked.push(tokio::time::timeout(CONFIRM_LIMIT, engine.versioned_config(&self.name)));
+        }
+        let mut found = join_all(asked)
+            .await
+            .into_iter()
+            .filter_map(|answer| answer.ok()?.ok()?);
+        match found.any(|found| Holder::of_labels(&found.labels) == self.holder) {
+            true => LockCheck::Ours,
+            false => LockCheck::Lost(to),
+        }
     }
 
     /// Removes the lock if this process still holds it.
