@@ -5,8 +5,6 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 /// Loading Compose files allocates and frees very many small strings and maps. mimalloc does this
 /// much faster than the system's allocator.
 #[global_allocator]
@@ -20,7 +18,7 @@ fn main() -> ExitCode {
     if hoist::cli::completion::answer().unwrap_or_else(|error| error.exit()) {
         return ExitCode::SUCCESS;
     }
-    let arguments = hoist::cli::Arguments::parse();
+    let arguments = hoist::cli::Arguments::of_this_process();
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(_) => return ExitCode::FAILURE,

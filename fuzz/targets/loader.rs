@@ -68,6 +68,7 @@ fuzz_target!(|text: &str| {
         consistency: false,
         container_names: false,
         unused_left_out: false,
+        unnamed_left_out: true,
     };
     match hoist_compose::load_model(&request) {
         Ok(model) => {

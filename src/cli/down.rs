@@ -41,7 +41,7 @@ pub struct DownArguments {
 
 /// Loads the project and removes it.
 pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let (project, whole) = project::load_to_remove(settings, output)?;
+    let (project, whole) = project::load_running(&[], settings, output)?;
     let progress = settings.progress(output);
     let operator = arguments
         .lock

@@ -49,6 +49,9 @@ pub enum CliError {
     Engine(#[from] EngineError),
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
+    /// The command ends with this code and has said everything, such as after `hoist exec`.
+    #[error("exit code {0}")]
+    Exit(u8),
     /// A program, such as `ssh`, cannot be started.
     #[error("cannot run `{program}`")]
     Program {
@@ -74,6 +77,7 @@ impl CliError {
             CliError::Engine(error) => of_engine(error),
             CliError::Bootstrap(error) => of_bootstrap(error),
             CliError::Program { .. } => 1,
+            CliError::Exit(code) => *code,
             CliError::Deploy(error) => match error {
                 DeployError::NoSuchService { .. }
                 | DeployError::NoSuchRevision { .. }
@@ -113,6 +117,7 @@ impl CliError {
                 DeployError::NoBuilder { .. } => 31,
                 DeployError::Steps { failed, .. } => failed.first().map_or(1, |failure| of_step(&failure.error)),
                 DeployError::Interrupted { .. } => interrupt::EXIT_CODE,
+                DeployError::NotRunning { .. } => 1,
                 DeployError::AuditBroken { .. } => 50,
                 DeployError::Locked { .. } => 17,
                 DeployError::LockLost { .. } => 18,
@@ -120,9 +125,18 @@ impl CliError {
         }
     }
 
+    /// Returns the exit code that Docker Compose has for this failure.
+    pub fn compose_exit_code(&self) -> u8 {
+        match (self, self.exit_code()) {
+            (CliError::Exit(_), code) | (_, code @ interrupt::EXIT_CODE) => code,
+            _ => 1,
+        }
+    }
+
     /// Shows the failure: what happened, where, and what to do.
     pub fn show(&self, output: &Output) {
         match self {
+            CliError::Exit(_) => {}
             CliError::Compose(found) => diagnostics::report(output, found),
             // Without the blank line, a hint would seem to belong to the next error.
             CliError::Deploy(error) => output.message(&failure_texts(error, output).join("\n\n")),
@@ -140,7 +154,9 @@ impl CliError {
             // The message already says how to fix the encoding.
             CliError::FileUnreadable { source, .. } if source.kind() == ErrorKind::InvalidData => return None,
             CliError::FileUnreadable { .. } => "check the path: relative paths start at the current folder".into(),
-            CliError::FileUnwritable { .. } | CliError::Compose(_) | CliError::Program { .. } => return None,
+            CliError::FileUnwritable { .. } | CliError::Compose(_) | CliError::Program { .. } | CliError::Exit(_) => {
+                return None;
+            }
         })
     }
 }
@@ -215,6 +231,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
             "run `hoist hosts up` to create the hosts: the pool has none yet".into()
         }
         DeployError::NoSuchHost { known, .. } => format!("use one of the pool's hosts: {}", known.join(", ")),
+        DeployError::NotRunning { .. } => "run `hoist ps --all` to list the replicas".into(),
         DeployError::NoHosts { .. } => "run `hoist up` to create them".into(),
         DeployError::NotReady { .. } => "run `hoist up` to start the hosts and prepare them".into(),
         DeployError::NoLeader { loss, .. } => loss.hint().into(),

@@ -12,18 +12,17 @@ use crate::ui::progress::ProgressMode;
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Global options")]
 pub struct GlobalArguments {
-    /// Compose file, given before the command; repeat it to merge several; `-` reads standard input
-    // Before the command only, as with `docker compose`: after `logs`, `-f` follows.
+    /// Compose file; repeat it to merge several; `-` reads standard input
     #[arg(short, long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Project name [default: `name:` in the file, or the folder's name]
-    #[arg(short, long, global = true, value_name = "NAME")]
+    #[arg(short, long, value_name = "NAME")]
     pub project_name: Option<String>,
     /// Base folder for relative paths [default: folder of the first Compose file]
     #[arg(long, global = true, value_name = "PATH", alias = "workdir")]
     pub project_directory: Option<PathBuf>,
     /// File with variables for the Compose file [default: `.env` in the project folder]
-    #[arg(long = "env-file", global = true, value_name = "FILE")]
+    #[arg(long = "env-file", value_name = "FILE")]
     pub env_files: Vec<PathBuf>,
     /// Enable a profile
     #[arg(long = "profile", global = true, value_name = "NAME")]
@@ -32,8 +31,14 @@ pub struct GlobalArguments {
     #[arg(long, global = true)]
     pub strict: bool,
     /// Include unused networks, volumes, configs and secrets
-    #[arg(long)]
+    #[arg(long, global = true)]
     pub all_resources: bool,
+    /// Show the changes without making them
+    #[arg(long, global = true)]
+    pub dry_run: bool,
+    /// Number of steps that run at the same time; -1 means no limit [default: 24] [env: COMPOSE_PARALLEL_LIMIT]
+    #[arg(long, global = true, value_name = "N", allow_negative_numbers = true)]
+    pub parallel: Option<i64>,
     /// Progress output: live, plain, json (one object per line), quiet, or auto (live on a terminal, else plain)
     #[arg(
         long,
@@ -54,8 +59,7 @@ pub struct GlobalArguments {
         hide_possible_values = true
     )]
     pub ansi: ColourChoice,
-    /// Log steps on hosts and failed calls, given before the command; `-vv` logs all calls [env: HOIST_LOG=debug|trace]
-    // Before the command only: `down -v` removes volumes.
+    /// Log steps on hosts and failed calls; `-vv` logs all calls [env: HOIST_LOG=debug|trace]
     #[arg(short, long, action = clap::ArgAction::Count)]
     pub verbose: u8,
     /// Write the log to a file instead of stderr

@@ -5,6 +5,7 @@
 
 mod audit;
 mod cancel;
+mod command_line;
 #[cfg(test)]
 mod commands_page;
 pub mod completion;
@@ -43,7 +44,7 @@ mod version;
 mod volumes;
 mod wait_options;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use tracing::Instrument;
 
 pub use error::CliError;
@@ -63,6 +64,16 @@ pub struct Arguments {
     global: GlobalArguments,
     #[command(subcommand)]
     command: Command,
+}
+
+impl Arguments {
+    /// Parses the arguments of this process. Prints the help or an error and exits, if they say so.
+    pub fn of_this_process() -> Self {
+        Self::parse_from(command_line::with_globals_first(
+            &Self::command(),
+            std::env::args_os().collect(),
+        ))
+    }
 }
 
 const EXAMPLES: &str = "\
@@ -104,6 +115,12 @@ enum Command {
     Version(version::VersionArguments),
 }
 
+/// Commands that exit with 1 after any failure, like those of Docker Compose.
+const WITH_COMPOSE_EXIT_CODES: &[&str] = &[
+    "attach", "build", "commit", "cp", "create", "debug", "events", "exec", "export", "images", "kill", "ls", "pause",
+    "port", "pull", "push", "restart", "rm", "run", "start", "stats", "stop", "top", "unpause", "wait", "watch",
+];
+
 /// Runs one command and returns its exit code.
 pub async fn run(arguments: Arguments) -> u8 {
     let settings = Settings::resolve(&arguments.global, settings::Environment::of_this_process());
@@ -121,11 +138,16 @@ pub async fn run(arguments: Arguments) -> u8 {
         name = %arguments.command.name(),
         project = tracing::field::Empty
     );
+    let as_compose = WITH_COMPOSE_EXIT_CODES.contains(&arguments.command.name().as_str());
     match carry_out(arguments.command, &settings, &output).instrument(span).await {
         Ok(()) => 0,
         Err(error) => {
             error.show(&output);
-            error.exit_code()
+            if as_compose {
+                error.compose_exit_code()
+            } else {
+                error.exit_code()
+            }
         }
     }
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, Once};
 use super::discovery::{self, ProjectFiles, is_stdin};
 use super::error::CliError;
 use super::settings::Settings;
+use crate::deploy::selection::Selection;
 use crate::deploy::state::known_projects::{self, KnownProject};
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
@@ -21,7 +22,12 @@ use hoist_compose::{Diagnostic, Loaded, Project, Request, Stages};
 ///
 /// There is no Compose file, a file is unreadable, or the loader finds errors.
 pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(settings, output)?;
+    load_with(&[], settings, output)
+}
+
+/// Loads the whole project, with the profiles of these services.
+fn load_with(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    let loaded = load_all(services, settings, output)?;
     diagnostics::report(output, &loaded.warnings);
     Ok(Arc::new(loaded.project))
 }
@@ -32,7 +38,20 @@ pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliErr
 ///
 /// As for [`load`], and refused attributes.
 pub fn load_to_deploy(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(settings, output)?;
+    load_to_deploy_with(&[], settings, output)
+}
+
+/// Like [`load_to_deploy`], and activates the profiles of these services.
+///
+/// # Errors
+///
+/// As for [`load_to_deploy`].
+pub fn load_to_deploy_with(
+    services: &[String],
+    settings: &Settings,
+    output: &Output,
+) -> Result<Arc<Project>, CliError> {
+    let loaded = load_all(services, settings, output)?;
     diagnostics::report(output, &loaded.warnings);
     if !loaded.refused.is_empty() {
         return Err(CliError::Compose(loaded.refused));
@@ -61,7 +80,29 @@ pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Projec
     }
 }
 
-/// Returns the project of `down`, and whether everything with its name must be removed.
+/// Returns the selection of these services on these hosts. Empty lists mean all.
+///
+/// # Errors
+///
+/// As for [`load`].
+pub fn select(
+    services: &[String],
+    hosts: &[String],
+    settings: &Settings,
+    output: &Output,
+) -> Result<Selection, CliError> {
+    let (project, by_labels) = load_running(services, settings, output)?;
+    Ok(Selection {
+        project,
+        by_labels,
+        services: services.to_vec(),
+        hosts: hosts.to_vec(),
+        index: None,
+        one_offs: false,
+    })
+}
+
+/// Returns a project that runs, and whether everything with its name belongs to it.
 ///
 /// This is the case with `-p` and without `-f`. Existing files then determine only the hosts and
 /// the order in which services stop. If they define no hosts, Hoist uses the hosts of the last
@@ -70,14 +111,18 @@ pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Projec
 /// # Errors
 ///
 /// As for [`load`].
-pub fn load_to_remove(settings: &Settings, output: &Output) -> Result<(Arc<Project>, bool), CliError> {
+pub fn load_running(
+    services: &[String],
+    settings: &Settings,
+    output: &Output,
+) -> Result<(Arc<Project>, bool), CliError> {
     let said = settings.project_name.as_deref();
     let Some(name) = said.filter(|name| !name.is_empty() && settings.files.is_empty()) else {
-        return Ok((load(settings, output)?, false));
+        return Ok((load_with(services, settings, output)?, false));
     };
     let known = known_projects::recall(&settings.state, name);
     let known = known.map(|known| recalled(name, known, settings, output)).transpose()?;
-    let project = match (load(settings, output), known) {
+    let project = match (load_with(services, settings, output), known) {
         (Ok(found), Some(known)) if found.hosts.is_empty() && !known.hosts.is_empty() => known,
         (Err(_), Some(known)) => known,
         (Err(CliError::NoFile { .. }), None) => at_hand(name, settings, output)?,
@@ -110,12 +155,13 @@ fn recalled(name: &str, known: KnownProject, settings: &Settings, output: &Outpu
     Ok(Arc::new(loaded.project))
 }
 
-fn load_all(settings: &Settings, output: &Output) -> Result<Loaded, CliError> {
+fn load_all(services: &[String], settings: &Settings, output: &Output) -> Result<Loaded, CliError> {
     let stages = Stages {
         unused_left_out: !settings.all_resources,
+        unnamed_left_out: false,
         ..Stages::default()
     };
-    Files::read(settings, output)?.load(&[], stages)
+    Files::read(settings, output)?.load(services, stages)
 }
 
 /// The texts of a project's files, with the settings that belong to them.

@@ -79,6 +79,9 @@ pub struct Settings {
     pub strict: bool,
     /// Whether unused networks, volumes, configs and secrets are part of the project.
     pub all_resources: bool,
+    /// The command must change nothing.
+    pub dry_run: bool,
+    parallel: usize,
     pub progress: ProgressMode,
     pub environment: Environment,
     /// Hoist's state directory.
@@ -129,6 +132,12 @@ impl Settings {
             profiles: arguments.profiles.clone(),
             strict: arguments.strict,
             all_resources: arguments.all_resources,
+            dry_run: arguments.dry_run,
+            parallel: parallel(
+                arguments
+                    .parallel
+                    .or_else(|| environment.get("COMPOSE_PARALLEL_LIMIT")?.parse().ok()),
+            ),
             progress: arguments.progress,
             runtime: runtime.unwrap_or_else(|| state.join("run")),
             state,
@@ -208,6 +217,7 @@ impl Settings {
                 directory: self.environment.directory.clone(),
             },
             read_only: false,
+            parallel: self.parallel,
             ssh_timeout: self.ssh_timeout,
             service_timeout: Duration::from_secs(service_timeout.unwrap_or(600)),
             events,
@@ -227,6 +237,18 @@ impl Settings {
         };
         Logins::new(self.context.docker_config.join("config.json"), search_path, warn)
     }
+}
+
+/// Returns how many steps may run at the same time.
+fn parallel(said: Option<i64>) -> usize {
+    // Engines answer no faster with more requests.
+    const DEFAULT: usize = 24;
+    said.map_or(DEFAULT, |said| {
+        usize::try_from(said)
+            .ok()
+            .filter(|said| *said > 0)
+            .unwrap_or(usize::MAX)
+    })
 }
 
 /// Returns `$XDG_STATE_HOME/hoist`, by default `~/.local/state/hoist`.

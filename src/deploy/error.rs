@@ -151,6 +151,9 @@ pub enum DeployError {
         project: String,
         known: Vec<String>,
     },
+    /// The service has no running replica, or none with this number.
+    #[error("service \"{service}\" is not running{}", index.map(|index| format!(" container #{index}")).unwrap_or_default())]
+    NotRunning { service: String, index: Option<u64> },
     /// Audit records were changed or removed.
     #[error("the audit records of pool `{pool}` are incomplete: {}", faults.join("; "))]
     AuditBroken { pool: String, faults: Vec<String> },

@@ -25,6 +25,12 @@ pub enum Event {
     },
     /// Progress of a service.
     Service { service: String, progress: ServiceProgress },
+    /// Progress of one container.
+    Container {
+        name: String,
+        host: String,
+        progress: ContainerProgress,
+    },
     /// A problem that the operator should know about. Reported once.
     Warning { message: String, hint: Option<String> },
     /// Information such as a decision of the plan. `place` is the related location in the Compose
@@ -170,6 +176,32 @@ pub enum ServiceProgress {
     Removed,
 }
 
+/// The states of a container. They have the names that Docker Compose prints.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ContainerProgress {
+    Creating,
+    Created,
+    Recreate,
+    Recreated,
+    Starting,
+    Started,
+    /// The container ran already and needs no change.
+    Running,
+    Waiting,
+    Healthy,
+    Exited,
+    Restarting,
+    Stopping,
+    Stopped,
+    Killing,
+    Killed,
+    Paused,
+    Unpaused,
+    Removing,
+    Removed,
+    Error,
+}
+
 /// A handle that passes events to a reader. Clones share the reader.
 #[derive(Clone)]
 pub struct Events(std::sync::Arc<dyn Fn(Event) + Send + Sync>);
@@ -184,6 +216,15 @@ impl Events {
     /// Creates a handle for this reader.
     pub fn new(reader: impl Fn(Event) + Send + Sync + 'static) -> Self {
         Events(std::sync::Arc::new(reader))
+    }
+
+    /// Reports the progress of a container.
+    pub fn container(&self, name: &str, host: &str, progress: ContainerProgress) {
+        self.emit(Event::Container {
+            name: name.to_owned(),
+            host: host.to_owned(),
+            progress,
+        });
     }
 
     /// Passes an event to the reader.

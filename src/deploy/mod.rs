@@ -8,6 +8,7 @@ pub mod event;
 pub mod execute;
 pub mod hosts;
 pub mod operator;
+pub mod selection;
 mod session;
 pub mod state;
 mod steps;

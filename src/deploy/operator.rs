@@ -41,6 +41,8 @@ pub struct Operator {
     /// The command changes nothing. It reports hosts that do not answer instead of waiting for
     /// them.
     pub read_only: bool,
+    /// How many steps or calls may run at the same time. At least 1.
+    pub parallel: usize,
     /// How long a host may take to answer SSH.
     pub ssh_timeout: Duration,
     /// How long one service may take to come up.

@@ -23,6 +23,10 @@ pub fn object(event: &Event, time: &str) -> Value {
             (words::resource_kind(*kind), Some(name), resource_fields(progress))
         }
         Event::Service { service, progress } => ("service", Some(service), service_fields(progress)),
+        Event::Container { name, host, progress } => {
+            let state = format!("{progress:?}").to_lowercase();
+            ("container", Some(name), json!({"state": state, "host": host}))
+        }
         Event::Warning { message, hint } => ("warning", None, json!({"message": message, "hint": hint})),
         Event::Note { message, place } => {
             let place = place.as_ref().map(Place::to_string);

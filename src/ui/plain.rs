@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use super::words::{self, Line, Tone};
+use super::words::{self, Line, Section, Tone};
 use super::{measure, style, text};
 use crate::deploy::event::Event;
 
@@ -65,6 +65,10 @@ impl Plain {
 
     fn written(&mut self, line: &Line, phrase: &str, took: Duration) -> String {
         let prefix = format!("{} {}", line.kind, line.name);
+        // Scripts for Docker Compose search for exactly this line.
+        if line.section == Section::Containers {
+            return format!(" {prefix}  {}", style::paint(line.tone.style(), phrase));
+        }
         let wanted = text::width(&prefix).clamp(NARROWEST_PREFIX, WIDEST_PREFIX);
         self.prefix = self.prefix.max(wanted);
         let mut written = format!(

@@ -2,7 +2,9 @@
 
 use super::{measure, plural, style, text};
 use crate::bootstrap::BootstrapProgress as Bootstrap;
-use crate::deploy::event::{Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::deploy::event::{
+    ContainerProgress, Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress,
+};
 use crate::hosts::MakeProgress;
 use crate::plan::Difference;
 use crate::plan::operations::rolling::Scales;
@@ -17,17 +19,25 @@ pub enum Section {
     Hosts,
     Images,
     Resources,
+    Containers,
     Services,
 }
 
 impl Section {
-    pub const ALL: [Section; 4] = [Section::Hosts, Section::Images, Section::Resources, Section::Services];
+    pub const ALL: [Section; 5] = [
+        Section::Hosts,
+        Section::Images,
+        Section::Resources,
+        Section::Containers,
+        Section::Services,
+    ];
 
     pub fn title(self) -> &'static str {
         match self {
             Section::Hosts => "hosts",
             Section::Images => "images",
             Section::Resources => "resources",
+            Section::Containers => "containers",
             Section::Services => "services",
         }
     }
@@ -125,6 +135,7 @@ pub fn line(event: &Event) -> Option<Line> {
         Event::Image { image, progress } => image_line(image, progress),
         Event::Resource { kind, name, progress } => Some(resource_line(*kind, name, progress)),
         Event::Service { service, progress } => Some(service_line(service, progress)),
+        Event::Container { name, progress, .. } => Some(container_line(name, *progress)),
         Event::Warning { .. }
         | Event::Note { .. }
         | Event::Differences { .. }
@@ -148,7 +159,11 @@ pub fn remark(event: &Event) -> Option<String> {
             changes,
             took,
         } => Some(finished(command, project, *changes, *took)),
-        Event::Host { .. } | Event::Image { .. } | Event::Resource { .. } | Event::Service { .. } => None,
+        Event::Host { .. }
+        | Event::Image { .. }
+        | Event::Resource { .. }
+        | Event::Service { .. }
+        | Event::Container { .. } => None,
     }
 }
 
@@ -199,6 +214,18 @@ fn finished(command: &str, project: &str, changes: usize, took: std::time::Durat
             plural::count(changes, "change")
         ),
     }
+}
+
+fn container_line(name: &str, progress: ContainerProgress) -> Line {
+    use ContainerProgress::*;
+    let tone = match progress {
+        Creating | Recreate | Starting | Waiting | Restarting | Stopping | Killing | Removing => Tone::Active,
+        Created | Recreated | Started | Running | Healthy | Exited | Stopped | Killed | Paused | Unpaused | Removed => {
+            Tone::Good
+        }
+        Error => Tone::Failed,
+    };
+    Line::new(Section::Containers, "Container", name, (format!("{progress:?}"), tone))
 }
 
 fn host_line(host: &str, progress: &HostProgress) -> Line {

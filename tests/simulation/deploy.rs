@@ -186,6 +186,7 @@ fn operator() -> Operator {
             directory: nowhere,
         },
         read_only: false,
+        parallel: 24,
         ssh_timeout: SERVICE_TIMEOUT,
         service_timeout: SERVICE_TIMEOUT,
         events: Events::new(|_| {}),

@@ -47,6 +47,8 @@ pub struct Stages {
     pub container_names: bool,
     /// Whether networks, volumes, configs, secrets and models that no service uses are removed.
     pub unused_left_out: bool,
+    /// Whether services that the request neither names nor needs are removed.
+    pub unnamed_left_out: bool,
 }
 
 impl Default for Stages {
@@ -59,6 +61,7 @@ impl Default for Stages {
             consistency: true,
             container_names: true,
             unused_left_out: true,
+            unnamed_left_out: true,
         }
     }
 }

@@ -26,7 +26,7 @@ pub fn enable(project: &mut Node, disabled: &mut Disabled, request: &Request<'_>
 /// Removes services that are not requested, and unused resources.
 pub fn select(project: &mut Node, disabled: &mut Disabled, request: &Request<'_>, findings: &mut Findings) {
     if let Some(services) = project.get_mut("services").and_then(Node::as_map_mut) {
-        if !request.services.is_empty() {
+        if request.stages.unnamed_left_out && !request.services.is_empty() {
             only(services, disabled, &request.services, findings);
         }
         if request.stages.unused_left_out {

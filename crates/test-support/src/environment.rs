@@ -47,6 +47,8 @@ pub fn isolate<'a>(command: &'a mut Command, user: &Path) -> &'a mut Command {
         .env_clear()
         .envs(inherited)
         .envs(FIXED)
+        // Most tests need an `up` that returns when the services are healthy.
+        .env("HOIST_WAIT", "true")
         .env("HOME", user.join("home"))
         .env("XDG_STATE_HOME", user.join("state"))
         .env("XDG_RUNTIME_DIR", user.join("run"))

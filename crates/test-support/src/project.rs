@@ -22,6 +22,7 @@ pub struct Project {
     /// What to remove from the engine of this machine at the end of the test.
     pub cleanup: Cleanup,
     hoist: PathBuf,
+    pool: Option<String>,
     naming: Naming,
     user: TempDir,
     state: PathBuf,
@@ -45,6 +46,7 @@ impl Project {
             name: format!("t-{test}-{}", std::process::id()),
             cleanup: Cleanup::default(),
             hoist: hoist.into(),
+            pool: None,
             naming: Naming::Variable,
             state: user.path().join("state"),
             user,
@@ -67,6 +69,20 @@ impl Project {
         let label = format!("com.docker.compose.project={}", self.name);
         self.cleanup.label(&label).pool(&self.name);
         self
+    }
+
+    /// Uses an existing pool, and the state folder of its operator.
+    pub fn on_pool(self, pool: &str, state: &Path) -> Project {
+        Project {
+            pool: Some(pool.to_owned()),
+            state: state.to_owned(),
+            ..self
+        }
+    }
+
+    /// Returns the name of the project's pool.
+    pub fn pool(&self) -> &str {
+        self.pool.as_deref().unwrap_or(&self.name)
     }
 
     /// Returns the project folder.
@@ -104,7 +120,7 @@ impl Project {
     /// Returns the folder with the pool's credentials of this user: `ca.pem`, `cert.pem`, `key.pem`
     /// and others.
     pub fn keys(&self) -> PathBuf {
-        self.state.join("hoist/pools").join(&self.name)
+        self.state.join("hoist/pools").join(self.pool())
     }
 
     /// Switches to the state folder of another operator, which is empty at first. The first operator
@@ -216,7 +232,7 @@ impl Project {
     /// Returns a function that lists the hosts that exist when it is called, also in another
     /// thread.
     pub fn hosts_later(&self) -> impl Fn() -> Vec<LocalHost> + Send + use<> {
-        let (name, keys) = (self.name.clone(), self.keys());
+        let (name, keys) = (self.pool().to_owned(), self.keys());
         move || LocalHost::of_pool(&name, &keys)
     }
 

@@ -116,14 +116,7 @@ const READ_LOG: &str = "read a log";
 /// global service, otherwise the container's name.
 pub fn replica_name(container: &ObservedContainer) -> String {
     let task = container.labels.get(labels::TASK_NAME);
-    // The format is `SERVICE.SLOT.TASK`. Tasks of a global service have the node's id as slot.
-    let slot = task.and_then(|task| task.rsplit('.').nth(1));
-    let number = slot.and_then(|slot| slot.parse::<u64>().ok());
-    let number = match container.labels.contains_key(labels::REPLICATED_JOB) {
-        true => Some(number.unwrap_or(0) + 1),
-        false => number,
-    };
-    match (slot, number, container.labels.get(labels::SERVICE)) {
+    match (task, container.number(), container.labels.get(labels::SERVICE)) {
         (Some(_), Some(number), Some(service)) => format!("{service}.{number}"),
         (Some(_), None, Some(service)) => format!("{service}.{}", container.host),
         _ => container.name.clone(),

@@ -352,6 +352,34 @@ impl ObservedContainer {
     pub fn is_one_off(&self) -> bool {
         labels::is_one_off(&self.labels)
     }
+
+    /// Returns the name of the container's service in the Compose file; empty if it has none.
+    pub fn service(&self) -> &str {
+        self.labels.get(labels::SERVICE).map_or("", String::as_str)
+    }
+
+    /// Returns whether the container belongs to a Swarm service.
+    pub fn is_task(&self) -> bool {
+        self.labels.contains_key(labels::TASK)
+    }
+
+    /// Returns whether the container has processes, or is about to restart.
+    pub fn is_running(&self) -> bool {
+        matches!(self.state.as_str(), "running" | "paused" | "restarting")
+    }
+
+    /// Returns the number of the replica, from 1. Replicas of global Swarm services have none.
+    pub fn number(&self) -> Option<u64> {
+        let Some(task) = self.labels.get(labels::TASK_NAME) else {
+            return self.labels.get(labels::CONTAINER_NUMBER)?.parse().ok();
+        };
+        // The format is `SERVICE.SLOT.TASK`. Tasks of a global service have the node's id as slot.
+        let slot = task.rsplit('.').nth(1)?.parse::<u64>().ok();
+        match self.labels.contains_key(labels::REPLICATED_JOB) {
+            true => Some(slot.unwrap_or(0) + 1),
+            false => slot,
+        }
+    }
 }
 
 /// The result of a container's healthcheck (Engine API: *Health*, `Status`).

@@ -103,6 +103,10 @@ pub fn deployments() -> Vec<Sample> {
             key: "shop-12".into(),
             reason: "invalid gzip header".into()
         },
+        NotRunning {
+            service: "web".into(),
+            index: Some(3)
+        },
         NoSuchService {
             service: "wbe".into(),
             project: "shop".into(),
