@@ -143,10 +143,9 @@ impl UpArguments {
             remove_orphans: self.remove_orphans,
             replace_hosts: self.replace_hosts,
             all_at_once: self.all_at_once,
-            rejoin: false,
             in_service: self.in_service(),
             strict: settings.strict,
-            read_back: false,
+            ..UpOptions::default()
         }
     }
 }

@@ -54,6 +54,13 @@ pub struct UpOptions {
     pub services: Vec<String>,
     /// Do not change the dependencies of the selected services.
     pub no_deps: bool,
+    /// On one engine: return when the containers are started. Waits only for the conditions of
+    /// `depends_on`, and for updates with `update_config`.
+    pub detach: bool,
+    /// Create containers and services without starting them.
+    pub no_start: bool,
+    /// Keep existing containers and services, even if the Compose file has changed.
+    pub no_recreate: bool,
     /// `--scale SERVICE=N`.
     pub scale: BTreeMap<String, u64>,
     /// Replace the replicas of `services` (if empty: of all services) even if nothing differs.
