@@ -29,7 +29,7 @@ fn describe(command: &mut Command, name: &str, page: &mut String) {
     page.push_str(&format!("\n## {name}\n\n```text\n{}\n```\n", own.trim_end()));
     for subcommand in command
         .get_subcommands_mut()
-        .filter(|command| command.get_name() != "help")
+        .filter(|command| command.get_name() != "help" && !command.is_hide_set())
     {
         describe(subcommand, &format!("{name} {}", subcommand.get_name()), page);
     }

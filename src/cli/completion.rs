@@ -239,9 +239,13 @@ fn revision_numbers() -> Vec<CompletionCandidate> {
 /// Returns the settings of the unfinished command line: `-f`, `-p` and others select the project.
 fn settings() -> Settings {
     let words = std::env::args_os().skip_while(|word| word != "--").skip(1).collect();
-    let matches = Arguments::command()
-        .ignore_errors(true)
-        .try_get_matches_from(joined(words));
+    let matches =
+        Arguments::command()
+            .ignore_errors(true)
+            .try_get_matches_from(super::command_line::with_globals_first(
+                &Arguments::command(),
+                joined(words),
+            ));
     let global = matches.and_then(|matches| GlobalArguments::from_arg_matches(&matches));
     Settings::resolve(&global.unwrap_or_default(), Environment::of_this_process())
 }

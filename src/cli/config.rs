@@ -132,7 +132,10 @@ impl Command<'_> {
             lists::lines(&self.project(&asked.services_asked)?.profiles)
         } else if asked.images {
             let loaded = self.project(&asked.services_asked)?;
-            lists::images(&loaded.project, self.separator())
+            lists::images(
+                &loaded.project,
+                &hoist_compose::Separator::of(self.files.variables()).to_string(),
+            )
         } else if asked.variables {
             self.variables()?
         } else if asked.environment {
@@ -227,18 +230,6 @@ impl Command<'_> {
             "json" => Ok(lists::variables_json(&found)),
             "" | "table" | "pretty" => Ok(lists::variables_table(&found)),
             other => Err(unknown_format(other, "`table`, `yaml` or `json`")),
-        }
-    }
-
-    /// Returns the separator between the project's name and the service's name in the name of an
-    /// image.
-    fn separator(&self) -> &'static str {
-        let said = self.files.variables().get("COMPOSE_COMPATIBILITY");
-        let said = said.map(|said| said.trim().to_lowercase()).unwrap_or_default();
-        if matches!(said.as_str(), "1" | "t" | "true") {
-            "_"
-        } else {
-            "-"
         }
     }
 

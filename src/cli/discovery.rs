@@ -54,15 +54,7 @@ pub struct ProjectFiles {
 /// There is no Compose file, an environment file is unreadable or malformed, or a variable has an
 /// invalid value.
 pub fn find(settings: &Settings) -> Result<ProjectFiles, CliError> {
-    let mut search = Search {
-        settings,
-        shell: settings.environment.variables.clone(),
-        files: settings.files.clone(),
-        env_files: Vec::new(),
-        variables: BTreeMap::new(),
-        warnings: Vec::new(),
-    };
-    search.settings_from_env_file();
+    let mut search = Search::new(settings);
     search.variables.clone_from(&search.shell);
     let here = settings.environment.directory.display().to_string();
     search.variables.entry("PWD".to_owned()).or_insert(here);
@@ -87,6 +79,11 @@ pub fn find(settings: &Settings) -> Result<ProjectFiles, CliError> {
     })
 }
 
+/// Returns the variables of the process, and the `COMPOSE_…` variables of the environment files.
+pub fn own_variables(settings: &Settings) -> BTreeMap<String, String> {
+    Search::new(settings).shell
+}
+
 /// Returns whether a file's name means standard input.
 pub fn is_stdin(file: &Path) -> bool {
     file.as_os_str() == "-"
@@ -102,7 +99,20 @@ struct Search<'s> {
     warnings: Vec<String>,
 }
 
-impl Search<'_> {
+impl<'s> Search<'s> {
+    fn new(settings: &'s Settings) -> Self {
+        let mut search = Search {
+            settings,
+            shell: settings.environment.variables.clone(),
+            files: settings.files.clone(),
+            env_files: Vec::new(),
+            variables: BTreeMap::new(),
+            warnings: Vec::new(),
+        };
+        search.settings_from_env_file();
+        search
+    }
+
     fn here(&self) -> &Path {
         &self.settings.environment.directory
     }
@@ -141,7 +151,7 @@ impl Search<'_> {
     fn read_env_files(&mut self) -> Result<(), CliError> {
         if !self.settings.env_files.is_empty() {
             self.env_files.clone_from(&self.settings.env_files);
-        } else if !self.env_file_disabled()? {
+        } else if !super::global::flag(&self.shell, "COMPOSE_DISABLE_ENV_FILE")? {
             let default = self.directory().join(".env");
             if default.is_file() {
                 self.env_files = vec![default];
@@ -162,17 +172,6 @@ impl Search<'_> {
             self.variables.entry(name).or_insert(value);
         }
         Ok(())
-    }
-
-    fn env_file_disabled(&self) -> Result<bool, CliError> {
-        match self.shell.get("COMPOSE_DISABLE_ENV_FILE").map(String::as_str) {
-            None | Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
-            Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
-            Some(other) => Err(CliError::Usage {
-                message: format!("invalid value `{other}` of `COMPOSE_DISABLE_ENV_FILE`"),
-                hint: Some("set it to `true` or `false`".to_owned()),
-            }),
-        }
     }
 
     /// Finds the files that `COMPOSE_FILE` names, otherwise those in the project's folder or its

@@ -1,10 +1,12 @@
 //! Defines the arguments of every command. They have the same names as in `docker compose`, if it
 //! has an equivalent.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
+use super::error::CliError;
 use crate::ui::output::ColourChoice;
 use crate::ui::progress::ProgressMode;
 
@@ -39,26 +41,18 @@ pub struct GlobalArguments {
     /// Number of steps that run at the same time; -1 means no limit [default: 24] [env: COMPOSE_PARALLEL_LIMIT]
     #[arg(long, global = true, value_name = "N", allow_negative_numbers = true)]
     pub parallel: Option<i64>,
-    /// Progress output: live, plain, json (one object per line), quiet, or auto (live on a terminal, else plain)
-    #[arg(
-        long,
-        global = true,
-        value_enum,
-        default_value_t,
-        value_name = "KIND",
-        hide_possible_values = true
-    )]
-    pub progress: ProgressMode,
-    /// Colours: always, never, or auto (on a terminal, unless `NO_COLOR` is set)
-    #[arg(
-        long,
-        global = true,
-        value_enum,
-        default_value_t,
-        value_name = "WHEN",
-        hide_possible_values = true
-    )]
-    pub ansi: ColourChoice,
+    /// Name containers and built images with underscores, such as `shop_web_1` [env: COMPOSE_COMPATIBILITY]
+    #[arg(long, global = true)]
+    pub compatibility: bool,
+    /// Progress output: live, plain, json (one object per line), quiet, or auto (live on a terminal, else plain) [env: COMPOSE_PROGRESS]
+    #[arg(long, global = true, value_enum, value_name = "KIND", hide_possible_values = true)]
+    pub progress: Option<ProgressMode>,
+    /// Colours: always, never, or auto (on a terminal, unless `NO_COLOR` is set) [env: COMPOSE_ANSI]
+    #[arg(long, global = true, value_enum, value_name = "WHEN", hide_possible_values = true)]
+    pub ansi: Option<ColourChoice>,
+    /// The former spelling of `--ansi never`
+    #[arg(long, hide = true, conflicts_with = "ansi")]
+    pub no_ansi: bool,
     /// Log steps on hosts and failed calls; `-vv` logs all calls [env: HOIST_LOG=debug|trace]
     #[arg(short, long, action = clap::ArgAction::Count)]
     pub verbose: u8,
@@ -74,4 +68,75 @@ pub struct GlobalArguments {
     /// Seconds to wait until a host answers SSH
     #[arg(long, global = true, default_value_t = 120, value_name = "SECONDS")]
     pub ssh_timeout: u64,
+    /// Print plain and JSON progress on stdout. Only `COMPOSE_STATUS_STDOUT` sets it.
+    #[arg(skip)]
+    pub progress_on_stdout: bool,
+}
+
+impl GlobalArguments {
+    /// Takes the options that the command line lacks from the variables of Docker Compose.
+    ///
+    /// # Errors
+    ///
+    /// A variable has an invalid value.
+    pub fn complete(&mut self, variables: &BTreeMap<String, String>) -> Result<(), CliError> {
+        if self.no_ansi {
+            self.ansi = Some(ColourChoice::Never);
+        }
+        fill(
+            &mut self.ansi,
+            variables,
+            "COMPOSE_ANSI",
+            "`always`, `never` or `auto`",
+            choice,
+        )?;
+        let modes = "`auto`, `tty`, `plain`, `json` or `quiet`";
+        fill(&mut self.progress, variables, "COMPOSE_PROGRESS", modes, choice)?;
+        fill(
+            &mut self.parallel,
+            variables,
+            "COMPOSE_PARALLEL_LIMIT",
+            "a number",
+            |said| said.parse().ok(),
+        )?;
+        self.progress_on_stdout = flag(variables, "COMPOSE_STATUS_STDOUT")?;
+        Ok(())
+    }
+}
+
+/// Returns whether a variable is true. An unset or empty one is not.
+///
+/// # Errors
+///
+/// The value is neither true nor false.
+pub fn flag(variables: &BTreeMap<String, String>, name: &str) -> Result<bool, CliError> {
+    let mut value = None;
+    fill(&mut value, variables, name, "`true` or `false`", |said| {
+        match said.to_lowercase().as_str() {
+            "1" | "t" | "true" => Some(true),
+            "0" | "f" | "false" => Some(false),
+            _ => None,
+        }
+    })?;
+    Ok(value.unwrap_or_default())
+}
+
+fn choice<T: ValueEnum>(said: &str) -> Option<T> {
+    T::from_str(said, false).ok()
+}
+
+fn fill<T>(
+    option: &mut Option<T>,
+    variables: &BTreeMap<String, String>,
+    name: &str,
+    expected: &str,
+    parse: impl Fn(&str) -> Option<T>,
+) -> Result<(), CliError> {
+    if let Some(said) = variables.get(name).filter(|said| option.is_none() && !said.is_empty()) {
+        *option = Some(parse(said).ok_or_else(|| CliError::Usage {
+            message: format!("invalid value `{said}` of `{name}`"),
+            hint: Some(format!("set it to {expected}")),
+        })?);
+    }
+    Ok(())
 }

@@ -11,6 +11,7 @@ mod commands_page;
 pub mod completion;
 mod config;
 mod confirm;
+mod context;
 mod diff;
 mod discovery;
 mod down;
@@ -29,10 +30,12 @@ mod man;
 pub mod panic;
 mod pki;
 mod plan;
+mod plugin;
 mod project;
 mod ps;
 mod rebalance;
 mod recover;
+pub mod refusals;
 mod resume;
 mod rollback;
 mod scale;
@@ -64,15 +67,24 @@ pub struct Arguments {
     global: GlobalArguments,
     #[command(subcommand)]
     command: Command,
+    /// The options of `docker` before `hoist`, as the variables with the same meaning.
+    #[arg(skip)]
+    docker_variables: Vec<(String, String)>,
 }
 
 impl Arguments {
     /// Parses the arguments of this process. Prints the help or an error and exits, if they say so.
     pub fn of_this_process() -> Self {
-        Self::parse_from(command_line::with_globals_first(
-            &Self::command(),
-            std::env::args_os().collect(),
-        ))
+        let (words, docker_variables) =
+            plugin::split(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
+        let root = Self::command();
+        let words = command_line::with_globals_first(&root, words);
+        let parsed =
+            Self::try_parse_from(&words).unwrap_or_else(|error| refusals::explain(&root, &words, error).exit());
+        Arguments {
+            docker_variables,
+            ..parsed
+        }
     }
 }
 
@@ -100,6 +112,7 @@ enum Command {
     Cancel(cancel::CancelArguments),
     Resume(resume::ResumeArguments),
     Hosts(hosts::HostsArguments),
+    Context(context::ContextArguments),
     Pki(pki::PkiArguments),
     Volumes(volumes::VolumesArguments),
     History(history::HistoryArguments),
@@ -111,6 +124,8 @@ enum Command {
     Config(config::ConfigArguments),
     Import(import::ImportArguments),
     Completion(completion::CompletionArguments),
+    #[command(hide = true)]
+    DockerCliPluginMetadata,
     Man(man::ManArguments),
     Version(version::VersionArguments),
 }
@@ -122,13 +137,17 @@ const WITH_COMPOSE_EXIT_CODES: &[&str] = &[
 ];
 
 /// Runs one command and returns its exit code.
-pub async fn run(arguments: Arguments) -> u8 {
-    let settings = Settings::resolve(&arguments.global, settings::Environment::of_this_process());
+pub async fn run(mut arguments: Arguments) -> u8 {
+    let mut environment = settings::Environment::of_this_process();
+    environment.variables.extend(arguments.docker_variables);
+    let variables = discovery::own_variables(&Settings::resolve(&arguments.global, environment.clone()));
+    let completed = arguments.global.complete(&variables);
+    let settings = Settings::resolve(&arguments.global, environment);
     let output = settings.output();
     output.release_on_panic();
     #[cfg(debug_assertions)]
     panic::on_request().await;
-    if let Err(error) = log::start(&arguments.global, &settings.environment, &output) {
+    if let Err(error) = completed.and_then(|()| log::start(&arguments.global, &settings.environment, &output)) {
         error.show(&output);
         return error.exit_code();
     }
@@ -167,6 +186,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Cancel(arguments) => cancel::cancel(arguments, settings, output).await,
         Command::Resume(arguments) => resume::resume(arguments, settings, output).await,
         Command::Hosts(arguments) => hosts::hosts(arguments, settings, output).await,
+        Command::Context(arguments) => context::context(arguments, settings, output).await,
         Command::Pki(arguments) => pki::pki(arguments, settings, output).await,
         Command::Volumes(arguments) => volumes::volumes(arguments, settings, output).await,
         Command::History(arguments) => history::history(arguments, settings, output).await,
@@ -178,6 +198,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Config(arguments) => config::config(arguments, settings, output),
         Command::Import(arguments) => import::import(arguments, settings, output),
         Command::Completion(arguments) => completion::completion(arguments, output),
+        Command::DockerCliPluginMetadata => plugin::metadata(output),
         Command::Man(arguments) => man::man(arguments, output),
         Command::Version(arguments) => version::version(arguments, output),
     }

@@ -17,7 +17,7 @@ use crate::deploy::Operator;
 use crate::deploy::event::{Event, Events};
 use crate::hosts::UnknownHostKeys;
 use crate::hosts::openstack::CloudInputs;
-use crate::ui::output::Output;
+use crate::ui::output::{Output, Stream};
 use crate::ui::progress::{ProgressDisplay, ProgressMode};
 use hoist_engine::context::ContextInputs;
 use hoist_engine::logins::{LoginProblem, Logins};
@@ -82,6 +82,7 @@ pub struct Settings {
     /// The command must change nothing.
     pub dry_run: bool,
     parallel: usize,
+    progress_stream: Stream,
     pub progress: ProgressMode,
     pub environment: Environment,
     /// Hoist's state directory.
@@ -114,6 +115,11 @@ impl Settings {
         } else {
             arguments.env_files.clone()
         };
+        if arguments.compatibility {
+            environment
+                .variables
+                .insert(hoist_compose::Separator::VARIABLE.to_owned(), "true".to_owned());
+        }
         let home = environment
             .get("HOME")
             .map_or_else(|| PathBuf::from("/"), PathBuf::from);
@@ -133,17 +139,18 @@ impl Settings {
             strict: arguments.strict,
             all_resources: arguments.all_resources,
             dry_run: arguments.dry_run,
-            parallel: parallel(
-                arguments
-                    .parallel
-                    .or_else(|| environment.get("COMPOSE_PARALLEL_LIMIT")?.parse().ok()),
-            ),
-            progress: arguments.progress,
+            parallel: parallel(arguments.parallel),
+            progress_stream: if arguments.progress_on_stdout {
+                Stream::Stdout
+            } else {
+                Stream::Stderr
+            },
+            progress: arguments.progress.unwrap_or_default(),
             runtime: runtime.unwrap_or_else(|| state.join("run")),
             state,
             user: user(&environment),
             machine: machine(&environment),
-            ansi: arguments.ansi,
+            ansi: arguments.ansi.unwrap_or_default(),
             context: docker_context(&environment, &home),
             accept_new_host_keys: arguments.accept_new_host_keys,
             adopt: arguments.adopt,
@@ -154,6 +161,11 @@ impl Settings {
         }
     }
 
+    /// Returns the folder with the settings of the Docker client.
+    pub fn docker_config(&self) -> &Path {
+        &self.context.docker_config
+    }
+
     /// Returns the output of the command.
     pub fn output(&self) -> Output {
         Output::standard(self.ansi, self.progress == ProgressMode::Quiet)
@@ -161,7 +173,7 @@ impl Settings {
 
     /// Returns the progress display for a command that changes something.
     pub fn progress(&self, output: &Output) -> ProgressDisplay {
-        ProgressDisplay::start(self.progress, output)
+        ProgressDisplay::start(self.progress, self.progress_stream, output)
     }
 
     /// Runs a command that changes something, and shows its progress.

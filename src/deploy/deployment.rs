@@ -28,6 +28,8 @@ pub struct Deployment {
     pub interrupt: CancellationToken,
     /// Time limit for one service.
     pub timeout: Duration,
+    /// How many steps may run at the same time.
+    pub parallel: usize,
     /// Images that earlier steps made available: the name in the Compose file and the reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
@@ -57,6 +59,7 @@ impl Deployment {
             events: operator.events.clone(),
             interrupt: operator.interrupt.clone(),
             timeout: operator.service_timeout,
+            parallel: operator.parallel,
             references: Arc::default(),
             secret_folders: Arc::default(),
             tasks,

@@ -16,9 +16,6 @@ use super::steps::remove_resource::{self, remove_when_unused};
 use super::steps::{containers, host_paths, images, ingress, networks, replace_containers, services};
 use crate::plan::{Action, ObjectKind, Plan};
 
-/// Maximum number of concurrent steps. More would only queue at the engines.
-const CONCURRENT: usize = 24;
-
 /// Reports the notes of the plan and executes its steps. Returns the number of changes.
 ///
 /// # Errors
@@ -77,7 +74,7 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
             .iter()
             .copied()
             .filter(|index| plan.steps[*index].after.iter().all(|before| done.contains(before)))
-            .take(CONCURRENT.saturating_sub(running.len()))
+            .take(deployment.parallel.saturating_sub(running.len()))
             .collect();
         if !deployment.interrupt.is_cancelled() {
             for index in ready {

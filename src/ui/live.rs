@@ -240,7 +240,7 @@ impl Row {
 fn shown_name((section, kind, name): &(Section, &'static str, String)) -> String {
     match section {
         Section::Resources => format!("{kind} {name}"),
-        Section::Hosts | Section::Images | Section::Services => name.clone(),
+        Section::Hosts | Section::Images | Section::Containers | Section::Services => name.clone(),
     }
 }
 

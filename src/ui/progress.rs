@@ -35,15 +35,15 @@ pub struct ProgressDisplay {
 }
 
 impl ProgressDisplay {
-    /// Shows events on stderr in the given mode. If `output` is quiet, `auto` means quiet.
-    pub fn start(mode: ProgressMode, output: &Output) -> Self {
+    /// Shows events in the given mode. Live progress needs stderr. If `output` is quiet, `auto` means quiet.
+    pub fn start(mode: ProgressMode, stream: Stream, output: &Output) -> Self {
         match mode {
             ProgressMode::Auto if output.is_quiet() => ProgressDisplay::quiet(output),
-            ProgressMode::Auto | ProgressMode::Live if output.is_terminal(Stream::Stderr) => {
+            ProgressMode::Auto | ProgressMode::Live if stream == Stream::Stderr && output.is_terminal(stream) => {
                 ProgressDisplay::live(output)
             }
-            ProgressMode::Auto | ProgressMode::Live | ProgressMode::Plain => ProgressDisplay::plain(output),
-            ProgressMode::Json => ProgressDisplay::json(Stream::Stderr, output),
+            ProgressMode::Auto | ProgressMode::Live | ProgressMode::Plain => ProgressDisplay::plain(stream, output),
+            ProgressMode::Json => ProgressDisplay::json(stream, output),
             ProgressMode::Quiet => ProgressDisplay::quiet(output),
         }
     }
@@ -57,7 +57,7 @@ impl ProgressDisplay {
         })
     }
 
-    fn plain(output: &Output) -> Self {
+    fn plain(stream: Stream, output: &Output) -> Self {
         let output = output.clone();
         let began = Instant::now();
         let plain = Mutex::new(Plain::default());
@@ -65,7 +65,7 @@ impl ProgressDisplay {
             // Hold the lock while writing, so that the lines stay in the order of their events.
             let mut plain = plain.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(text) = plain.text(&event, began.elapsed()) {
-                output.message(&text);
+                output.line(stream, &text);
             }
         })
     }
@@ -121,7 +121,7 @@ mod tests {
     fn stderr_of(mode: ProgressMode, on_terminal: bool, quiet: bool) -> String {
         let capabilities = if on_terminal { terminal(80, 24) } else { plain() };
         let (output, _, err) = captured(capabilities, quiet);
-        let progress = ProgressDisplay::start(mode, &output);
+        let progress = ProgressDisplay::start(mode, Stream::Stderr, &output);
         progress.events().emit(service("web", ServiceProgress::Creating));
         progress.events().emit(service("web", ServiceProgress::Completed));
         progress.finish();
@@ -159,7 +159,7 @@ mod tests {
     #[test]
     fn quiet_mode_prints_only_warnings() {
         let (output, _, err) = captured(plain(), false);
-        let progress = ProgressDisplay::start(ProgressMode::Quiet, &output);
+        let progress = ProgressDisplay::start(ProgressMode::Quiet, Stream::Stderr, &output);
         for event in every_event() {
             progress.events().emit(event);
         }

@@ -2,7 +2,10 @@
 
 mod pool;
 
-use hoist_test_support::Project;
+use std::process::Command;
+use std::sync::LazyLock;
+
+use hoist_test_support::{Project, run};
 
 const HOIST: &str = env!("CARGO_BIN_EXE_hoist");
 
@@ -13,6 +16,31 @@ fn project(test: &str, compose: &str) -> Project {
     project.set("HOIST_WAIT", "false");
     project.compose(compose);
     project
+}
+
+/// Returns a command of the real Docker Compose, with the folder and the variables of the project.
+fn docker_compose(project: &Project, words: &[&str]) -> Command {
+    static PROGRAM: LazyLock<String> = LazyLock::new(|| {
+        let found = run(&mut Command::new(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/setup/docker-compose"
+        )));
+        found.succeeds().stdout.trim().to_owned()
+    });
+    other_program(project, &PROGRAM, words)
+}
+
+/// Returns a command with the folder and the variables of the project.
+fn other_program(project: &Project, program: &str, words: &[&str]) -> Command {
+    let hoist = project.command(&[]);
+    let variables = hoist.get_envs().filter_map(|(name, value)| Some((name, value?)));
+    let mut command = Command::new(program);
+    command
+        .env_clear()
+        .envs(variables)
+        .current_dir(project.folder())
+        .args(words);
+    command
 }
 
 /// The tests that need hosts. They share one pool, because booting it takes longer than most of them.

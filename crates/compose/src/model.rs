@@ -85,6 +85,8 @@ pub struct Project {
 pub struct Service {
     /// The key under `services`.
     pub name: String,
+    /// Comes from the variables, not from the file.
+    pub separator: crate::Separator,
     /// Always set if there is neither `build` nor `provider`. For a service with only `build`,
     /// [`Service::image_name`] returns the name that docker compose uses.
     pub image: Option<String>,
@@ -254,7 +256,9 @@ pub enum RuntimeChoice {
 impl Service {
     /// Returns the name of the image, or `PROJECT-SERVICE` for a service with only `build`.
     pub fn image_name(&self, project: &str) -> String {
-        self.image.clone().unwrap_or_else(|| format!("{project}-{}", self.name))
+        self.image
+            .clone()
+            .unwrap_or_else(|| format!("{project}{}{}", self.separator, self.name))
     }
 
     /// Returns the number of replicas: `deploy.replicas`, which includes `scale`, or 1.

@@ -50,6 +50,7 @@ pub fn project(tree: Arc<Node>, frame: Frame<'_>, findings: &mut Findings, unusa
     let names: HashSet<String> = services.keys().cloned().collect();
     for service in services.values_mut() {
         service.depends_on.retain(|name, _| names.contains(name));
+        service.separator = crate::Separator::of(frame.variables);
     }
     let networks = section("networks").map(|(key, entry)| (key.clone(), resources::network(&entry.value)));
     let volumes = section("volumes").map(|(key, entry)| (key.clone(), resources::volume(&entry.value)));

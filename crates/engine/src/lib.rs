@@ -17,7 +17,7 @@ pub mod wait;
 pub use api::{cluster, containers, exec, images, log_cursor, logs, nodes, objects, services};
 /// The data types of the Engine API.
 pub use bollard::models;
-pub use client_config::{context, credentials, logins};
+pub use client_config::{context, context_store, credentials, logins};
 pub use copy::{transfer, volume_copy};
 pub use state::{labels, observation, observe, quorum};
 pub use transport::tls;

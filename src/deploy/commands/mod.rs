@@ -1,6 +1,7 @@
 //! One module per command, with its steps in order.
 
 pub mod audit;
+pub mod contexts;
 pub mod down;
 pub mod history;
 pub mod in_service;

@@ -28,7 +28,7 @@ pub fn name(project: &str, service: &Service, number: u64) -> String {
     service
         .container_name
         .clone()
-        .unwrap_or_else(|| format!("{project}-{}-{number}", service.name))
+        .unwrap_or_else(|| format!("{project}{0}{1}{0}{number}", service.separator, service.name))
 }
 
 /// Returns the container for one replica. A label contains the digest of the definition, which is

@@ -20,6 +20,7 @@ use crate::tree::{Node, Value};
 
 pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings) -> Service {
     let mut service = Service {
+        separator: Default::default(),
         name: name.to_owned(),
         image: text(node, "image"),
         build: node.get("build").filter(|build| build.as_map().is_some()).map(build),

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
+use super::context_store::ContextStore;
 use crate::error::EngineError;
 use crate::transport::endpoint::{ClientIdentity, Endpoint};
 
@@ -83,12 +83,8 @@ impl ContextInputs {
     }
 
     fn stored_endpoint(&self, name: &str) -> Result<Endpoint, String> {
-        let id: String = Sha256::digest(name.as_bytes())
-            .iter()
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
-        let store = self.docker_config.join("contexts");
-        let path = store.join("meta").join(&id).join("meta.json");
+        let store = ContextStore::new(&self.docker_config);
+        let path = store.description(name);
         let text = std::fs::read_to_string(&path).map_err(|error| match error.kind() {
             std::io::ErrorKind::NotFound => "it does not exist".to_owned(),
             _ => format!("{}: {error}", path.display()),
@@ -103,7 +99,7 @@ impl ContextInputs {
                     .into(),
             );
         }
-        let folder = store.join("tls").join(&id).join("docker");
+        let folder = store.certificates(name);
         endpoint(docker.get("Host").and_then(Value::as_str).unwrap_or_default(), || {
             if folder.is_dir() {
                 read_identity(&folder).map(Some)
@@ -202,6 +198,7 @@ fn read_identity(folder: &Path) -> Result<ClientIdentity, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sha2::{Digest, Sha256};
 
     fn inputs(folder: &Path) -> ContextInputs {
         ContextInputs {

@@ -54,6 +54,12 @@ pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<
         }
     }
     for service in former.services.values_mut() {
+        service.separator = project
+            .services
+            .values()
+            .next()
+            .map(|now| now.separator)
+            .unwrap_or_default();
         // The images were built already, and the revision names them.
         service.image = Some(service.image_name(&former.name));
         service.build = None;
