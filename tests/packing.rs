@@ -55,6 +55,10 @@ fn packages_are_complete_and_reproducible() {
     let package = listed(&["dpkg-deb", "--contents"], find(".deb"));
     for (in_archive, in_package) in [
         ("bin/hoist", "./usr/bin/hoist"),
+        (
+            "lib/docker/cli-plugins/docker-hoist",
+            "./usr/lib/docker/cli-plugins/docker-hoist -> ../../../bin/hoist",
+        ),
         ("share/man/man1/hoist-up.1", "./usr/share/man/man1/hoist-up.1.gz"),
         (
             "/share/bash-completion/completions/hoist",

@@ -45,7 +45,7 @@ pub fn restore_package_mirror(container: &str) {
 
 impl LocalHost {
     /// Lists the existing local hosts of a pool by name, found by their labels.
-    pub(crate) fn of_pool(pool: &str, keys: &Path) -> Vec<LocalHost> {
+    pub(crate) fn of_pool(pool: &str, project: &str, keys: &Path) -> Vec<LocalHost> {
         let label = format!("label=dev.hoist.pool={pool}");
         let format = "{{.ID}} {{.Label \"dev.hoist.host\"}} {{.Label \"dev.hoist.address\"}}";
         let filters = ["--filter", &label, "--filter", "label=dev.hoist.host"];
@@ -61,7 +61,7 @@ impl LocalHost {
                     name: name.to_owned(),
                     address: address.to_owned(),
                     keys: keys.to_owned(),
-                    project: pool.to_owned(),
+                    project: project.to_owned(),
                 }
             })
             .collect();

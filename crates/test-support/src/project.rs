@@ -232,8 +232,8 @@ impl Project {
     /// Returns a function that lists the hosts that exist when it is called, also in another
     /// thread.
     pub fn hosts_later(&self) -> impl Fn() -> Vec<LocalHost> + Send + use<> {
-        let (name, keys) = (self.pool().to_owned(), self.keys());
-        move || LocalHost::of_pool(&name, &keys)
+        let (pool, name, keys) = (self.pool().to_owned(), self.name.clone(), self.keys());
+        move || LocalHost::of_pool(&pool, &name, &keys)
     }
 
     /// Lists the containers of a service on the engine of this machine. They are sorted by their
