@@ -69,6 +69,7 @@ fuzz_target!(|text: &str| {
         container_names: false,
         unused_left_out: false,
         unnamed_left_out: true,
+        env_files_required: true,
     };
     match hoist_compose::load_model(&request) {
         Ok(model) => {

@@ -264,7 +264,7 @@ impl Command<'_> {
             consistency: !asked.no_consistency,
             container_names: !asked.no_consistency,
             unused_left_out: !self.all_resources,
-            unnamed_left_out: true,
+            ..Stages::default()
         }
     }
 

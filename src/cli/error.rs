@@ -133,6 +133,12 @@ impl CliError {
         }
     }
 
+    /// Shows the failure, and returns one that only ends the command as Docker Compose would.
+    pub(super) fn shown_as_compose(self, output: &Output) -> CliError {
+        self.show(output);
+        CliError::Exit(self.compose_exit_code())
+    }
+
     /// Shows the failure: what happened, where, and what to do.
     pub fn show(&self, output: &Output) {
         match self {
@@ -354,7 +360,7 @@ fn of_step(error: &StepError) -> u8 {
     match error {
         StepError::Engine(error) => of_engine(error),
         StepError::ImageMissing { .. } => 30,
-        StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } => 32,
+        StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } | StepError::DependencyFailed { .. } => 32,
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } => 34,
         StepError::NetworkKept { .. } | StepError::NetworkNotAllocated { .. } => 36,

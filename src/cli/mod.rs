@@ -5,6 +5,7 @@
 
 mod audit;
 mod cancel;
+mod change_options;
 mod command_line;
 #[cfg(test)]
 mod commands_page;
@@ -12,6 +13,7 @@ pub mod completion;
 mod config;
 mod confirm;
 mod context;
+mod create;
 mod diff;
 mod discovery;
 mod down;
@@ -104,6 +106,7 @@ enum Command {
     Down(down::DownArguments),
     Ps(ps::PsArguments),
     Logs(logs::LogsArguments),
+    Create(create::CreateArguments),
     Scale(scale::ScaleArguments),
     Upgrade(upgrade::UpgradeArguments),
     Rebalance(rebalance::RebalanceArguments),
@@ -178,6 +181,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Down(arguments) => down::down(arguments, settings, output).await,
         Command::Ps(arguments) => ps::ps(arguments, settings, output).await,
         Command::Logs(arguments) => logs::logs(arguments, settings, output).await,
+        Command::Create(arguments) => create::create(arguments, settings, output).await,
         Command::Scale(arguments) => scale::scale(arguments, settings, output).await,
         Command::Upgrade(arguments) => upgrade::upgrade(arguments, settings, output).await,
         Command::Rebalance(arguments) => rebalance::rebalance(arguments, settings, output).await,

@@ -35,7 +35,7 @@ pub struct PlanArguments {
 
 /// Loads the project and prints the plan.
 pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_deploy(settings, output)?;
+    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
     let images = ImageOptions {
         build: arguments.build,
         pull: false,
@@ -45,6 +45,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
         images,
         replace_hosts: arguments.replace_hosts,
         strict: settings.strict,
+        all_resources: settings.all_resources,
         ..UpOptions::default()
     };
     let operator = settings.read_only_operator(output);
@@ -58,15 +59,15 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
     Ok(())
 }
 
-/// Prints the plan for `up` with these options.
+/// Prints the plan of a command.
 pub(super) async fn show(
     project: &Project,
-    options: UpOptions,
+    intent: &Intent,
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
     let operator = settings.read_only_operator(output);
     let print = |plan: &Plan| output.data(&shown::render(plan));
-    print(&deploy::commands::up::plan(project, &operator, &Intent::Apply(options), print).await?);
+    print(&deploy::commands::up::plan(project, &operator, intent, print).await?);
     Ok(())
 }

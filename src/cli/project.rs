@@ -22,12 +22,20 @@ use hoist_compose::{Diagnostic, Loaded, Project, Request, Stages};
 ///
 /// There is no Compose file, a file is unreadable, or the loader finds errors.
 pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    load_with(&[], settings, output)
+    let loaded = load_all(&[], Stages::default(), settings, output)?;
+    diagnostics::report(output, &loaded.warnings);
+    Ok(Arc::new(loaded.project))
 }
 
-/// Loads the whole project, with the profiles of these services.
+/// Loads the whole project, with the profiles of these services, for a command that creates no
+/// replicas.
 fn load_with(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(services, settings, output)?;
+    let stages = Stages {
+        env_files_required: false,
+        container_names: false,
+        ..Stages::default()
+    };
+    let loaded = load_all(services, stages, settings, output)?;
     diagnostics::report(output, &loaded.warnings);
     Ok(Arc::new(loaded.project))
 }
@@ -51,7 +59,7 @@ pub fn load_to_deploy_with(
     settings: &Settings,
     output: &Output,
 ) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(services, settings, output)?;
+    let loaded = load_all(services, Stages::default(), settings, output)?;
     diagnostics::report(output, &loaded.warnings);
     if !loaded.refused.is_empty() {
         return Err(CliError::Compose(loaded.refused));
@@ -73,7 +81,7 @@ pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Projec
     let known = said.and_then(|name| Some((name, known_projects::recall(&settings.state, name)?)));
     match known {
         Some((name, known)) => recalled(name, known, settings, output),
-        None => match (load(settings, output), said) {
+        None => match (load_with(&[], settings, output), said) {
             (Err(CliError::NoFile { .. }), Some(name)) => at_hand(name, settings, output),
             (outcome, _) => outcome,
         },
@@ -155,13 +163,19 @@ fn recalled(name: &str, known: KnownProject, settings: &Settings, output: &Outpu
     Ok(Arc::new(loaded.project))
 }
 
-fn load_all(services: &[String], settings: &Settings, output: &Output) -> Result<Loaded, CliError> {
+fn load_all(services: &[String], stages: Stages, settings: &Settings, output: &Output) -> Result<Loaded, CliError> {
     let stages = Stages {
         unused_left_out: !settings.all_resources,
         unnamed_left_out: false,
-        ..Stages::default()
+        ..stages
     };
-    Files::read(settings, output)?.load(services, stages)
+    let mut loaded = Files::read(settings, output)?.load(services, stages)?;
+    // Labels name the files for commands that run in other folders.
+    for file in loaded.project.files.iter_mut().filter(|file| !is_stdin(file)) {
+        let absolute = settings.environment.directory.join(&*file);
+        *file = hoist_compose::normal_path(&absolute.display().to_string()).into();
+    }
+    Ok(loaded)
 }
 
 /// The texts of a project's files, with the settings that belong to them.

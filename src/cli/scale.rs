@@ -1,18 +1,22 @@
 //! Implements `hoist scale`.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 
 use super::error::CliError;
-use super::project;
 use super::settings::Settings;
 use super::wait_options::WaitOptions;
+use super::{plan, project};
 use crate::deploy;
+use crate::plan::{Intent, UpOptions};
 use crate::ui::output::Output;
 
-/// Set the number of replicas of services and wait until they run.
+/// Set the number of replicas of services.
 ///
-/// Changes nothing else, even if the Compose files changed. If a file sets `deploy.replicas`, the next
-/// `up` restores that number.
+/// On a pool or with `--wait`, waits until they run and changes nothing else, even if the Compose files
+/// changed. Otherwise works like `up -d --scale` for these services. If a file sets `deploy.replicas`,
+/// the next `up` restores that number.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist scale web=3 worker=5")]
 pub struct ScaleArguments {
@@ -22,7 +26,7 @@ pub struct ScaleArguments {
     /// Do not start or change dependencies
     #[arg(long)]
     no_deps: bool,
-    /// Accepted for compatibility; `scale` always waits
+    /// Wait until the replicas are healthy, as on a pool [env: HOIST_WAIT]
     #[arg(long)]
     wait: bool,
     #[command(flatten)]
@@ -31,13 +35,35 @@ pub struct ScaleArguments {
 
 /// Loads the project and scales the named services.
 pub async fn scale(arguments: ScaleArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_deploy(settings, output)?;
-    let replicas = arguments.services.into_iter().collect();
+    let replicas: BTreeMap<String, u64> = arguments.services.into_iter().collect();
+    let services: Vec<String> = replicas.keys().cloned().collect();
+    let project = project::load_to_deploy_with(&services, settings, output)?;
+    let detach = project.hosts.is_empty() && !arguments.wait && !settings.wait;
+    let no_deps = arguments.no_deps;
+    let intent = match detach {
+        true => Intent::Apply(UpOptions {
+            services,
+            scale: replicas.clone(),
+            no_deps,
+            detach,
+            ..UpOptions::default()
+        }),
+        false => Intent::Scale {
+            replicas: replicas.clone(),
+            no_deps,
+        },
+    };
+    if settings.dry_run {
+        return plan::show(&project, &intent, settings, output).await;
+    }
     let progress = settings.progress(output);
     let operator = arguments.waiting.operator(settings, progress.events());
-    let outcome = deploy::commands::up::scale(project, &operator, replicas, arguments.no_deps).await;
+    let outcome = deploy::commands::up::scale(project, &operator, &replicas, &intent).await;
     progress.finish();
-    Ok(outcome?)
+    match outcome.map_err(CliError::from) {
+        Err(error) if detach => Err(error.shown_as_compose(output)),
+        other => other,
+    }
 }
 
 /// Parses `SERVICE=N`.

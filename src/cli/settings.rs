@@ -81,6 +81,8 @@ pub struct Settings {
     pub all_resources: bool,
     /// The command must change nothing.
     pub dry_run: bool,
+    /// The value of `HOIST_WAIT`: the default of `--wait`.
+    pub wait: bool,
     parallel: usize,
     progress_stream: Stream,
     pub progress: ProgressMode,
@@ -139,6 +141,7 @@ impl Settings {
             strict: arguments.strict,
             all_resources: arguments.all_resources,
             dry_run: arguments.dry_run,
+            wait: environment.get("HOIST_WAIT").is_some_and(is_true),
             parallel: parallel(arguments.parallel),
             progress_stream: if arguments.progress_on_stdout {
                 Stream::Stdout
@@ -249,6 +252,11 @@ impl Settings {
         };
         Logins::new(self.context.docker_config.join("config.json"), search_path, warn)
     }
+}
+
+/// Returns whether the value of a variable turns a setting on.
+pub(super) fn is_true(value: &str) -> bool {
+    ["1", "t", "true", "y", "yes"].contains(&value.trim().to_ascii_lowercase().as_str())
 }
 
 /// Returns how many steps may run at the same time.

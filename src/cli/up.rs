@@ -1,10 +1,12 @@
 //! Implements `hoist up`.
 
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
 
+use super::change_options::{self, ChangeOptions};
 use super::error::CliError;
 use super::settings::Settings;
 use super::wait_options::WaitOptions;
@@ -15,46 +17,47 @@ use crate::plan::operations::in_service::Decision;
 use crate::plan::operations::in_service::InService;
 use crate::plan::resources::images::ImageOptions;
 use crate::ui::output::Output;
+use hoist_compose::Project;
 
 /// Create missing hosts and apply the Compose files.
 ///
 /// Installs Docker on the hosts over SSH, builds and copies images, and changes only what differs.
-/// Returns when all services run and are healthy, and prints their addresses. After an interruption,
+/// On a pool or with `--wait`, returns when all services are healthy, and prints their addresses. On one
+/// engine, shows the output of the containers unless `-d` is given. After an interruption,
 /// run the same command again to complete it.
 #[derive(Debug, Args)]
 pub struct UpArguments {
     /// Limit to these services and their dependencies
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Show the changes without making them
-    #[arg(long)]
-    dry_run: bool,
     /// Build images even if they exist
     #[arg(long)]
     build: bool,
     /// Pull images even if the hosts have them
     #[arg(long)]
     pull: bool,
-    /// Override the number of replicas of a service
-    #[arg(long, value_name = "SERVICE=N", value_parser = super::scale::parse_scale)]
-    scale: Vec<(String, u64)>,
+    #[command(flatten)]
+    changes: ChangeOptions,
     /// Do not start or change dependencies of the named services
     #[arg(long)]
     no_deps: bool,
-    /// Replace all replicas of the named services, even without changes
-    #[arg(long)]
-    force_recreate: bool,
+    /// Replace the replicas of the dependencies of the named services, even without changes
+    #[arg(long, conflicts_with = "no_recreate")]
+    always_recreate_deps: bool,
+    /// Create containers and services without starting them, like `hoist create`
+    #[arg(long, conflicts_with_all = ["upgrade", "force_upgrade"])]
+    no_start: bool,
+    /// Seconds until a stopping container is killed [default: `stop_grace_period`]
+    #[arg(short, long, value_name = "SECONDS")]
+    timeout: Option<u64>,
     /// Replace anonymous volumes with empty ones; their data is lost
-    #[arg(short = 'V', long)]
+    #[arg(short = 'V', long, conflicts_with = "no_recreate")]
     renew_anon_volumes: bool,
-    /// Delete volumes whose definition in the file changed, with their data, and create them again
-    #[arg(long)]
-    recreate_volumes: bool,
     /// Update services in place and keep the former version until `hoist confirm` or `hoist rollback`
-    #[arg(long)]
+    #[arg(long, conflicts_with = "no_recreate")]
     upgrade: bool,
     /// Like `--upgrade`, and replace replicas even without changes
-    #[arg(long)]
+    #[arg(long, conflicts_with = "no_recreate")]
     force_upgrade: bool,
     /// With `--upgrade`: replicas to replace at the same time [default: `deploy.update_config.parallelism`]
     #[arg(long, value_name = "N")]
@@ -68,9 +71,6 @@ pub struct UpArguments {
     /// Roll back in-service upgrades, like `hoist rollback`; changes nothing else
     #[arg(long, conflicts_with_all = ["upgrade", "force_upgrade"])]
     rollback: bool,
-    /// Remove services of this project that are not in the Compose files
-    #[arg(long)]
-    remove_orphans: bool,
     /// Replace hosts whose image or other creation settings changed, one at a time, drained first
     #[arg(long)]
     replace_hosts: bool,
@@ -79,7 +79,10 @@ pub struct UpArguments {
     all_at_once: bool,
     #[command(flatten)]
     waiting: WaitOptions,
-    /// Accepted for compatibility with `docker compose up -d`; `up` always returns when services are healthy
+    /// Return when all services are healthy, as on a pool [env: HOIST_WAIT]
+    #[arg(long)]
+    wait: bool,
+    /// On one engine, return when the containers are started
     #[arg(short, long)]
     detach: bool,
     /// Follow the logs after all services have started
@@ -94,11 +97,28 @@ pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) ->
         let waiting = &arguments.waiting;
         return in_service::decide(project, decision, &arguments.services, waiting, settings, output).await;
     }
-    let project = project::load_to_deploy(settings, output)?;
-    let options = arguments.options(settings);
-    if arguments.dry_run {
-        return plan::show(&project, options, settings, output).await;
+    let loaded = project::load_to_deploy_with(&arguments.services, settings, output);
+    let has_pool = loaded.as_ref().is_ok_and(|project| !project.hosts.is_empty());
+    let waits = has_pool || arguments.wait || settings.wait || arguments.in_service().is_some();
+    let outcome = async { apply(loaded?, &arguments, waits, settings, output).await };
+    match outcome.await {
+        Err(error) if !waits => Err(error.shown_as_compose(output)),
+        other => other,
     }
+}
+
+async fn apply(
+    project: Arc<Project>,
+    arguments: &UpArguments,
+    waits: bool,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let mut options = arguments.options(arguments.changes.resolve(settings)?, !waits);
+    if settings.dry_run {
+        return plan::show(&project, &(&options).into(), settings, output).await;
+    }
+    change_options::ask_about_volumes(&project, &mut options, settings, output).await;
     let progress = settings.progress(output);
     let operator = arguments.waiting.operator(settings, progress.events());
     let outcome = deploy::commands::up::up(project.clone(), &operator, &options).await;
@@ -128,7 +148,7 @@ impl UpArguments {
         })
     }
 
-    fn options(&self, settings: &Settings) -> UpOptions {
+    fn options(&self, changes: UpOptions, detach: bool) -> UpOptions {
         UpOptions {
             images: ImageOptions {
                 build: self.build,
@@ -136,16 +156,17 @@ impl UpArguments {
             },
             services: self.services.clone(),
             no_deps: self.no_deps,
-            scale: self.scale.iter().cloned().collect(),
-            force_recreate: self.force_recreate,
+            detach,
+            no_start: self.no_start,
+            // With `-V`, Compose also replaces unchanged containers.
+            force_recreate: changes.force_recreate || detach && self.renew_anon_volumes,
+            recreate_dependencies: self.always_recreate_deps,
+            stop_timeout: self.timeout.map(Duration::from_secs),
             renew_volumes: self.renew_anon_volumes,
-            recreate_volumes: self.recreate_volumes,
-            remove_orphans: self.remove_orphans,
             replace_hosts: self.replace_hosts,
             all_at_once: self.all_at_once,
             in_service: self.in_service(),
-            strict: settings.strict,
-            ..UpOptions::default()
+            ..changes
         }
     }
 }

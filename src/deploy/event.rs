@@ -143,6 +143,10 @@ pub enum ServiceProgress {
     },
     Creating,
     Updating,
+    /// The service exists, and was not started.
+    Created,
+    /// The service was started, and the command does not wait for it.
+    Started,
     /// Number of running and requested replicas. Replicas with a healthcheck count once they are
     /// healthy. `message` is the reason why the others are not up yet.
     Converging {

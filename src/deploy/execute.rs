@@ -11,9 +11,9 @@ use tracing::Instrument;
 
 use super::deployment::Deployment;
 use super::error::{DeployError, StepError, StepFailure};
-use super::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
+use super::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
 use super::steps::remove_resource::{self, remove_when_unused};
-use super::steps::{containers, host_paths, images, ingress, networks, replace_containers, services};
+use super::steps::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services};
 use crate::plan::{Action, ObjectKind, Plan};
 
 /// Reports the notes of the plan and executes its steps. Returns the number of changes.
@@ -40,6 +40,12 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
     for service in &plan.unchanged {
         deployment.tell(service, ServiceProgress::UpToDate);
     }
+    for (name, host) in &plan.running {
+        deployment.events.container(name, host, ContainerProgress::Running);
+    }
+    let is_optional = |index: usize, before: usize| {
+        optional_dependency(deployment, &plan.steps[index].action, &plan.steps[before].action).is_some()
+    };
     let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
     let mut done: BTreeSet<usize> = BTreeSet::new();
     let mut failed: Vec<StepFailure> = Vec::new();
@@ -54,7 +60,12 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
         let unreachable: Vec<usize> = waiting
             .iter()
             .copied()
-            .filter(|index| plan.steps[*index].after.iter().any(|before| lost.contains(before)))
+            .filter(|index| {
+                plan.steps[*index]
+                    .after
+                    .iter()
+                    .any(|before| lost.contains(before) && !is_optional(*index, *before))
+            })
             .collect();
         for index in &unreachable {
             waiting.remove(index);
@@ -73,7 +84,12 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
         let ready: Vec<usize> = waiting
             .iter()
             .copied()
-            .filter(|index| plan.steps[*index].after.iter().all(|before| done.contains(before)))
+            .filter(|index| {
+                plan.steps[*index]
+                    .after
+                    .iter()
+                    .all(|before| done.contains(before) || lost.contains(before))
+            })
             .take(deployment.parallel.saturating_sub(running.len()))
             .collect();
         if !deployment.interrupt.is_cancelled() {
@@ -100,6 +116,10 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
             Ok(Err(error)) => {
                 lost.insert(index);
                 tell_failure(action, &error, deployment);
+                let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
+                if let Some(service) = later.find_map(|step| optional_dependency(deployment, &step.action, action)) {
+                    dependencies::warn_of_optional(deployment, service, &error.reason());
+                }
                 failed.push(StepFailure {
                     subject: subject(action),
                     error,
@@ -120,6 +140,25 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
         return Err(DeployError::Interrupted { unfinished });
     }
     Ok(plan.changes())
+}
+
+/// Returns the service of the step `before` if that of `action` depends on it with `required: false`.
+fn optional_dependency<'a>(deployment: &Deployment, action: &Action, before: &'a Action) -> Option<&'a str> {
+    if is_removal(action) || is_removal(before) {
+        return None;
+    }
+    let (service, other) = (
+        deployment.project.services.get(service_of(action)?)?,
+        service_of(before)?,
+    );
+    (!service.depends_on.get(other)?.required).then_some(other)
+}
+
+fn is_removal(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::RemoveService { .. } | Action::RemoveContainer { .. } | Action::SetAsideContainer { .. }
+    )
 }
 
 /// Executes one step.
@@ -191,6 +230,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
         Action::CreateService { service } => services::create(deployment, &service).await,
         Action::UpdateService { service, id, .. } => services::update(deployment, &service, &id).await,
         Action::AwaitService { service, id } => services::wait_for(deployment, &service, &id).await,
+        Action::AwaitDependency { name, dependency, .. } => dependencies::wait(deployment, &name, dependency).await,
         Action::CreateContainer { container } => containers::create(deployment, &container).await,
         Action::ReplaceContainers {
             service,
@@ -294,12 +334,7 @@ fn tell_waiting_services(plan: &Plan, deployment: &Deployment) {
             .collect();
         services.sort();
         services.dedup();
-        if !services.is_empty()
-            && !matches!(
-                step.action,
-                Action::RemoveService { .. } | Action::RemoveContainer { .. } | Action::SetAsideContainer { .. }
-            )
-        {
+        if !services.is_empty() && !is_removal(&step.action) && !plan.unchanged.iter().any(|name| name == service) {
             deployment.tell(service, ServiceProgress::Waiting { services });
         }
     }
@@ -313,6 +348,7 @@ fn service_of(action: &Action) -> Option<&str> {
         Action::CreateContainer { container } => Some(&container.service),
         Action::ReplaceContainers { service, .. }
         | Action::StartContainer { service, .. }
+        | Action::AwaitDependency { service, .. }
         | Action::RemoveContainer { service, .. }
         | Action::SetAsideContainer { service, .. }
         | Action::RemoveService { service, .. } => Some(service),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use indexmap::IndexMap;
 
 use hoist_compose::model::{Healthcheck, Mount, MountKind, Project, Recursive, Service, ServiceNetwork, Volume};
+use hoist_compose::service_hash;
 use hoist_engine::{labels, models};
 
 /// Returns a duration in nanoseconds, the unit of the Engine API.
@@ -54,6 +55,16 @@ pub(super) fn project_labels(project: &Project) -> HashMap<String, String> {
     HashMap::from([(labels::PROJECT.to_owned(), project.name.clone())])
 }
 
+/// Returns the labels by which Compose recognises that an object with this hash is up to date.
+pub fn compose_labels(hash: Option<String>) -> impl Iterator<Item = (String, String)> {
+    let version = (
+        labels::COMPOSE_VERSION.to_owned(),
+        labels::COMPATIBLE_VERSION.to_owned(),
+    );
+    let hash = hash.map(|hash| (labels::CONFIG_HASH.to_owned(), hash));
+    hash.into_iter().chain([version])
+}
+
 /// Returns the labels of a named volume.
 pub(super) fn volume_labels(project: &Project, key: &str, volume: &Volume) -> HashMap<String, String> {
     let mut all = project_labels(project);
@@ -64,11 +75,13 @@ pub(super) fn volume_labels(project: &Project, key: &str, volume: &Volume) -> Ha
 
 /// Returns the request that creates a named volume.
 pub(super) fn volume_request(project: &Project, key: &str, volume: &Volume) -> models::VolumeCreateRequest {
+    let mut all = volume_labels(project, key, volume);
+    all.extend(compose_labels(service_hash::of_volume(project, key)));
     models::VolumeCreateRequest {
         name: Some(volume.name.clone()),
         driver: volume.driver.clone(),
         driver_opts: some_if_any_map(&volume.driver_opts),
-        labels: Some(volume_labels(project, key, volume)),
+        labels: Some(all),
         cluster_volume_spec: None,
     }
 }

@@ -81,12 +81,23 @@ pub enum PlanError {
     #[error("service `{service}`: `x-runtime: service` is not possible: {reason}")]
     RuntimeImpossible { service: String, reason: String },
     /// An external network or volume does not exist.
-    #[error("external {kind} `{name}` does not exist")]
+    #[error("{}", match *kind { "network" => format!("network {name} declared as external, but could not be found"), _ => format!("external {kind} `{name}` does not exist") })]
     ExternalMissing {
         kind: &'static str,
         /// Key in the Compose file.
         key: String,
         name: String,
+    },
+    /// A network has the name of one in the file, but neither Hoist nor Compose created it for that.
+    #[error("network `{name}` exists, but does not belong to this project")]
+    ForeignNetwork { key: String, name: String },
+    /// The service shares something with one that has no container, and that the command leaves out.
+    #[error("cannot share {shared} with service {partner}: container missing")]
+    PartnerMissing {
+        service: String,
+        partner: String,
+        attribute: &'static str,
+        shared: &'static str,
     },
     /// The source of a bind mount does not exist, and `create_host_path` is false.
     #[error("service `{service}`: the bind mount source `{path}` does not exist on {}", hosts.join(", "))]
@@ -132,6 +143,8 @@ impl PlanError {
             PlanError::NobodyNear { service, .. } => (service, "labels"),
             PlanError::RuntimeImpossible { service, .. } => (service, "x-runtime"),
             PlanError::DependencyCycle { path } => (path.first()?, "depends_on"),
+            PlanError::PartnerMissing { service, attribute, .. } => (service, *attribute),
+            PlanError::ForeignNetwork { key, .. } => return Some(format!("networks.{key}")),
             PlanError::NoEsp { path, .. } => return Some(path.clone()),
             PlanError::ExternalMissing { kind, key, .. } => return Some(format!("{kind}s.{key}")),
             PlanError::Ingress(error) => (error.service()?, "x-ingress"),
@@ -171,6 +184,8 @@ impl PlanError {
             PlanError::PathMissing { .. } => {
                 "create it there, or set `bind.create_host_path: true` to create an empty folder".into()
             }
+            PlanError::PartnerMissing { partner, .. } => format!("remove `--no-deps`, or name `{partner}` too"),
+            PlanError::ForeignNetwork { .. } => "set `external: true` to use it, or choose another `name`".into(),
             PlanError::ExternalMissing { .. } => "create it first, or remove `external: true`".into(),
         }
     }

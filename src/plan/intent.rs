@@ -65,6 +65,14 @@ pub struct UpOptions {
     pub scale: BTreeMap<String, u64>,
     /// Replace the replicas of `services` (if empty: of all services) even if nothing differs.
     pub force_recreate: bool,
+    /// Replace the replicas of the dependencies of `services` even if nothing differs.
+    pub recreate_dependencies: bool,
+    /// `-t`: how long containers may take to stop. Overrides `stop_grace_period`.
+    pub stop_timeout: Option<std::time::Duration>,
+    /// Also create the networks and volumes that no selected service uses.
+    pub all_resources: bool,
+    /// Do not mention services that are no longer in the Compose file.
+    pub ignore_orphans: bool,
     /// `-V`: give replaced containers new anonymous volumes and remove the old ones.
     pub renew_volumes: bool,
     /// Delete volumes that differ from the Compose file, with their data, and create them again.
@@ -156,7 +164,7 @@ impl Intent {
 
     /// Returns whether running services keep their definition, even if the Compose file has changed.
     pub fn keeps_definitions(&self) -> bool {
-        matches!(self, Intent::Scale { .. } | Intent::Move { .. })
+        matches!(self, Intent::Scale { .. } | Intent::Move { .. }) || self.has(|options| options.no_recreate)
     }
 
     /// Returns which images are built or pulled again.
@@ -210,6 +218,11 @@ impl Intent {
         }
     }
 
+    /// Returns whether this is an `up` with an option.
+    pub fn has(&self, option: fn(&UpOptions) -> bool) -> bool {
+        self.up().is_some_and(option)
+    }
+
     /// Returns the options of an upgrade in place.
     pub fn in_service(&self) -> Option<&InService> {
         self.up()?.in_service.as_ref()
@@ -219,7 +232,10 @@ impl Intent {
     pub(super) fn replaces_all(&self, service: &str) -> bool {
         self.up().is_some_and(|options| {
             let named = options.services.is_empty() || options.services.iter().any(|named| named == service);
-            named && (options.force_recreate || options.in_service.as_ref().is_some_and(|upgrade| upgrade.force))
+            match named {
+                true => options.force_recreate || options.in_service.as_ref().is_some_and(|upgrade| upgrade.force),
+                false => options.recreate_dependencies,
+            }
         })
     }
 

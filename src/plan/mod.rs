@@ -32,6 +32,7 @@ use swarm::replicas;
 pub use comparison::{Consequence, Difference, Reason};
 pub use containers::container_spec::{INTERFACE_NAME, hook_command};
 pub use containers::secret_folder;
+pub use engine_types::compose_labels;
 pub use error::PlanError;
 pub use intent::{Intent, UpOptions};
 pub use operations::down::{DownOptions, down, left_running};
@@ -45,6 +46,8 @@ pub struct Plan {
     pub steps: Vec<Step>,
     /// Services that need no change.
     pub unchanged: Vec<String>,
+    /// Running containers that need no change, with their hosts.
+    pub running: Vec<(String, String)>,
     /// Host paths that must exist before the first step runs.
     pub host_paths: Vec<host_paths::HostPath>,
     /// What the plan newly needs from the hosts, and only they can confirm.
@@ -68,6 +71,7 @@ impl Plan {
     /// number of steps is.
     pub fn changes(&self) -> usize {
         let others = self.steps.iter().filter(|step| step.action.image().is_none());
+        let others = others.filter(|step| !matches!(step.action, Action::AwaitDependency { .. }));
         self.images().len() + others.map(|step| step.action.containers().len().max(1)).sum::<usize>()
     }
 }
@@ -170,6 +174,12 @@ pub enum Action {
         service: Box<ServicePlan>,
         id: String,
     },
+    /// Waits until the containers of the service `name` meet a condition in `depends_on` of `service`.
+    AwaitDependency {
+        service: String,
+        name: String,
+        dependency: hoist_compose::model::Dependency,
+    },
     CreateContainer {
         container: Box<ContainerPlan>,
     },
@@ -268,6 +278,8 @@ pub struct ContainerReplacement {
     pub reason: Reason,
     /// Give the new container new anonymous volumes instead of those of the old one.
     pub renew_volumes: bool,
+    /// How long the old container may take to stop. `None`: its own grace period.
+    pub grace: Option<std::time::Duration>,
 }
 
 /// A network to create.
@@ -377,6 +389,10 @@ pub struct ContainerPlan {
 /// The state that a service must reach before its dependents start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Readiness {
+    /// Created, and not started.
+    Created,
+    /// Started, whatever happens then.
+    Started,
     /// Running and, if it has a healthcheck, healthy.
     Running,
     /// Exited with code 0.

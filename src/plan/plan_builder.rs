@@ -71,8 +71,26 @@ pub(super) struct StoppedService {
 }
 
 impl PlanBuilder<'_> {
+    /// Returns whether the plan is for one engine and does not wait until services are up.
+    pub(super) fn detaches(&self) -> bool {
+        self.situation.observed.cluster.is_none() && self.intent.has(|options| options.detach || options.no_start)
+    }
+
     /// Adds a step and returns its index.
-    pub(super) fn push(&mut self, action: Action, after: Vec<usize>, reason: impl Into<Reason>) -> usize {
+    pub(super) fn push(&mut self, mut action: Action, after: Vec<usize>, reason: impl Into<Reason>) -> usize {
+        if let Some(timeout) = self.intent.up().and_then(|options| options.stop_timeout) {
+            match &mut action {
+                Action::RemoveContainer { grace, .. } | Action::SetAsideContainer { grace, .. } => {
+                    *grace = Some(timeout)
+                }
+                Action::ReplaceContainers { replacements, .. } => {
+                    replacements
+                        .iter_mut()
+                        .for_each(|replacement| replacement.grace = Some(timeout));
+                }
+                _ => {}
+            }
+        }
         self.plan.steps.push(Step {
             action,
             after,
@@ -156,7 +174,7 @@ impl PlanBuilder<'_> {
 
     /// Records the digest of a service's planned definition for dependents that restart with it.
     pub(super) fn define(&mut self, service: &Service, planned: Option<&HashMap<String, String>>) {
-        let digest = planned.and_then(|planned| planned.get(labels::CONFIG_HASH));
+        let digest = planned.and_then(|planned| labels::digest(|label| planned.get(label)));
         if let Some(digest) = digest.filter(|_| !self.intent.keeps_definitions()) {
             self.definitions.insert(service.name.clone(), digest.clone());
         }
@@ -210,7 +228,7 @@ impl PlanBuilder<'_> {
     pub(super) fn say_kept_replicas(&mut self, service: &Service, running: Option<u64>) {
         let says_file = service.deploy.replicas.is_some() || self.intent.replicas(&service.name).is_some();
         let replicated = service.deploy.mode == DeployMode::Replicated;
-        match running {
+        match running.filter(|_| !self.detaches()) {
             Some(kept) if kept > 1 && replicated && !says_file && !self.intent.keeps_definitions() => {
                 let message = format!(
                     "service `{}` keeps the {kept} replicas that it was scaled to: the file does not set a number",
@@ -226,7 +244,10 @@ impl PlanBuilder<'_> {
     /// now.
     pub(super) fn replicas(&self, service: &Service, running: Option<u64>) -> u64 {
         let requested = self.intent.replicas(&service.name);
-        if self.intent.keeps_definitions() {
+        if self.detaches() {
+            return requested.or(service.deploy.replicas).unwrap_or(1);
+        }
+        if self.intent.keeps_definitions() && self.intent.up().is_none() {
             return requested.or(running).or(service.deploy.replicas).unwrap_or(1);
         }
         // A service with 0 replicas was stopped by hand or by an upgrade. `up` starts it again.

@@ -30,6 +30,12 @@ impl<'a> RunningService<'a> {
         }
     }
 
+    /// Returns the container whose namespaces and volumes other services share.
+    pub(super) fn first_container(&self) -> Option<&'a ObservedContainer> {
+        let replicas = self.containers.iter().copied().filter(|found| !found.is_one_off());
+        replicas.min_by_key(|found| &found.name)
+    }
+
     pub(super) fn exists(&self) -> bool {
         self.service.is_some() || !self.containers.is_empty()
     }
@@ -38,7 +44,7 @@ impl<'a> RunningService<'a> {
     pub(super) fn replicas(&self) -> u64 {
         match self.service {
             Some(service) => service.replicas.unwrap_or(0),
-            None => self.containers.len() as u64,
+            None => self.containers.iter().filter(|found| !found.is_one_off()).count() as u64,
         }
     }
 

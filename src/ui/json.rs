@@ -141,6 +141,8 @@ fn service_fields(progress: &ServiceProgress) -> Value {
             json!({"state": "running", "replicas": replicas, "healthy": healthy})
         }
         ServiceProgress::Completed => json!({"state": "completed"}),
+        ServiceProgress::Created => json!({"state": "created"}),
+        ServiceProgress::Started => json!({"state": "started"}),
         ServiceProgress::UpToDate => json!({"state": "up_to_date"}),
         ServiceProgress::RollingBack => json!({"state": "rolling_back"}),
         ServiceProgress::RolledBack => json!({"state": "rolled_back"}),

@@ -65,9 +65,13 @@ impl Plain {
 
     fn written(&mut self, line: &Line, phrase: &str, took: Duration) -> String {
         let prefix = format!("{} {}", line.kind, line.name);
-        // Scripts for Docker Compose search for exactly this line.
+        // Scripts for Docker Compose search for exactly these lines.
         if line.section == Section::Containers {
             return format!(" {prefix}  {}", style::paint(line.tone.style(), phrase));
+        }
+        if line.section == Section::Resources && ["network", "volume"].contains(&line.kind) && line.detail.is_none() {
+            let state = style::paint(line.tone.style(), &capitalised(phrase));
+            return format!(" {}  {state}", capitalised(&prefix));
         }
         let wanted = text::width(&prefix).clamp(NARROWEST_PREFIX, WIDEST_PREFIX);
         self.prefix = self.prefix.max(wanted);
@@ -81,6 +85,12 @@ impl Plain {
         }
         written
     }
+}
+
+fn capitalised(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters.next().map(|first| first.to_ascii_uppercase());
+    first.into_iter().chain(characters).collect()
 }
 
 #[cfg(test)]
@@ -134,12 +144,12 @@ mod tests {
          image shop-web    sending to lab-1
          image shop-web    ready on lab-1
          image shop-web    failed: manifest unknown
-         network shop_default  creating
-         network shop_default  created
-         network shop_default  removing
-         network shop_default  removed
+         Network shop_default  Creating
+         Network shop_default  Created
+         Network shop_default  Removing
+         Network shop_default  Removed
          network shop_default  failed: it is in use
-         volume shop_data      created
+         Volume shop_data  Created
          config shop_data      created
          secret shop_data      created
          service web           waiting for db, cache

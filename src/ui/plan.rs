@@ -305,6 +305,8 @@ fn lines(step: &Step) -> Vec<Line> {
         Action::CreateService { service: plan } => service(Effect::Create, "create_service", plan),
         Action::UpdateService { service: plan, .. } => service(Effect::Change, "update_service", plan),
         Action::AwaitService { service: plan, .. } => service(Effect::Change, "await_service", plan),
+        // Waiting changes nothing.
+        Action::AwaitDependency { .. } => return Vec::new(),
         Action::CreateContainer { container: plan } => {
             let effect = Effect::Create;
             container(effect, "create_container", &plan.name, &plan.service, &plan.host)

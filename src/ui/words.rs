@@ -366,6 +366,8 @@ fn service_line(service: &str, progress: &ServiceProgress) -> Line {
             }
         }
         ServiceProgress::Completed => line("completed", Tone::Good),
+        ServiceProgress::Created => line("created", Tone::Good),
+        ServiceProgress::Started => line("started", Tone::Good),
         ServiceProgress::UpToDate => line("up to date", Tone::Good),
         ServiceProgress::RollingBack => line("rolling back", Tone::Active),
         ServiceProgress::RolledBack => line("rolled back", Tone::Good),

@@ -198,7 +198,7 @@ fn missing_external_network_fails_before_changes() {
     result.fails(
         12,
         &[
-            &format!("external network `{network}` does not exist"),
+            &format!("network {network} declared as external"),
             "compose.yaml:3:12",
             "hint: create it first",
         ],

@@ -186,10 +186,7 @@ fn service_faults_are_reported_and_fixed_by_next_up() {
             format!(
                 "  web: {{{RUNS}, networks: [front]}}\nnetworks: {{front: {{external: true, name: {pool}-front}}}}\n"
             ),
-            &[
-                "external network `{pool}-front` does not exist",
-                "hint: create it first",
-            ],
+            &["network {pool}-front declared as external", "hint: create it first"],
         ),
         (subnet("10.64.0.0/20"), &["overlaps network `ingress` (10.64.0.0/24)"]),
     ] {

@@ -138,6 +138,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                         .collect();
                     format!("replace container {}", names.join(", "))
                 }
+                Action::AwaitDependency { service, name, .. } => format!("{service} awaits {name}"),
                 Action::StartContainer { name, .. } => format!("start container {name}"),
                 Action::RemoveContainer { name, .. } => format!("remove container {name}"),
                 Action::SetAsideContainer { name, .. } => format!("set container {name} aside"),
@@ -252,7 +253,7 @@ fn set_service(observed: &mut Observation, service: &str, spec: models::ServiceS
 }
 
 fn running_container(container: &plan::ContainerPlan) -> ObservedContainer {
-    let number = container.body.labels.as_ref().unwrap()[labels::CONFIG_HASH].clone();
+    let number = container.body.labels.as_ref().unwrap()[labels::DIGEST].clone();
     ObservedContainer {
         id: format!("id-{}-{number}", container.name),
         name: container.name.clone(),

@@ -109,18 +109,18 @@ fn secrets(whole: &Whole<'_>, findings: &mut Findings) {
 }
 
 /// Reports container names that two services share. Runs after the selection of services.
-pub fn container_names(project: &Node, findings: &mut Findings) {
+pub fn container_names(project: &Node, is_needed: impl Fn(&str) -> bool, findings: &mut Findings) {
     let mut seen: HashMap<&str, &str> = HashMap::new();
     let services = project.get("services").and_then(Node::as_map);
     for (name, entry) in services.into_iter().flatten() {
-        let Some(node) = entry.value.get("container_name") else {
+        let Some(node) = entry.value.get("container_name").filter(|_| is_needed(name)) else {
             continue;
         };
         let Some(container) = node.as_text().filter(|container| !container.is_empty()) else {
             continue;
         };
         if let Some(other) = seen.insert(container, name) {
-            let message = format!("the service `{other}` already has the container name `{container}`");
+            let message = format!("container name \"{container}\" is already in use by the service `{other}`");
             findings.error(message, &node.place);
         }
     }

@@ -18,16 +18,22 @@ struct Surroundings<'a> {
     read: &'a FileReader<'a>,
 }
 
-/// Resolves `env_file` and `environment` of every service.
+/// Resolves `env_file` and `environment` of every service. Reports errors only for required services.
 pub fn resolve(
     project: &mut Node,
     variables: &BTreeMap<String, String>,
     read: &FileReader<'_>,
+    is_required: impl Fn(&str) -> bool,
     findings: &mut Findings,
 ) {
     let surroundings = Surroundings { variables, read };
-    for service in services(project) {
-        surroundings.environment(service, findings);
+    let services = project.get_mut("services").and_then(Node::as_map_mut);
+    for (name, entry) in services.into_iter().flat_map(|services| services.iter_mut()) {
+        match entry.value.as_map_mut() {
+            Some(service) if is_required(name) => surroundings.environment(service, findings),
+            Some(service) => surroundings.environment(service, &mut Findings::default()),
+            None => {}
+        }
     }
 }
 

@@ -223,14 +223,16 @@ fn run(
         checks::share_scale(&mut tree);
     }
     selection::enable(&mut tree, &mut disabled, request);
+    let unneeded = selection::unneeded(&tree, request);
     if request.stages.environment_resolution {
-        environment::resolve(&mut tree, &variables, request.read, findings);
+        let is_required = |service: &str| request.stages.env_files_required && !unneeded.contains(service);
+        environment::resolve(&mut tree, &variables, request.read, is_required, findings);
     }
     environment::resolve_labels(&mut tree, request.read, findings);
     selection::select(&mut tree, &mut disabled, request, findings);
     reserved_labels::check(&tree, findings, unusable);
     if request.stages.container_names {
-        checks::container_names(&tree, findings);
+        checks::container_names(&tree, |service| !unneeded.contains(service), findings);
     }
     set_name(&mut tree, &name);
     for (name, value) in outside {

@@ -325,6 +325,8 @@ pub struct Port {
     pub target: u16,
     /// `None`: the engine chooses a port.
     pub published: Option<u16>,
+    /// The end of the range that begins with `published`. Each replica gets one port of it.
+    pub last_published: Option<u16>,
     /// The host address to bind to. `None`: all addresses.
     pub host_ip: Option<String>,
     /// TCP if the file sets none.
@@ -423,7 +425,7 @@ pub enum Recursive {
 }
 
 /// An entry of `depends_on`.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Dependency {
     /// The state that the dependency must reach first.
     pub condition: DependencyCondition,

@@ -113,6 +113,14 @@ impl Canonical {
         let service = self.tree.get("services")?.get(name)?;
         Some(Writer::of(Format::Json).object(service, &SERVICE))
     }
+
+    /// Returns an entry of `networks` or `volumes` as in JSON output.
+    pub(crate) fn resource(&self, section: &str, key: &str) -> Option<Json> {
+        let Type::Map(object) = ROOT.keys.iter().find(|known| known.name == section)?.loaded else {
+            return None;
+        };
+        Some(Writer::of(Format::Json).object(self.tree.get(section)?.get(key)?, object))
+    }
 }
 
 /// Returns the host settings of a loaded project as a separate Compose file.

@@ -49,6 +49,8 @@ pub struct Stages {
     pub unused_left_out: bool,
     /// Whether services that the request neither names nor needs are removed.
     pub unnamed_left_out: bool,
+    /// Whether an unreadable `env_file` of a requested service is an error.
+    pub env_files_required: bool,
 }
 
 impl Default for Stages {
@@ -62,6 +64,7 @@ impl Default for Stages {
             container_names: true,
             unused_left_out: true,
             unnamed_left_out: true,
+            env_files_required: true,
         }
     }
 }

@@ -36,6 +36,22 @@ pub fn select(project: &mut Node, disabled: &mut Disabled, request: &Request<'_>
     }
 }
 
+/// Returns the services that stay in the project although the request neither names nor needs them.
+pub fn unneeded(project: &Node, request: &Request<'_>) -> HashSet<String> {
+    let services = project.get("services").and_then(Node::as_map);
+    let Some(services) = services.filter(|_| !request.stages.unnamed_left_out && !request.services.is_empty()) else {
+        return HashSet::new();
+    };
+    let mut others = Disabled::default();
+    only(
+        &mut services.clone(),
+        &mut others,
+        &request.services,
+        &mut Findings::default(),
+    );
+    others.into_keys().collect()
+}
+
 /// Keeps the services that match a name, and their dependencies. The others become disabled.
 fn only(services: &mut Mapping, disabled: &mut Disabled, names: &[String], findings: &mut Findings) {
     let mut wanted: HashSet<String> = HashSet::new();

@@ -1,4 +1,4 @@
-//! Calculates the configuration hash of a service, like the label `com.docker.compose.config-hash`.
+//! Calculates the label `com.docker.compose.config-hash` of containers, networks and volumes.
 //!
 //! The input is the canonical JSON of the service, with the keys in the order of docker compose.
 //! Keys that do not change the containers are excluded.
@@ -6,6 +6,7 @@
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
 
+use super::model::Project;
 use super::print;
 use super::schema::SERVICE;
 
@@ -38,7 +39,46 @@ pub fn hash(service: &Value, platform: Option<&str>) -> String {
     if let Some(platform) = platform {
         counted.insert("platform".to_owned(), platform.into());
     }
-    let text = compact(&print::as_json(&Value::Object(counted)));
+    of_json(&Value::Object(counted))
+}
+
+/// Returns the hash of a service's containers. It includes the ids of the containers that share
+/// their namespaces or volumes, which `container_of` returns by service.
+pub fn of_container(project: &Project, service: &str, container_of: impl Fn(&str) -> Option<String>) -> Option<String> {
+    let mut service = project.canonical.service(service)?;
+    for key in ["network_mode", "pid", "ipc"] {
+        if let Some(partner) = service[key].as_str().and_then(|mode| mode.strip_prefix("service:")) {
+            service[key] = format!("container:{}", container_of(partner)?).into();
+        }
+    }
+    let sources = service.get_mut("volumes_from").and_then(Value::as_array_mut);
+    for source in sources.into_iter().flatten() {
+        let mut parts = source.as_str()?.split(':');
+        *source = match parts.next()? {
+            "container" => parts.next()?.into(),
+            partner => container_of(partner)?.into(),
+        };
+    }
+    Some(hash(&service, None))
+}
+
+/// Returns the hash of the network with this key.
+pub fn of_network(project: &Project, key: &str) -> Option<String> {
+    Some(of_json(&project.canonical.resource("networks", key)?))
+}
+
+/// Returns the hash of the volume with this key. It includes the default driver.
+pub fn of_volume(project: &Project, key: &str) -> Option<String> {
+    let volume = project.canonical.resource("volumes", key)?;
+    let mut counted = Map::new();
+    counted.insert("name".to_owned(), volume["name"].clone());
+    counted.insert("driver".to_owned(), "local".into());
+    counted.extend(volume.as_object()?.clone());
+    Some(of_json(&Value::Object(counted)))
+}
+
+fn of_json(value: &Value) -> String {
+    let text = compact(&print::as_json(value));
     let digest = Sha256::digest(text.as_bytes());
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }

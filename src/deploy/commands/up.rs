@@ -38,13 +38,13 @@ use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation};
 pub async fn up(project: Arc<Project>, operator: &Operator, options: &UpOptions) -> Result<(), DeployError> {
     let words = command_text::of_up(options);
     let named = Named {
-        command: "up",
+        command: if options.no_start { "create" } else { "up" },
         words: &words,
     };
     run(project, operator, &options.into(), named).await
 }
 
-/// Sets the number of replicas of services, by service name, and changes nothing else.
+/// Sets the number of replicas of services, by service name: `intent` is the whole change.
 ///
 /// # Errors
 ///
@@ -52,15 +52,15 @@ pub async fn up(project: Arc<Project>, operator: &Operator, options: &UpOptions)
 pub async fn scale(
     project: Arc<Project>,
     operator: &Operator,
-    replicas: BTreeMap<String, u64>,
-    no_deps: bool,
+    replicas: &BTreeMap<String, u64>,
+    intent: &Intent,
 ) -> Result<(), DeployError> {
-    let words = command_text::of_scale(&replicas);
+    let words = command_text::of_scale(replicas);
     let named = Named {
         command: "scale",
         words: &words,
     };
-    run(project, operator, &Intent::Scale { replicas, no_deps }, named).await
+    run(project, operator, intent, named).await
 }
 
 async fn run(project: Arc<Project>, operator: &Operator, intent: &Intent, named: Named<'_>) -> Result<(), DeployError> {
@@ -219,7 +219,10 @@ async fn services(
 ) -> Result<usize, DeployError> {
     let plan = session.checked_plan(&observed, intent).await?;
     let brought = execute::execute(&plan, &session.deployment()).await;
-    if let Err(DeployError::Steps { .. }) = brought {
+    // Services that Hoist did not wait for need not answer yet.
+    let detaches = observed.cluster.is_none() && intent.has(|options| options.detach);
+    let waited = !detaches && !intent.has(|options| options.no_start);
+    if waited && let Err(DeployError::Steps { .. }) = brought {
         session.tell_what_still_answers().await;
     }
     let counted = plan.images();
@@ -244,7 +247,9 @@ async fn services(
     if intent.in_service().is_some() && changes > 0 {
         tell_what_waits(session, &observed);
     }
-    session.tell_addresses(&observed).await;
+    if waited {
+        session.tell_addresses(&observed).await;
+    }
     read_back.map(|()| changes)
 }
 

@@ -32,6 +32,13 @@ pub enum StepError {
         reason: String,
         log: Vec<String>,
     },
+    /// A service does not meet the condition that another one has in `depends_on`.
+    #[error("dependency failed to start: {reason}")]
+    DependencyFailed {
+        service: String,
+        reason: String,
+        log: Vec<String>,
+    },
     /// Another process uses a published port of the host.
     #[error("service `{service}`: a published port is already in use{}: {reason}", on(host.as_deref()))]
     PortTaken {
@@ -174,6 +181,7 @@ impl StepError {
             StepError::BeforeLost { .. } => "the previous version cannot be read".to_owned(),
             StepError::NetworkKept { .. }
             | StepError::NetworkNotAllocated { .. }
+            | StepError::DependencyFailed { .. }
             | StepError::Ingress(_)
             | StepError::Interrupted => self.to_string(),
         }
@@ -184,6 +192,7 @@ impl StepError {
         match self {
             StepError::ServiceFailed { log, .. }
             | StepError::NotCompleted { log, .. }
+            | StepError::DependencyFailed { log, .. }
             | StepError::Unhealthy { log, .. }
             | StepError::TimedOut { log, .. }
             | StepError::UpdateStopped { log, .. }
@@ -200,6 +209,7 @@ impl StepError {
             StepError::Engine(error) => return error.hint(),
             StepError::ServiceFailed { service, .. } => format!("see `hoist logs {service}`, fix the service, and run `hoist up` again to continue"),
             StepError::NotCompleted { service, .. } => format!("see `hoist logs {service}`, fix the service, and run `hoist up` to run it again"),
+            StepError::DependencyFailed { service, .. } => format!("see `hoist logs {service}`, its `healthcheck`, and the `condition` in `depends_on`"),
             StepError::PortTaken { .. } => "stop the program that uses the port, or publish another port under `ports`".into(),
             StepError::Unhealthy { service, .. } => format!("see `hoist logs {service}` and the `healthcheck` of the service"),
             StepError::NoAddress { .. } => "run fewer replicas, or give the network a larger `subnet` in `ipam.config`".into(),

@@ -29,7 +29,8 @@ impl DeploymentSession<'_> {
     /// Returns a message for each attribute that differs from the file.
     fn altered_attributes(&self, observed: &Observation, intent: &Intent) -> Vec<String> {
         // Only `up` applies the whole definition, and an unconfirmed upgrade has settings of its own.
-        let Some(options) = intent.up().filter(|options| options.in_service.is_none()) else {
+        let applies = |options: &&UpOptions| options.in_service.is_none() && !options.no_recreate && !options.no_start;
+        let Some(options) = intent.up().filter(applies) else {
             return Vec::new();
         };
         let again = UpOptions {

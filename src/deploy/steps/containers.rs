@@ -4,16 +4,16 @@
 
 use std::time::{Duration, Instant};
 
-use super::{carried_volumes, container_files, endpoints, hooks, networks};
+use super::{carried_volumes, container_files, container_request, endpoints, hooks, networks};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
-use crate::deploy::event::{Event, ServiceProgress};
+use crate::deploy::event::{ContainerProgress, Event, ServiceProgress};
 use crate::plan::{ContainerPlan, ContainerReplacement, Readiness};
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
 
 /// Interval between two checks while a container starts.
-const LOOK: Duration = Duration::from_millis(100);
+pub(super) const LOOK: Duration = Duration::from_millis(100);
 /// How long a container without a healthcheck must run before it counts as up.
 const SETTLE: Duration = Duration::from_millis(300);
 /// Number of restarts after which a service that was never up counts as failed.
@@ -49,7 +49,10 @@ pub(in crate::deploy) struct ExistingContainer {
 pub(in crate::deploy) async fn create(deployment: &Deployment, planned: &ContainerPlan) -> Result<(), StepError> {
     deployment.tell(&planned.service, ServiceProgress::Creating);
     let engine = deployment.engine(&planned.host)?;
+    let tell = |progress| deployment.events.container(&planned.name, &planned.host, progress);
+    tell(ContainerProgress::Creating);
     let id = make(deployment, engine, planned, &planned.name, None).await?;
+    tell(ContainerProgress::Created);
     start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await
 }
 
@@ -69,8 +72,12 @@ pub(in crate::deploy) async fn replace(
         old,
         old_host,
         renew_volumes,
+        grace,
         ..
     } = replacement;
+    let planned = &container_request::as_replacement(&deployment.project.name, planned);
+    let tell = |progress| deployment.events.container(&planned.name, &planned.host, progress);
+    tell(ContainerProgress::Recreate);
     let engine = deployment.engine(&planned.host)?;
     let old_engine = deployment.engine(old_host)?;
     // Names are unique per engine only. An engine cannot rename a running container that is
@@ -81,7 +88,7 @@ pub(in crate::deploy) async fn replace(
         false => format!("{}_{}", &old[..old.len().min(INTERIM_ID)], planned.name),
     };
     if !keeps_name {
-        remove(deployment, engine, &interim, None).await?;
+        stop_and_remove(deployment, engine, &interim, None, |_| {}).await?;
     }
     let takes_over = planned.host == *old_host && !renew_volumes;
     let id = make(deployment, engine, planned, &interim, takes_over.then_some(old)).await?;
@@ -89,31 +96,24 @@ pub(in crate::deploy) async fn replace(
         let up = start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await;
         if let Err(error) = up {
             if !matches!(error, StepError::Interrupted) {
-                remove(deployment, engine, &id, grace(planned)).await?;
+                remove(deployment, engine, &id, *grace).await?;
             }
             return Err(error);
         }
     }
     match keep {
-        true => set_aside(deployment, old_engine, old, &planned.name, grace(planned)).await?,
-        false => remove(deployment, old_engine, old, grace(planned)).await?,
+        true => set_aside(deployment, old_engine, old, &planned.name, *grace).await?,
+        false => stop_and_remove(deployment, old_engine, old, *grace, |_| {}).await?,
     }
     if !keeps_name {
         engine.rename_container(&id, &planned.name).await?;
     }
+    tell(ContainerProgress::Recreated);
     start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await?;
     Ok(StartedContainer {
         host: planned.host.clone(),
         id,
     })
-}
-
-fn grace(planned: &ContainerPlan) -> Option<Duration> {
-    planned
-        .body
-        .stop_timeout
-        .and_then(|seconds| u64::try_from(seconds).ok())
-        .map(Duration::from_secs)
 }
 
 /// Starts an existing container and waits until it is up.
@@ -191,15 +191,39 @@ pub(in crate::deploy) async fn remove(
     id: &str,
     grace: Option<Duration>,
 ) -> Result<(), StepError> {
+    let name = match engine.inspect_container(id).await {
+        Err(error) if error.is_not_found() => return Ok(()),
+        other => other?.name.unwrap_or_default(),
+    };
+    let tell = |progress| {
+        deployment
+            .events
+            .container(name.trim_start_matches('/'), &engine.name, progress)
+    };
+    stop_and_remove(deployment, engine, id, grace, tell).await
+}
+
+async fn stop_and_remove(
+    deployment: &Deployment,
+    engine: &Engine,
+    id: &str,
+    grace: Option<Duration>,
+    tell: impl Fn(ContainerProgress),
+) -> Result<(), StepError> {
+    tell(ContainerProgress::Stopping);
     hooks::pre_stop(deployment, engine, id).await?;
     match engine.stop_container(id, grace).await {
-        Err(error) if error.is_not_found() => return Ok(()),
+        Err(error) if error.is_not_found() => {}
         other => other?,
     }
+    tell(ContainerProgress::Stopped);
+    tell(ContainerProgress::Removing);
     match container_files::remove_with_secrets(deployment, engine, id).await {
-        Err(error) if error.is_not_found() || error.is_conflict() => Ok(()),
-        other => Ok(other?),
+        Err(error) if error.is_not_found() || error.is_conflict() => {}
+        other => other?,
     }
+    tell(ContainerProgress::Removed);
+    Ok(())
 }
 
 /// Creates a container and returns its id. `old` is a container on the same engine whose anonymous
@@ -211,46 +235,12 @@ async fn make(
     name: &str,
     old: Option<&String>,
 ) -> Result<String, StepError> {
-    let mut body = planned.body.clone();
-    if let (Some(name), Some(labels)) = (&body.image, &mut body.labels)
-        && let Some(image) = engine.image(name).await?
-    {
-        // Distinguishes this container from others that only inherited such labels from their
-        // image.
-        labels.insert(labels::IMAGE.to_owned(), image.id);
-    }
-    if let Some(host_config) = body.host_config.as_mut() {
-        for mode in [
-            &mut host_config.network_mode,
-            &mut host_config.pid_mode,
-            &mut host_config.ipc_mode,
-        ] {
-            if let Some(service) = mode.as_deref().and_then(|mode| mode.strip_prefix("service:")) {
-                *mode = Some(format!(
-                    "container:{}",
-                    first_container(deployment, engine, service).await?
-                ));
-            }
-        }
-        for from in host_config.volumes_from.iter_mut().flatten() {
-            let Some(rest) = from.strip_prefix("service:") else {
-                continue;
-            };
-            let (service, mode) = rest
-                .split_once(':')
-                .map_or((rest, None), |(service, mode)| (service, Some(mode)));
-            let container = first_container(deployment, engine, service).await?;
-            *from = match mode {
-                Some(mode) => format!("{container}:{mode}"),
-                None => container,
-            };
-        }
-    }
+    let (mut body, networks) = container_request::complete(deployment, engine, planned).await?;
     if let Some(old) = old {
         let left = carried_volumes::take_over(engine, &mut body, old).await?;
         carried_volumes::tell_left_volumes(deployment, planned, &left);
     }
-    let networks = endpoints::join_at_creation(&mut body, &planned.networks);
+    let networks = endpoints::join_at_creation(&mut body, &networks);
     let secrets = container_files::provide_secrets(deployment, engine, planned).await?;
     let mounts = &mut body.host_config.get_or_insert_default().mounts;
     mounts.get_or_insert_default().extend(secrets.clone());
@@ -283,23 +273,6 @@ async fn make(
     }
     container_files::copy_configs(deployment, engine, planned, &made.id).await?;
     Ok(made.id)
-}
-
-async fn first_container(deployment: &Deployment, engine: &Engine, service: &str) -> Result<String, StepError> {
-    let project = format!("{}={}", labels::PROJECT, deployment.project.name);
-    let found = engine
-        .containers(&[&project, &format!("{}={service}", labels::SERVICE)])
-        .await?;
-    // A replica of the former Swarm service may still be stopping.
-    let placed = found
-        .into_iter()
-        .filter(|found| !found.labels.contains_key(labels::TASK));
-    let found = placed.min_by_key(|found| found.name.clone());
-    found.map(|found| found.id).ok_or_else(|| StepError::ServiceFailed {
-        service: service.to_owned(),
-        reason: "another service uses its namespaces or volumes, but it has no container on this host".to_owned(),
-        log: Vec::new(),
-    })
 }
 
 /// Classifies an engine's refusal to start a container.
@@ -343,7 +316,7 @@ pub(in crate::deploy) async fn later_failure(
     Ok(failure(engine, service, id, &state, restarted).await)
 }
 
-fn has_ended(state: &models::ContainerState) -> bool {
+pub(super) fn has_ended(state: &models::ContainerState) -> bool {
     let exited = state.status.is_some_and(|status| status.to_string() == "exited");
     exited && state.running != Some(true) && state.restarting != Some(true)
 }
@@ -383,13 +356,31 @@ async fn start_and_wait(
     id: &str,
     must_be: Readiness,
 ) -> Result<(), StepError> {
+    if must_be == Readiness::Created {
+        deployment.tell(service, ServiceProgress::Created);
+        return Ok(());
+    }
     let before = engine.inspect_container(id).await?;
+    let name = final_name(before.name.as_deref().unwrap_or(id).trim_start_matches('/'));
+    let tell = |progress| deployment.events.container(name, &engine.name, progress);
+    let was_stopped = before.state.as_ref().and_then(|state| state.running) != Some(true);
+    if was_stopped {
+        tell(ContainerProgress::Starting);
+    }
     networks::start_container(deployment, engine, id)
         .await
+        .inspect_err(|_| tell(ContainerProgress::Error))
         .map_err(|error| start_failure(deployment, engine, service, error))?;
-    if before.state.as_ref().and_then(|state| state.running) != Some(true) {
-        hooks::post_start(deployment, engine, service, &before).await?;
+    if was_stopped {
+        let hooks = hooks::post_start(deployment, engine, service, &before).await;
+        hooks.inspect_err(|_| tell(ContainerProgress::Error))?;
+        tell(ContainerProgress::Started);
     }
+    if must_be == Readiness::Started {
+        deployment.tell(service, ServiceProgress::Started);
+        return Ok(());
+    }
+    tell(ContainerProgress::Waiting);
     let policy = before
         .host_config
         .as_ref()
@@ -411,9 +402,11 @@ async fn start_and_wait(
         let health = health.filter(|status| !status.is_empty() && status != "none");
         if has_ended(&state) && state.exit_code.unwrap_or(0) == 0 {
             deployment.tell(service, ServiceProgress::Completed);
+            tell(ContainerProgress::Exited);
             return Ok(());
         }
         if let Some(failure) = failure(engine, service, id, &state, restarts >= RESTARTS && !limited).await {
+            tell(ContainerProgress::Error);
             return Err(match (must_be, failure) {
                 (Readiness::Completed, StepError::ServiceFailed { service, reason, log }) => {
                     StepError::NotCompleted { service, reason, log }
@@ -426,6 +419,7 @@ async fn start_and_wait(
         let settled = health.is_none() && started.elapsed() >= SETTLE && restarts == 0;
         if must_be == Readiness::Running && running && (healthy || settled) {
             deployment.tell(service, ServiceProgress::Running { replicas: 1, healthy });
+            tell(ContainerProgress::Healthy);
             return Ok(());
         }
         let message = health.as_ref().map(|status| format!("health: {status}"));

@@ -3,7 +3,9 @@
 pub(in crate::deploy) mod batches;
 pub(in crate::deploy) mod carried_volumes;
 pub(in crate::deploy) mod container_files;
+mod container_request;
 pub(in crate::deploy) mod containers;
+pub(in crate::deploy) mod dependencies;
 mod endpoints;
 pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;

@@ -168,7 +168,7 @@ fn set_aside<'a>(observed: &'a Observation, service: &'a str) -> impl Iterator<I
 /// Returns whether the upgrade created a container: its definition or image differs from the
 /// previous ones.
 fn is_new(found: &ObservedContainer, before: &[&ObservedContainer]) -> bool {
-    let definition = |found: &ObservedContainer| found.labels.get(labels::CONFIG_HASH).cloned();
+    let definition = |found: &ObservedContainer| found.digest().cloned();
     !before
         .iter()
         .any(|before| definition(before) == definition(found) && before.image_id == found.image_id)

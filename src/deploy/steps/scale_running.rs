@@ -36,7 +36,7 @@ pub(in crate::deploy) async fn down(
     let mut surplus: Vec<&ObservedContainer> = observed
         .containers
         .iter()
-        .filter(|found| own(found.labels.get(labels::SERVICE)))
+        .filter(|found| own(found.labels.get(labels::SERVICE)) && !found.is_one_off())
         .collect();
     surplus.sort_by_key(|found| number(found));
     for found in surplus

@@ -362,7 +362,7 @@ async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &Observed
     let reason = replica_ended(&format!("a replica{on}"), &reason);
     match planned.must_be {
         Readiness::Completed => StepError::NotCompleted { service, reason, log },
-        Readiness::Running => StepError::ServiceFailed { service, reason, log },
+        _ => StepError::ServiceFailed { service, reason, log },
     }
 }
 

@@ -226,6 +226,12 @@ pub(in crate::plan) fn differences(
     let definition = found.definition.as_deref()?;
     let read = |mut object: Value| {
         spelling::normalise(&mut object);
+        // The name of a container resolves with and without an alias.
+        for network in object["Networks"].as_array_mut().into_iter().flatten() {
+            if let Some(Value::Array(aliases)) = network.pointer_mut("/Endpoint/Aliases") {
+                aliases.retain(|alias| *alias != found.name && *alias != planned.name);
+            }
+        }
         Attributes::of(&object, RULES, Consequence::ReplicasReplaced)
     };
     let names = Names {
@@ -246,11 +252,7 @@ pub(in crate::plan) fn differences(
         old.retain(|path| path != FIRST_NETWORK);
         new.retain(|path| path != FIRST_NETWORK);
     }
-    let hash = planned
-        .body
-        .labels
-        .as_ref()
-        .and_then(|own| own.get(labels::CONFIG_HASH));
+    let hash = planned.body.labels.as_ref().and_then(|own| own.get(labels::DIGEST));
     // Containers of earlier versions of Hoist do not have the label.
     let reported = found.labels.contains_key(labels::DEFINITION);
     if read_back && reported {
@@ -260,7 +262,7 @@ pub(in crate::plan) fn differences(
         if found.state != "running" {
             new.retain(|path| !path.ends_with(".mac_address"));
         }
-    } else if found.labels.get(labels::CONFIG_HASH) == hash {
+    } else if found.digest() == hash {
         let from_label = |path: &str| reported && UNREPORTED.iter().any(|prefix| path.starts_with(prefix));
         let changeable = |path: &str| from_label(path) || CHANGEABLE.iter().any(|prefix| path.starts_with(prefix));
         // A network that someone connected does no harm.

@@ -2,12 +2,16 @@
 //!
 //! Numbers the replicas like `docker compose`. Moves a container to another host only if necessary.
 
+mod dependencies;
+mod from_compose;
+mod numbers;
 mod provisions;
 mod replica;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+pub(in crate::plan) use self::provisions::provide_volume;
 use self::replica::ReplicaChange;
 use super::{container_spec, shared_host};
 use crate::plan::operations::revision::Digests;
@@ -36,6 +40,7 @@ pub(in crate::plan) fn plan(
 ) -> Result<(), PlanError> {
     let observed = builder.situation.observed;
     let existing = existing(&builder.project.name, observed, service);
+    dependencies::check_partners(builder, service)?;
     let hosts = hosts(builder, cluster, service, &existing)?;
     builder.container_hosts.insert(service.name.clone(), hosts.clone());
     let must_be = readiness(builder.project, service);
@@ -50,19 +55,30 @@ pub(in crate::plan) fn plan(
         .or_else(|| own().next());
     let standing = builder.standing(service, running);
     let in_service = builder.intent.in_service().is_some() && !existing.is_empty();
-    let wanted: Vec<ContainerPlan> = hosts
-        .iter()
-        .enumerate()
-        .map(|(index, host)| {
-            let number = index as u64 + 1;
-            let mut planned =
-                container_spec::container(builder.project, service, number, host, must_be, digests, &standing);
-            if let Some(exact) = builder.intent.exact_image(&service.name) {
-                // Set after the digest, which uses the image name.
-                planned.body.image = Some(exact.to_string());
-            }
-            planned
-        })
+    let container = |number: u64, host: &str| {
+        let mut planned =
+            container_spec::container(builder.project, service, number, host, must_be, digests, &standing);
+        if let Some(exact) = builder.intent.exact_image(&service.name) {
+            // Set after the digest, which uses the image name.
+            planned.body.image = Some(exact.to_string());
+        }
+        if builder.intent.has(|options| options.no_start) {
+            planned.must_be = Readiness::Created;
+        } else if builder.detaches() {
+            planned.must_be = Readiness::Started;
+        }
+        planned
+    };
+    let numbers: Vec<u64> = match cluster {
+        Some(_) => (1..=hosts.len() as u64).collect(),
+        None => numbers::choose(existing.keys().copied().collect(), hosts.len(), |number| {
+            let planned = container(number, only_engine(observed));
+            let mut found = existing[&number].iter();
+            found.all(|found| replica::why_replace(builder, &planned, found).is_some())
+        }),
+    };
+    let wanted: Vec<ContainerPlan> = (numbers.iter().zip(&hosts))
+        .map(|(number, host)| container(*number, host))
         .collect();
     builder.define(service, wanted.first().and_then(|planned| planned.body.labels.as_ref()));
     provisions::provide(builder, service, &wanted, &existing)?;
@@ -70,11 +86,12 @@ pub(in crate::plan) fn plan(
     for found in left.values_mut() {
         found.retain(|found| !builder.removed_containers.contains(&found.id));
     }
-    let steps = replicas(builder, service, wanted, &left);
+    let mut steps = replicas(builder, service, wanted, &left);
     let surplus = left
         .iter()
-        .filter(|(number, _)| **number > hosts.len() as u64)
+        .filter(|(number, _)| !numbers.contains(number))
         .flat_map(|(_, found)| found);
+    let mut removals = Vec::new();
     for found in surplus {
         let action = match in_service {
             true => Action::SetAsideContainer {
@@ -86,7 +103,7 @@ pub(in crate::plan) fn plan(
             },
             false => removal(found, service.stop_grace_period),
         };
-        builder.push(action, Vec::new(), "fewer replicas");
+        removals.push(builder.push(action, Vec::new(), "fewer replicas"));
     }
     let confirmed = match builder.intent.in_service().is_none() && !builder.intent.keeps_definitions() {
         true => set_aside(observed, &service.name),
@@ -98,6 +115,10 @@ pub(in crate::plan) fn plan(
     if steps.is_empty() && confirmed.is_empty() {
         builder.plan.unchanged.push(service.name.clone());
     }
+    if cluster.is_none() {
+        // Dependents must not wait for a surplus container, or share its namespaces.
+        steps.extend(removals);
+    }
     builder.services.insert(service.name.clone(), steps);
     Ok(())
 }
@@ -106,7 +127,7 @@ pub(in crate::plan) fn plan(
 ///
 /// Starts stopped containers, then replaces outdated ones, then creates new ones. The steps run one
 /// after another, so that the other replicas keep serving requests. Replicas that must complete
-/// serve none, so their steps run in parallel.
+/// serve none, so their steps run in parallel. So do those of an `up` that does not wait.
 fn replicas(
     builder: &mut PlanBuilder<'_>,
     service: &Service,
@@ -114,7 +135,10 @@ fn replicas(
     existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
 ) -> Vec<usize> {
     let mut before = builder.prerequisites(service);
-    let at_once = readiness(builder.project, service) == Readiness::Completed;
+    // Engines can give the same port of a range to containers that start at the same time.
+    let has_range = service.ports.iter().any(|port| port.last_published.is_some());
+    let at_once = readiness(builder.project, service) == Readiness::Completed
+        || builder.detaches() && !is_paced(builder, service) && !has_range;
     let (mut starts, mut replacements, mut new) = (Vec::new(), Vec::new(), Vec::new());
     for planned in wanted {
         let found = existing.get(&planned.number).map_or(&[][..], Vec::as_slice);
@@ -149,6 +173,8 @@ fn replicas(
         };
         (action, reason)
     });
+    let changes = !starts.is_empty() || replace.is_some() || !new.is_empty();
+    before.extend(dependencies::await_conditions(builder, service, changes));
     let mut steps: Vec<usize> = Vec::new();
     for (action, reason) in starts.into_iter().chain(replace).chain(new) {
         let mut after = before.clone();
@@ -159,6 +185,11 @@ fn replicas(
         builder.push(action, steps.clone(), "requested");
     }
     steps
+}
+
+/// Returns whether the file or the command says how the replicas of a service are updated.
+fn is_paced(builder: &PlanBuilder<'_>, service: &Service) -> bool {
+    service.deploy.update.is_some() || builder.intent.in_service().is_some()
 }
 
 /// Returns the action that stops and removes a container.
@@ -221,7 +252,12 @@ fn hosts(
     let check_ports = |hosts: usize| placement::room_for_port(service, fixed_port, replicas, hosts);
     let Some(cluster) = cluster else {
         say_what_needs_hosts(builder, service);
-        check_ports(1)?;
+        for port in &service.ports {
+            let range = port.published.zip(port.last_published);
+            if range.is_none_or(|(first, last)| replicas > u64::from(last.saturating_sub(first)) + 1) {
+                placement::room_for_port(service, port.published, replicas, 1)?;
+            }
+        }
         return Ok(vec![
             only_engine(builder.situation.observed).to_owned();
             usize::try_from(replicas).unwrap_or(0)

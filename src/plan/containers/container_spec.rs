@@ -19,7 +19,7 @@ use crate::plan::engine_types::{self, some_if_any, some_if_any_map};
 use crate::plan::operations::revision::Digests;
 use crate::plan::resources::images;
 use crate::plan::{ContainerPlan, ObjectKind, Readiness, UpdatePace, replacement};
-use hoist_compose::model::{Project, Restart, Service, VolumesFrom, VolumesSource};
+use hoist_compose::model::{DependencyCondition, Project, Restart, Service, VolumesFrom, VolumesSource};
 use hoist_engine::{labels, models};
 
 /// Returns the container's name: `container_name`, or else `PROJECT-SERVICE-NUMBER` as in
@@ -86,7 +86,8 @@ pub(in crate::plan) fn container(
         (labels::PROJECT.to_owned(), project.name.clone()),
         (labels::SERVICE.to_owned(), service.name.clone()),
         (labels::CONTAINER_NUMBER.to_owned(), number.to_string()),
-        (labels::CONFIG_HASH.to_owned(), digest),
+        (labels::DIGEST.to_owned(), digest),
+        (labels::DEPENDS_ON.to_owned(), depends_on(service)),
         (labels::ONE_OFF.to_owned(), "False".to_owned()),
         (
             labels::WORKING_DIRECTORY.to_owned(),
@@ -124,6 +125,19 @@ pub(in crate::plan) fn container(
     }
 }
 
+/// Returns the label from which Compose learns the order of services if it has no file.
+fn depends_on(service: &Service) -> String {
+    let entries = service.depends_on.iter().map(|(name, dependency)| {
+        let condition = match dependency.condition {
+            DependencyCondition::Started => "service_started",
+            DependencyCondition::Healthy => "service_healthy",
+            DependencyCondition::CompletedSuccessfully => "service_completed_successfully",
+        };
+        format!("{name}:{condition}:{}", dependency.restart)
+    });
+    entries.collect::<Vec<_>>().join(",")
+}
+
 fn exposed(service: &Service) -> Vec<String> {
     let published = service
         .ports
@@ -153,10 +167,11 @@ fn host_config(
         let key = format!("{}/{}", port.target, port.protocol.as_str());
         let binding = models::PortBinding {
             host_ip: port.host_ip.clone(),
-            host_port: Some(
-                port.published
-                    .map_or_else(String::new, |published| published.to_string()),
-            ),
+            host_port: Some(match (port.published, port.last_published) {
+                (Some(first), Some(last)) if project.hosts.is_empty() => format!("{first}-{last}"),
+                (Some(first), _) => first.to_string(),
+                (None, _) => String::new(),
+            }),
         };
         bindings
             .entry(key)
@@ -226,7 +241,7 @@ fn restart_policy(service: &Service, must_be: Readiness) -> models::RestartPolic
     use models::RestartPolicyNameEnum as Name;
     let always = |name| match must_be {
         Readiness::Completed => Name::ON_FAILURE,
-        Readiness::Running => name,
+        _ => name,
     };
     let (name, attempts) = match (service.restart, &service.deploy.restart_policy) {
         (Some(Restart::No), _) | (None, None) => (Name::NO, None),
@@ -238,7 +253,7 @@ fn restart_policy(service: &Service, must_be: Readiness) -> models::RestartPolic
             Some(hoist_compose::model::RestartCondition::OnFailure) => (Name::ON_FAILURE, policy.max_attempts),
             Some(hoist_compose::model::RestartCondition::Any) | None => match must_be {
                 Readiness::Completed => (Name::ON_FAILURE, policy.max_attempts),
-                Readiness::Running => (Name::UNLESS_STOPPED, None),
+                _ => (Name::UNLESS_STOPPED, None),
             },
         },
     };

@@ -93,7 +93,6 @@ fn host_of_containers(builder: &PlanBuilder<'_>, service: &str) -> Option<String
     if let Some(planned) = builder.container_hosts.get(service) {
         return planned.first().cloned();
     }
-    let running = RunningService::of(builder.situation.observed, service).containers;
-    let first = running.into_iter().min_by_key(|found| &found.name);
-    first.map(|found| found.host.clone())
+    let running = RunningService::of(builder.situation.observed, service);
+    running.first_container().map(|found| found.host.clone())
 }

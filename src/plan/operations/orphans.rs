@@ -122,6 +122,12 @@ pub(in crate::plan) fn remove_or_name(builder: &mut PlanBuilder<'_>, cluster: Op
         name_all(builder, &orphans);
         return;
     }
+    for found in &builder.situation.observed.containers {
+        let has_ended = found.is_one_off() && found.state == "exited" && !is_orphan(builder.project, &found.labels);
+        if has_ended && builder.intent.up().is_some() && builder.removed_containers.insert(found.id.clone()) {
+            builder.push(container_changes::removal(found, None), Vec::new(), "left by `run`");
+        }
+    }
     orphans.retain(|name, _| !builder.orphans.contains_key(*name));
     keep_needed(builder, &mut orphans);
     if let Some(cluster) = cluster
@@ -196,7 +202,7 @@ fn remove(builder: &mut PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, after:
 }
 
 fn name_all(builder: &mut PlanBuilder<'_>, orphans: &Orphans<'_>) {
-    if orphans.is_empty() {
+    if orphans.is_empty() || builder.intent.has(|options| options.ignore_orphans) {
         return;
     }
     let names: Vec<String> = orphans.keys().map(|name| format!("`{name}`")).collect();

@@ -346,7 +346,7 @@ pub fn running(observed: &Observation) -> BTreeMap<String, AppliedService> {
         let applied = AppliedService {
             image: Some(exact_image(observed, found)),
             replicas: Some(numbers.len() as u64),
-            hash: found.labels.get(labels::CONFIG_HASH).cloned(),
+            hash: found.digest().cloned(),
         };
         services.insert(name.clone(), applied);
     }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{former_runtime, handover, orphans, rolling};
+use crate::plan::containers::container_changes::provide_volume;
 use crate::plan::containers::shared_host;
 use crate::plan::ingress::{self, IngressError};
 use crate::plan::placement::{Placer, Reservation};
@@ -97,9 +98,17 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     recreated::recreate_volumes(&mut builder, &chosen);
     recreated::note_renamed_volumes(&mut builder);
     handovers.stop_first(&mut builder);
-    match networks::steps(project, situation.observed, scope, &removed, &mut builder.plan.steps) {
+    match networks::steps(&mut builder, &chosen, scope, &removed) {
         Ok(made) => builder.networks = made,
         Err(error) => errors.push(error),
+    }
+    // In a cluster, only a service gives a volume its host.
+    if let networks::Scope::Engine(engine) = scope
+        && intent.has(|options| options.all_resources)
+    {
+        for key in project.volumes.keys() {
+            errors.extend(provide_volume(&mut builder, key, engine).err());
+        }
     }
     if cluster.is_some() && chosen.iter().any(|service| !service.ingress.is_empty()) {
         networks::ingress_step(&mut builder, encrypt);
@@ -176,6 +185,13 @@ fn on_cluster(
     let former = former_runtime::find(builder, service, &runtime);
     let user = shared_host::users(builder.project, service).next();
     let user = user.filter(|_| service.runtime.is_none()).map(|user| user.name.clone());
+    if let Some(index) = service.ports.iter().position(|port| port.last_published.is_some()) {
+        let message = format!(
+            "service `{}` publishes only the first port of its range: ranges need a single engine",
+            service.name
+        );
+        builder.note(message, Some(format!("services.{}.ports.{index}", service.name)));
+    }
     match runtime {
         Runtime::Service => crate::plan::swarm::service_changes::plan(builder, cluster, service, objects)?,
         Runtime::Container { because } if !service.ingress.is_empty() => {

@@ -108,6 +108,10 @@ fn ports(observed: &Observation, workload: &Workload<'_>) -> Vec<RequiredPort> {
         .collect();
     for (index, port) in service.ports.iter().enumerate() {
         let Some(published) = port.published else { continue };
+        // The engine skips the ports of a range that are in use.
+        if port.last_published.is_some() && observed.cluster.is_none() {
+            continue;
+        }
         let mut required = on_every_host(&format!("ports.{index}"), published, port.protocol.as_str());
         required.routing_mesh =
             !workload.as_containers && service_spec::port_mode(service, port, ipvs) == PortMode::Ingress;

@@ -4,12 +4,13 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::plan::engine_types::{some_if_any, some_if_any_map};
+use crate::plan::engine_types::{compose_labels, some_if_any, some_if_any_map};
 use crate::plan::error::PlanError;
 use crate::plan::plan_builder::PlanBuilder;
 use crate::plan::{Action, NetworkPlan, Step};
-use hoist_compose::model::{Network, Project};
-use hoist_engine::{Observation, labels, models};
+use hoist_compose::model::{Network, Project, Service};
+use hoist_compose::service_hash;
+use hoist_engine::{labels, models};
 
 /// Where networks are created.
 #[derive(Debug, Clone, Copy)]
@@ -30,26 +31,24 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Adds the steps for missing networks that services use, and for those that other steps remove
+/// Adds the steps for missing networks that `chosen` use, and for those that other steps remove
 /// before (`removed`, by key). Returns the indices of the steps by
 /// network key.
 ///
 /// # Errors
 ///
-/// [`PlanError::ExternalMissing`] if an external network does not exist.
+/// [`PlanError::ExternalMissing`] if an external network does not exist, and
+/// [`PlanError::ForeignNetwork`].
 pub(in crate::plan) fn steps(
-    project: &Project,
-    observed: &Observation,
+    builder: &mut PlanBuilder<'_>,
+    chosen: &[&Service],
     scope: Scope<'_>,
     removed: &BTreeMap<String, usize>,
-    steps: &mut Vec<Step>,
 ) -> Result<HashMap<String, usize>, PlanError> {
-    let used = |key: &str| {
-        project
-            .services
-            .values()
-            .any(|service| service.networks.contains_key(key))
-    };
+    let (project, observed) = (builder.project, builder.situation.observed);
+    let all = builder.intent.has(|options| options.all_resources);
+    let used =
+        |key: &str| all || removed.contains_key(key) || chosen.iter().any(|service| service.networks.contains_key(key));
     let mut made = HashMap::new();
     for (key, network) in project.networks.iter().filter(|(key, _)| used(key)) {
         let before = removed.get(key);
@@ -61,11 +60,15 @@ pub(in crate::plan) fn steps(
                 name: network.name.clone(),
             });
         }
+        if !network.external && scope.host().is_some() {
+            check_owner(builder, key, &network.name)?;
+        }
         if network.external || there {
             continue;
         }
         let host = scope.host().map(str::to_owned);
         let request = request(project, key, network, scope);
+        let steps = &mut builder.plan.steps;
         let replaces = before.and_then(|removal| match &steps[*removal].action {
             Action::RemoveNetwork { id, .. } => Some(id.clone()),
             _ => None,
@@ -85,6 +88,27 @@ pub(in crate::plan) fn steps(
         });
     }
     Ok(made)
+}
+
+/// Fails if an existing network with this name was created for something else. As in Compose,
+/// projects can share a network if they have the same key for it.
+fn check_owner(builder: &mut PlanBuilder<'_>, key: &str, name: &str) -> Result<(), PlanError> {
+    let networks = &builder.situation.observed.networks;
+    let Some(found) = networks.iter().find(|found| found.name == name) else {
+        return Ok(());
+    };
+    match (found.labels.get(labels::PROJECT), found.labels.get(labels::NETWORK)) {
+        (Some(owner), _) if *owner == builder.project.name => Ok(()),
+        (Some(owner), Some(own)) if own == key => {
+            let message = format!("network `{name}` belongs to project `{owner}`; set `external: true` to share it");
+            builder.note(message, Some(format!("networks.{key}")));
+            Ok(())
+        }
+        _ => Err(PlanError::ForeignNetwork {
+            key: key.to_owned(),
+            name: name.to_owned(),
+        }),
+    }
 }
 
 /// Adds the step for the network on which the routers reach the project's replicas, if it does not
@@ -116,6 +140,7 @@ pub(super) fn request(
     let mut all = crate::plan::engine_types::project_labels(project);
     all.extend(network.labels.clone());
     all.insert(labels::NETWORK.to_owned(), key.to_owned());
+    all.extend(compose_labels(service_hash::of_network(project, key)));
     let mut options: HashMap<String, String> = network.driver_opts.clone().into_iter().collect();
     let driver = match scope {
         Scope::Cluster { encrypt } => {

@@ -126,7 +126,7 @@ pub(in crate::plan) fn is_settled(
     };
     let enough = match planned.must_be {
         Readiness::Completed => replicas.current == 0 && replicas.completed >= wanted,
-        Readiness::Running => replicas.running + replicas.completed >= wanted,
+        _ => replicas.running + replicas.completed >= wanted,
     };
     enough && !own().any(|task| task.is_left_over(running))
 }

@@ -146,6 +146,7 @@ fn every_step() -> Plan {
                 in_place: false,
                 replacements: vec![ContainerReplacement {
                     renew_volumes: false,
+                    grace: None,
                     container: *container("shop-gpu-2"),
                     old: id(),
                     old_host: lab(1),

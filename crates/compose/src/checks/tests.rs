@@ -63,7 +63,7 @@ fn container_name_allows_only_one_container() {
     let expected = [
         "2:33 `container_name` allows only one replica, not 2: container names are unique [remove `container_name`]",
         "3:33 `container_name` allows only one replica, not 3: container names are unique [remove `container_name`]",
-        "3:33 the service `a` already has the container name `nn`",
+        "3:33 container name \"nn\" is already in use by the service `a`",
         "3:67 `scale` is 3, but `deploy.replicas` is 2 [set only `deploy.replicas`]",
     ];
     assert_eq!(errors(text), expected);

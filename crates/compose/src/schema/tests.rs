@@ -80,7 +80,6 @@ services:
         "7:15 `z` has no effect",
         "7:26 unknown mount option `what`: it has no effect",
         "8:18 `pull_policy: daily` works like `missing`: intervals are not supported yet",
-        "9:13 only the first port of the published range is used: ranges for one target port are not supported yet",
         "10:12 the tmpfs option `noexec` has no effect",
     ];
     assert_eq!(warnings(text), expected);

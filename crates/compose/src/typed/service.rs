@@ -202,20 +202,15 @@ fn restart(service: &Node, findings: &mut Findings) -> Option<Restart> {
 
 fn port(item: &Node, findings: &mut Findings) -> Option<Port> {
     let published = item.get("published");
-    if let Some(node) = published
-        && node.as_text().is_some_and(|text| text.contains('-'))
-    {
-        findings.warning(
-            "only the first port of the published range is used: ranges for one target port are not supported yet",
-            &node.place,
-        );
-    }
     Some(Port {
         target: whole(item, "target", 1, 65535, findings)?,
         published: published
             .and_then(Node::scalar_text)
             .and_then(|text| first_port_of_range(&text))
             .filter(|port| *port != 0),
+        last_published: published
+            .and_then(Node::as_text)
+            .and_then(|text| text.split_once('-')?.1.parse().ok()),
         host_ip: text(item, "host_ip"),
         protocol: match text(item, "protocol").as_deref() {
             Some("udp") => Protocol::Udp,

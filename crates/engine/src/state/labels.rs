@@ -11,13 +11,19 @@ pub const PROJECT: &str = "com.docker.compose.project";
 pub const SERVICE: &str = "com.docker.compose.service";
 /// A container's number within its service, from 1.
 pub const CONTAINER_NUMBER: &str = "com.docker.compose.container-number";
-/// Digest of the service's definition.
+/// Digest of the definition. Containers, networks and volumes have the one that Compose computes.
 pub const CONFIG_HASH: &str = "com.docker.compose.config-hash";
 /// On a container: the id of its image.
 pub const IMAGE: &str = "com.docker.compose.image";
 /// `True` on the containers of `docker compose run`.
 pub const ONE_OFF: &str = "com.docker.compose.oneoff";
-/// On the objects of `docker compose`: its version.
+/// On a container: its dependencies as `SERVICE:CONDITION:RESTART`, separated by commas.
+pub const DEPENDS_ON: &str = "com.docker.compose.depends_on";
+/// On a container that replaced another one: its name without the project.
+pub const REPLACED_CONTAINER: &str = "com.docker.compose.replace";
+/// The value of [`COMPOSE_VERSION`] on objects that Hoist creates.
+pub const COMPATIBLE_VERSION: &str = "2.40.1";
+/// The version of Docker Compose whose labels an object has.
 pub const COMPOSE_VERSION: &str = "com.docker.compose.version";
 /// A network's key in the Compose file.
 pub const NETWORK: &str = "com.docker.compose.network";
@@ -142,6 +148,8 @@ pub const ROLLBACK_PACE: &str = "dev.hoist.rollback-pace";
 /// On a container: the parts of its definition that the engine does not report, as JSON: configs,
 /// secrets, hooks and platform.
 pub const DEFINITION: &str = "dev.hoist.definition";
+/// On a container: the digest of its request, hooks, configs and secrets.
+pub const DIGEST: &str = "dev.hoist.digest";
 /// On a container: the name of the folder with its secrets, in the memory of its host.
 pub const SECRETS: &str = "dev.hoist.secrets";
 /// On a container of a replicated job. Swarm numbers these from 0, and omits the 0 in their names.
@@ -165,6 +173,12 @@ pub const AUDIT: &str = "dev.hoist.audit";
 pub const AUDIT_LAST: &str = "dev.hoist.audit.last";
 /// On a config: its MAC. On a service: the MACs of Hoist's labels, separated by commas.
 pub const MAC: &str = "dev.hoist.mac";
+
+/// Returns the digest that identifies the definition of a container or service, whose labels `get`
+/// reads. Swarm services and the containers of Compose or an earlier Hoist have only [`CONFIG_HASH`].
+pub fn digest<'a>(get: impl Fn(&str) -> Option<&'a String>) -> Option<&'a String> {
+    get(DIGEST).or_else(|| get(CONFIG_HASH))
+}
 
 /// Returns whether a container belongs to `docker compose run`. Such a container is not a replica.
 pub fn is_one_off(labels: &BTreeMap<String, String>) -> bool {

@@ -358,6 +358,11 @@ impl ObservedContainer {
         self.labels.get(labels::SERVICE).map_or("", String::as_str)
     }
 
+    /// Returns the digest of the definition that the container was created from.
+    pub fn digest(&self) -> Option<&String> {
+        labels::digest(|label| self.labels.get(label))
+    }
+
     /// Returns whether the container belongs to a Swarm service.
     pub fn is_task(&self) -> bool {
         self.labels.contains_key(labels::TASK)

@@ -80,6 +80,16 @@ pub fn plans() -> Vec<Sample> {
             service: "web".into(),
             reason: "Swarm services do not support `privileged`".into()
         },
+        ForeignNetwork {
+            key: "front".into(),
+            name: "proxy".into()
+        },
+        PartnerMissing {
+            service: "web".into(),
+            partner: "vpn".into(),
+            attribute: "network_mode",
+            shared: "network namespace"
+        },
         ExternalMissing {
             kind: "network",
             key: "front".into(),

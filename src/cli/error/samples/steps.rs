@@ -22,6 +22,11 @@ pub fn steps() -> Vec<Sample> {
             reason: "a replica on `lab-1` exited with code 3".into(),
             log: log()
         },
+        DependencyFailed {
+            service: "db".into(),
+            reason: "container shop-db-1 is unhealthy".into(),
+            log: log()
+        },
         NetworkKept {
             network: "shop_back".into(),
             host: "lab-2".into()

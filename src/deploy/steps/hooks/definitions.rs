@@ -55,7 +55,7 @@ impl Definitions {
         let Some(name) = container.get(labels::SERVICE) else {
             return Vec::new();
         };
-        let hash = container.get(labels::CONFIG_HASH);
+        let hash = labels::digest(|label| container.get(label));
         let same = |kept: &&Kept| {
             let then = kept.revision.applied.services.get(name);
             hash.is_some() && then.is_some_and(|then| then.hash.as_ref() == hash)

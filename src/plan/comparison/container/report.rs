@@ -32,15 +32,11 @@ pub(super) fn existing(
     config.hostname = config.hostname.filter(|name| *name != short_id);
     let mut host_config = definition.host_config.clone();
     let wanted = planned.body.host_config.clone().unwrap_or_default();
-    let hash = planned
-        .body
-        .labels
-        .as_ref()
-        .and_then(|own| own.get(labels::CONFIG_HASH));
+    let hash = planned.body.labels.as_ref().and_then(|own| own.get(labels::DIGEST));
     let is_called = |id: &str, name: &str| match observed.containers.iter().find(|other| other.name == name) {
         Some(other) => other.id == id || name == id,
         // The ids of containers outside the project are unknown.
-        None => found.labels.get(labels::CONFIG_HASH) == hash,
+        None => found.digest() == hash,
     };
     for (mode, wanted) in [
         (&mut host_config.network_mode, &wanted.network_mode),

@@ -36,34 +36,7 @@ pub(super) fn provide(
             let MountKind::Volume { volume: Some(key), .. } = &mount.kind else {
                 continue;
             };
-            let Some(volume) = builder.project.volumes.get(key) else {
-                continue;
-            };
-            let there = observed
-                .volumes
-                .iter()
-                .any(|found| found.name == volume.name && found.host == *host);
-            let planned = builder.plan.steps.iter().any(|step| {
-                matches!(&step.action, Action::CreateVolume { volume: planned } if planned.name == volume.name && planned.host == *host)
-            });
-            if volume.external && !there {
-                return Err(PlanError::ExternalMissing {
-                    kind: "volume",
-                    key: key.clone(),
-                    name: volume.name.clone(),
-                });
-            }
-            if there || planned {
-                continue;
-            }
-            let request = engine_types::volume_request(builder.project, key, volume);
-            let plan = VolumePlan {
-                name: volume.name.clone(),
-                host: host.clone(),
-                request,
-            };
-            let index = builder.push(Action::CreateVolume { volume: Box::new(plan) }, Vec::new(), "new");
-            builder.objects.push(index);
+            provide_volume(builder, key, host)?;
         }
     }
     if let Some(exact) = builder.intent.exact_image(&service.name).cloned() {
@@ -95,6 +68,40 @@ pub(super) fn provide(
         );
         builder.images.insert(image, index);
     }
+    Ok(())
+}
+
+/// Adds a step that creates a volume on a host, unless it exists or has a step.
+pub(in crate::plan) fn provide_volume(builder: &mut PlanBuilder<'_>, key: &str, host: &str) -> Result<(), PlanError> {
+    let observed = builder.situation.observed;
+    let Some(volume) = builder.project.volumes.get(key) else {
+        return Ok(());
+    };
+    let there = observed
+        .volumes
+        .iter()
+        .any(|found| found.name == volume.name && found.host == host);
+    let planned = builder.plan.steps.iter().any(|step| {
+                matches!(&step.action, Action::CreateVolume { volume: planned } if planned.name == volume.name && planned.host == host)
+            });
+    if volume.external && !there {
+        return Err(PlanError::ExternalMissing {
+            kind: "volume",
+            key: key.to_owned(),
+            name: volume.name.clone(),
+        });
+    }
+    if there || planned {
+        return Ok(());
+    }
+    let request = engine_types::volume_request(builder.project, key, volume);
+    let plan = VolumePlan {
+        name: volume.name.clone(),
+        host: host.to_owned(),
+        request,
+    };
+    let index = builder.push(Action::CreateVolume { volume: Box::new(plan) }, Vec::new(), "new");
+    builder.objects.push(index);
     Ok(())
 }
 

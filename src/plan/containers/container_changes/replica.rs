@@ -1,7 +1,7 @@
 //! Decides what to do with one replica, based on the existing containers with its number.
 
-use super::removal;
-use crate::plan::plan_builder::PlanBuilder;
+use super::{from_compose, is_paced, removal};
+use crate::plan::plan_builder::{PlanBuilder, readiness};
 use crate::plan::preflight::engine_versions;
 use crate::plan::resources::{anonymous_volumes, images};
 use crate::plan::swarm::replicas::serves;
@@ -65,7 +65,11 @@ pub(super) fn change(
             }
         }
     });
+    let misnamed = misnamed.filter(|_| !builder.intent.has(|options| options.no_recreate));
     if let Some(reason) = replaced.or(misnamed) {
+        if planned.must_be == Readiness::Started && is_paced(builder, service) {
+            planned.must_be = readiness(builder.project, service);
+        }
         planned.starts_first = starts_first(builder, service, &planned, current);
         anonymous_volumes::note_data_left_behind(builder, service, &planned, current);
         return Some(ReplicaChange::Replace(ContainerReplacement {
@@ -74,16 +78,22 @@ pub(super) fn change(
             old_host: current.host.clone(),
             reason,
             renew_volumes: builder.intent.renews_volumes(),
+            grace: service.stop_grace_period,
         }));
     }
     let completed = current.state == "exited" && current.status.starts_with("Exited (0)");
     let is_done = match planned.must_be {
+        Readiness::Created => true,
+        Readiness::Started => current.state == "running" || completed && service.deploy.mode.is_job(),
         Readiness::Completed => completed,
         Readiness::Running if completed => may_complete(service),
         Readiness::Running => {
             current.state == "running" && current.health.is_none_or(|health| health == Health::Healthy)
         }
     };
+    if current.state == "running" {
+        builder.plan.running.push((current.name.clone(), current.host.clone()));
+    }
     (!is_done).then(|| ReplicaChange::Start {
         action: Action::StartContainer {
             service: service.name.clone(),
@@ -135,16 +145,13 @@ pub(super) fn why_replace(
         let differences = differences.unwrap_or_default();
         return Some(Reason { text, differences });
     }
-    let hash = planned
-        .body
-        .labels
-        .as_ref()
-        .and_then(|own| own.get(labels::CONFIG_HASH));
-    let same_hash = found.labels.get(labels::CONFIG_HASH) == hash;
-    // Docker Compose computes other digests than Hoist.
-    let made_by_compose = found.labels.contains_key(labels::COMPOSE_VERSION);
+    if from_compose::created(found) {
+        return (differences.map(Reason::from)).or_else(|| from_compose::why_replace(builder, found).map(Reason::from));
+    }
+    let hash = planned.body.labels.as_ref().and_then(|own| own.get(labels::DIGEST));
+    let same_hash = found.digest() == hash;
     // Containers of earlier versions of Hoist do not have a label for what the engine does not report.
-    let all_known = found.labels.contains_key(labels::DEFINITION) || made_by_compose;
+    let all_known = found.labels.contains_key(labels::DEFINITION);
     // Earlier versions of Hoist copied secrets into the container's layer.
     let has_secrets = (planned.body.labels.as_ref()).is_some_and(|own| own.contains_key(labels::SECRETS));
     match differences {
@@ -168,7 +175,7 @@ fn differences(
     let observed = builder.situation.observed;
     let read_back = builder.intent.up().is_some_and(|options| options.read_back);
     let compared = comparison::container::differences(builder.project, observed, found, planned, read_back);
-    let Some(mut differences) = compared else {
+    let Some(mut differences) = compared.filter(|_| !from_compose::created(found)) else {
         return image.map(|image| vec![image]);
     };
     // A new name says more than the ids of the images.

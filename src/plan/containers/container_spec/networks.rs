@@ -28,7 +28,7 @@ pub(super) fn attachments(
     let mut attachments: Vec<_> = networks
         .into_iter()
         .map(|(key, attachment)| {
-            // The container's own name needs no alias: the engine's DNS resolves it.
+            // `deploy` adds the container's own name, so that all replicas have the same digest.
             let (network, aliases) = engine_types::attachment(project, service, key, attachment, more);
             (network, endpoint(project, service, attachment, aliases))
         })

@@ -225,7 +225,7 @@ fn attributes_without_swarm_support_require_containers() {
 }
 
 #[test]
-fn hooks_become_exec_requests_and_change_the_config_hash() {
+fn hooks_become_exec_requests_and_change_the_digest() {
     let cases = [
         (
             "post_start: [{command: [./warm, up], user: '1000', working_dir: /srv, environment: {A: b, C: ''}}]",
@@ -236,7 +236,7 @@ fn hooks_become_exec_requests_and_change_the_config_hash() {
             json!([{"Cmd": ["sync", "now"], "Privileged": true}, {"Cmd": ["bye"]}]),
         ),
     ];
-    let mut definitions = vec![planned("init: true").body.labels.unwrap()[labels::CONFIG_HASH].clone()];
+    let mut definitions = vec![planned("init: true").body.labels.unwrap()[labels::DIGEST].clone()];
     for (attributes, expected) in cases {
         let project = project(attributes);
         let service = &project.services["web"];
@@ -255,7 +255,7 @@ fn hooks_become_exec_requests_and_change_the_config_hash() {
             !labels.keys().any(|key| key.contains("start") || key.contains("stop")),
             "{labels:?}"
         );
-        definitions.push(labels[labels::CONFIG_HASH].clone());
+        definitions.push(labels[labels::DIGEST].clone());
     }
     definitions.sort();
     definitions.dedup();

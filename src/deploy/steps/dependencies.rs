@@ -1,0 +1,83 @@
+//! Waits for the conditions of `depends_on` on one engine.
+
+use std::time::Instant;
+
+use super::container_request;
+use super::containers::{LOOK, has_ended};
+use crate::deploy::deployment::Deployment;
+use crate::deploy::error::StepError;
+use crate::deploy::event::{ContainerProgress, Event};
+use crate::deploy::wait::failure_log;
+use hoist_compose::model::{Dependency, DependencyCondition};
+use hoist_engine::observation::ObservedContainer;
+use hoist_engine::{Engine, models};
+
+/// Waits until all containers of a service meet a condition. The failure of an optional dependency
+/// is only a warning.
+pub(in crate::deploy) async fn wait(
+    deployment: &Deployment,
+    service: &str,
+    dependency: Dependency,
+) -> Result<(), StepError> {
+    let engine = deployment.manager()?;
+    for found in container_request::replicas(deployment, engine, service).await? {
+        let tell = |progress| deployment.events.container(&found.name, &found.host, progress);
+        tell(ContainerProgress::Waiting);
+        let problem = match outcome(deployment, engine, &found, dependency.condition).await? {
+            Ok(progress) => {
+                tell(progress);
+                continue;
+            }
+            Err(problem) => problem,
+        };
+        tell(ContainerProgress::Error);
+        let reason = format!("container {} {problem}", found.name);
+        if dependency.required {
+            let log = failure_log::of_container(engine, &found.id).await;
+            let service = service.to_owned();
+            return Err(StepError::DependencyFailed { service, reason, log });
+        }
+        warn_of_optional(deployment, service, &reason);
+    }
+    Ok(())
+}
+
+/// Reports that services start without a dependency that has `required: false`.
+pub(in crate::deploy) fn warn_of_optional(deployment: &Deployment, service: &str, reason: &str) {
+    deployment.events.emit(Event::Warning {
+        message: format!("optional dependency \"{service}\" failed to start: {reason}"),
+        hint: None,
+    });
+}
+
+/// Returns the state in which a container meets the condition, or why it does not.
+async fn outcome(
+    deployment: &Deployment,
+    engine: &Engine,
+    found: &ObservedContainer,
+    condition: DependencyCondition,
+) -> Result<Result<ContainerProgress, String>, StepError> {
+    use models::HealthStatusEnum as Health;
+    let started = Instant::now();
+    while started.elapsed() <= deployment.timeout {
+        deployment.pause(LOOK).await?;
+        let state = engine.inspect_container(&found.id).await?.state.unwrap_or_default();
+        let code = state.exit_code.unwrap_or(0);
+        let health = state.health.as_ref().and_then(|health| health.status);
+        return Ok(match (condition, health) {
+            (DependencyCondition::Started, _) => Ok(ContainerProgress::Started),
+            (DependencyCondition::CompletedSuccessfully, _) if has_ended(&state) && code == 0 => {
+                Ok(ContainerProgress::Exited)
+            }
+            _ if has_ended(&state) => Err(format!("exited ({code})")),
+            _ if state.running != Some(true) => Err("does not run".to_owned()),
+            (DependencyCondition::CompletedSuccessfully, _) | (_, Some(Health::STARTING)) => continue,
+            (_, Some(Health::HEALTHY)) => Ok(ContainerProgress::Healthy),
+            (_, Some(Health::UNHEALTHY)) => Err("is unhealthy".to_owned()),
+            // If the container is about to fail, its exit code says more.
+            _ if started.elapsed() < LOOK * 5 => continue,
+            _ => Err("has no healthcheck configured".to_owned()),
+        });
+    }
+    Ok(Err(format!("is not ready after {} s", started.elapsed().as_secs())))
+}
