@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::discovery;
 use super::error::CliError;
+use super::image_options::ImageArguments;
 use super::settings::{Settings, is_true};
 use crate::deploy;
 use crate::plan::{Consequence, UpOptions};
@@ -15,6 +16,8 @@ use hoist_compose::Project;
 /// Options that say which existing objects are replaced or removed.
 #[derive(Debug, Args)]
 pub struct ChangeOptions {
+    #[command(flatten)]
+    images: ImageArguments,
     /// Override the number of replicas of a service
     #[arg(long, value_name = "SERVICE=N", value_parser = super::scale::parse_scale)]
     scale: Vec<(String, u64)>,
@@ -49,6 +52,7 @@ impl ChangeOptions {
             });
         }
         Ok(UpOptions {
+            images: self.images.options(),
             scale: self.scale.iter().cloned().collect(),
             force_recreate: self.force_recreate,
             no_recreate: self.no_recreate,

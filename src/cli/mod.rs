@@ -4,6 +4,7 @@
 //! environment.
 
 mod audit;
+mod build;
 mod cancel;
 mod change_options;
 mod command_line;
@@ -22,6 +23,7 @@ mod format;
 mod global;
 mod history;
 mod hosts;
+mod image_options;
 mod import;
 mod in_service;
 mod interrupt;
@@ -35,6 +37,8 @@ mod plan;
 mod plugin;
 mod project;
 mod ps;
+mod pull;
+mod push;
 mod rebalance;
 mod recover;
 pub mod refusals;
@@ -114,6 +118,9 @@ enum Command {
     Rollback(rollback::RollbackArguments),
     Cancel(cancel::CancelArguments),
     Resume(resume::ResumeArguments),
+    Build(build::BuildArguments),
+    Pull(pull::PullArguments),
+    Push(push::PushArguments),
     Hosts(hosts::HostsArguments),
     Context(context::ContextArguments),
     Pki(pki::PkiArguments),
@@ -189,6 +196,9 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Rollback(arguments) => rollback::rollback(arguments, settings, output).await,
         Command::Cancel(arguments) => cancel::cancel(arguments, settings, output).await,
         Command::Resume(arguments) => resume::resume(arguments, settings, output).await,
+        Command::Build(arguments) => build::build(arguments, settings, output).await,
+        Command::Pull(arguments) => pull::pull(arguments, settings, output).await,
+        Command::Push(arguments) => push::push(arguments, settings, output).await,
         Command::Hosts(arguments) => hosts::hosts(arguments, settings, output).await,
         Command::Context(arguments) => context::context(arguments, settings, output).await,
         Command::Pki(arguments) => pki::pki(arguments, settings, output).await,

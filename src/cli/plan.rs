@@ -38,7 +38,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
     let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
     let images = ImageOptions {
         build: arguments.build,
-        pull: false,
+        ..ImageOptions::default()
     };
     let options = UpOptions {
         services: arguments.services,

@@ -29,7 +29,7 @@ pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliErr
 
 /// Loads the whole project, with the profiles of these services, for a command that creates no
 /// replicas.
-fn load_with(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+pub fn load_with(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let stages = Stages {
         env_files_required: false,
         container_names: false,

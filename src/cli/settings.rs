@@ -179,6 +179,14 @@ impl Settings {
         ProgressDisplay::start(self.progress, self.progress_stream, output)
     }
 
+    /// Like [`Self::progress`]. With `quiet`, it shows only warnings.
+    pub fn progress_unless(&self, quiet: bool, output: &Output) -> ProgressDisplay {
+        match quiet {
+            true => ProgressDisplay::start(ProgressMode::Quiet, Stream::Stderr, output),
+            false => self.progress(output),
+        }
+    }
+
     /// Runs a command that changes something, and shows its progress.
     pub async fn with_progress<T>(
         &self,

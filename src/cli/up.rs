@@ -15,7 +15,6 @@ use crate::deploy;
 use crate::plan::UpOptions;
 use crate::plan::operations::in_service::Decision;
 use crate::plan::operations::in_service::InService;
-use crate::plan::resources::images::ImageOptions;
 use crate::ui::output::Output;
 use hoist_compose::Project;
 
@@ -30,12 +29,6 @@ pub struct UpArguments {
     /// Limit to these services and their dependencies
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Build images even if they exist
-    #[arg(long)]
-    build: bool,
-    /// Pull images even if the hosts have them
-    #[arg(long)]
-    pull: bool,
     #[command(flatten)]
     changes: ChangeOptions,
     /// Do not start or change dependencies of the named services
@@ -150,10 +143,6 @@ impl UpArguments {
 
     fn options(&self, changes: UpOptions, detach: bool) -> UpOptions {
         UpOptions {
-            images: ImageOptions {
-                build: self.build,
-                pull: self.pull,
-            },
             services: self.services.clone(),
             no_deps: self.no_deps,
             detach,

@@ -12,7 +12,8 @@ use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::revisions::Revisions;
 use super::steps::hooks::definitions::Definitions;
-use hoist_compose::Project;
+use crate::plan::placement;
+use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
 
 /// The shared context of all steps. Clones share the same state.
@@ -88,6 +89,20 @@ impl Deployment {
             endpoint: "its Docker API".to_owned(),
             source: "it did not answer when this command started".into(),
         })
+    }
+
+    /// Returns the engines of the hosts that may run a service.
+    pub(super) async fn engines_for(&self, service: &Service) -> Result<Vec<&Engine>, EngineError> {
+        let Some(manager) = &self.engines.manager else {
+            return Ok(self.engines.hosts.values().collect());
+        };
+        let nodes = manager.nodes().await?;
+        // The planner explains why no host fits.
+        let fitting = placement::fitting(service, &nodes).unwrap_or_default();
+        Ok(fitting
+            .iter()
+            .filter_map(|node| self.engines.hosts.get(node.host_name()))
+            .collect())
     }
 
     /// Returns the engine for cluster calls. Without a cluster, this is the only engine.

@@ -83,7 +83,15 @@ pub enum ImageProgress {
     Building {
         line: String,
     },
+    /// One line of the output of a service's build. Plain progress prints it in full.
+    Output {
+        line: String,
+    },
     Built,
+    Pushing {
+        status: String,
+    },
+    Pushed,
     Pulling {
         host: String,
         status: String,

@@ -8,12 +8,14 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
-use super::event::{Event, Events, HostProgress};
+use super::error::DeployError;
+use super::event::{Event, Events, HostProgress, ImageProgress};
 use super::state::audit::Audit;
 use crate::bootstrap::pki::{CaAccess, CertificateStore};
 use crate::hosts::UnknownHostKeys;
 use crate::hosts::openstack::CloudInputs;
 use crate::plan::digest;
+use crate::plan::resources::images::ImageOptions;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Endpoint, Engine, EngineError, Logins};
 
@@ -82,6 +84,35 @@ impl Operator {
     pub(super) fn certificate_store(&self, pool: &str) -> CertificateStore {
         let name = format!("{}@{}", self.user, self.machine);
         CertificateStore::new(&self.state, pool, &name, self.ca_access.clone())
+    }
+
+    /// Returns an operator that reports only the progress of images that the options ask for.
+    pub(super) fn with_image_progress(&self, options: ImageOptions) -> Operator {
+        let all = self.events.clone();
+        let events = Events::new(move |event| match &event {
+            Event::Image {
+                progress: ImageProgress::Output { .. },
+                ..
+            } if options.quiet_build => {}
+            Event::Image {
+                progress: ImageProgress::Pulling { .. },
+                ..
+            } if options.quiet_pull => {}
+            _ => all.emit(event),
+        });
+        Operator { events, ..self.clone() }
+    }
+
+    /// Runs `work` until the operator interrupts. `subject` names it in the error.
+    pub(super) async fn unless_interrupted<T>(
+        &self,
+        subject: &str,
+        work: impl Future<Output = T>,
+    ) -> Result<T, DeployError> {
+        let done = self.interrupt.run_until_cancelled(work).await;
+        done.ok_or_else(|| DeployError::Interrupted {
+            unfinished: vec![subject.to_owned()],
+        })
     }
 
     /// Reports the progress of a host.

@@ -2,9 +2,11 @@
 //!
 //! Shared by all commands that change services, such as `up`, `upgrade` and `rebalance`.
 
+mod pull_policies;
 mod read_back;
 mod revision;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -58,6 +60,8 @@ pub(super) struct DeploymentSession<'a> {
     contents: Arc<Contents>,
     /// Images to query in addition to those that the Compose file names.
     exact_images: Vec<ImageName>,
+    /// See [`Observation::pulled`].
+    pulled: BTreeMap<ImageName, ImageName>,
 }
 
 impl<'a> DeploymentSession<'a> {
@@ -82,6 +86,7 @@ impl<'a> DeploymentSession<'a> {
             builder,
             contents,
             exact_images: Vec::new(),
+            pulled: BTreeMap::new(),
         })
     }
 
@@ -111,7 +116,8 @@ impl<'a> DeploymentSession<'a> {
         let observe = || observe_project(engines, self.project, &images, self.builder);
         let started = Instant::now();
         loop {
-            let observed = retry(SILENT_HOST, passes, observe).await?;
+            let mut observed = retry(SILENT_HOST, passes, observe).await?;
+            observed.pulled.clone_from(&self.pulled);
             if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
                 return Ok(observed);
             }

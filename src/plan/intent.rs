@@ -172,8 +172,8 @@ impl Intent {
         match self {
             Intent::Apply(options) => options.images,
             Intent::Replace { pull, .. } => ImageOptions {
-                build: false,
                 pull: *pull,
+                ..ImageOptions::default()
             },
             Intent::Scale { .. } | Intent::Restore { .. } | Intent::Move { .. } => ImageOptions::default(),
         }
@@ -183,7 +183,7 @@ impl Intent {
     pub fn with_built_images(&self) -> Intent {
         let mut built = self.clone();
         if let Intent::Apply(options) = &mut built {
-            options.images.build = false;
+            options.images.no_build = true;
         }
         built
     }

@@ -86,3 +86,29 @@ fn visit<'a>(
     ordered.push(service);
     Ok(())
 }
+
+/// Returns these services and all that `next` leads to, each after those that it leads to. Ignores
+/// unknown names and cycles.
+pub fn reachable<'a>(
+    project: &'a Project,
+    names: &[&str],
+    next: &dyn Fn(&'a Service) -> Vec<&'a str>,
+) -> Vec<&'a Service> {
+    let mut seen = BTreeSet::new();
+    let mut ordered = Vec::new();
+    let mut stack: Vec<(&str, bool)> = names.iter().rev().map(|name| (*name, false)).collect();
+    while let Some((name, is_complete)) = stack.pop() {
+        let Some(service) = project.services.get(name) else {
+            continue;
+        };
+        if is_complete {
+            ordered.push(service);
+        } else if seen.insert(name) {
+            stack.push((name, true));
+            for other in next(service) {
+                stack.push((other, false));
+            }
+        }
+    }
+    ordered
+}

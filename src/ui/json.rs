@@ -104,8 +104,10 @@ fn bootstrap_fields(progress: &Bootstrap) -> Value {
 
 fn image_fields(progress: &ImageProgress) -> Value {
     match progress {
-        ImageProgress::Building { line } => json!({"state": "building", "line": line}),
+        ImageProgress::Building { line } | ImageProgress::Output { line } => json!({"state": "building", "line": line}),
         ImageProgress::Built => json!({"state": "built"}),
+        ImageProgress::Pushing { status } => json!({"state": "pushing", "status": status}),
+        ImageProgress::Pushed => json!({"state": "pushed"}),
         ImageProgress::Pulling { host, status } => json!({"state": "pulling", "host": host, "status": status}),
         ImageProgress::Sending { host, bytes } => json!({"state": "sending", "host": host, "bytes": bytes}),
         ImageProgress::Provided { host } => json!({"state": "provided", "host": host}),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::words::{self, Line, Section, Tone};
 use super::{measure, style, text};
-use crate::deploy::event::Event;
+use crate::deploy::event::{Event, ImageProgress};
 
 /// Longer names exceed the column.
 const WIDEST_PREFIX: usize = 40;
@@ -31,6 +31,15 @@ impl Plain {
     /// Returns the text for an event; `None` if nothing changed. `now` is the time since the start
     /// of the command.
     pub fn text(&mut self, event: &Event, now: Duration) -> Option<String> {
+        if let Event::Image {
+            image,
+            progress: ImageProgress::Built,
+        } = event
+        {
+            self.said.remove(&("image", image.clone(), None));
+            // Scripts for Docker Compose search for the end of this line.
+            return Some(format!(" Image {image}  {}", style::paint(Tone::Good.style(), "Built")));
+        }
         match words::line(event) {
             Some(line) => self.change(&line, now),
             None => words::remark(event),
@@ -139,7 +148,7 @@ mod tests {
          host lab-1        removed
          host lab-1        failed: no space left
          image shop-web    building (1/2 FROM debian)
-         image shop-web    built
+         Image shop-web  Built
          image shop-web    pulling on lab-1
          image shop-web    sending to lab-1
          image shop-web    ready on lab-1

@@ -7,7 +7,7 @@ use super::json;
 use super::live::Live;
 use super::output::{Output, Stream};
 use super::plain::Plain;
-use crate::deploy::event::{Event, Events};
+use crate::deploy::event::{Event, Events, ImageProgress};
 
 /// The values of `--progress`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -64,7 +64,13 @@ impl ProgressDisplay {
         ProgressDisplay::of(move |event| {
             // Hold the lock while writing, so that the lines stay in the order of their events.
             let mut plain = plain.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(text) = plain.text(&event, began.elapsed()) {
+            if let Event::Image {
+                progress: ImageProgress::Output { line },
+                ..
+            } = &event
+            {
+                output.data(line);
+            } else if let Some(text) = plain.text(&event, began.elapsed()) {
                 output.line(stream, &text);
             }
         })

@@ -288,8 +288,12 @@ fn image_line(image: &str, progress: &ImageProgress) -> Option<Line> {
     let line = |state: String, tone| Line::new(Section::Images, "image", image, (state, tone));
     Some(match progress {
         ImageProgress::Building { line: said } if said.is_empty() => line("building".to_owned(), Tone::Active),
-        ImageProgress::Building { line: said } => line("building".to_owned(), Tone::Active).detail(build_step(said)?),
+        ImageProgress::Building { line: said } | ImageProgress::Output { line: said } => {
+            line("building".to_owned(), Tone::Active).detail(build_step(said)?)
+        }
         ImageProgress::Built => line("built".to_owned(), Tone::Good),
+        ImageProgress::Pushing { status } => line("pushing".to_owned(), Tone::Active).amount(status),
+        ImageProgress::Pushed => line("pushed".to_owned(), Tone::Good),
         ImageProgress::Pulling { host, status } => {
             line(format!("pulling on {host}"), Tone::Active).amount(status).on(host)
         }

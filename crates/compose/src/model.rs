@@ -7,10 +7,12 @@ mod attached;
 mod deploy;
 mod hook;
 mod hosts;
+mod image;
 mod ingress;
 mod limits;
 mod openstack;
 mod volume;
+mod watch;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,6 +28,7 @@ pub use hosts::{
     DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts,
     Pool, SshHost,
 };
+pub use image::{Build, NamedContext, PullPolicy};
 pub use ingress::{IngressProtocol, IngressRoute, IngressTls};
 pub use limits::{BlockIo, DeviceRate, DeviceRequest, GenericResource, MemoryUse, Scheduling};
 pub use openstack::{
@@ -33,6 +36,7 @@ pub use openstack::{
     NamedBy, Openstack, ServerGroup, ServerGroupPolicy,
 };
 pub use volume::Volume;
+pub use watch::{WatchAction, WatchRule};
 
 use super::output::Canonical;
 use super::places::Places;
@@ -172,6 +176,8 @@ pub struct Service {
     pub post_start: Vec<Hook>,
     /// Commands to run in a container before it stops, in this order.
     pub pre_stop: Vec<Hook>,
+    /// `develop.watch`.
+    pub watch: Vec<WatchRule>,
     /// Whether an init process forwards signals and reaps processes. `None`: the default of the
     /// engine.
     pub init: Option<bool>,
@@ -265,57 +271,6 @@ impl Service {
     pub fn replicas(&self) -> u64 {
         self.deploy.replicas.unwrap_or(1)
     }
-}
-
-/// Build settings (Compose Specification, *build*). Each field has the name of its attribute.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct Build {
-    /// The absolute path of the directory that the builder reads. Remote contexts, such as the URL
-    /// of a Git repository, stay as written.
-    pub context: PathBuf,
-    /// Relative to the context. `None`: `dockerfile_inline` is set instead.
-    pub dockerfile: Option<String>,
-    /// The content of the Dockerfile, instead of a file.
-    pub dockerfile_inline: Option<String>,
-    /// Build arguments. Those without a value have that of the environment, or are removed. `None`
-    /// occurs only without [`Stages::normalization`](super::Stages::normalization).
-    pub args: IndexMap<String, Option<String>>,
-    /// The stage of the Dockerfile to build. `None`: the last one.
-    pub target: Option<String>,
-    /// Labels of the image.
-    pub labels: IndexMap<String, String>,
-    /// The network for `RUN` instructions, such as `host` or `none`. `None`: the default of the
-    /// builder.
-    pub network: Option<String>,
-    /// Host names and their addresses, for `RUN` instructions.
-    pub extra_hosts: Vec<(String, String)>,
-    /// Names of the image in addition to that of the service.
-    pub tags: Vec<String>,
-    /// Whether the builder ignores its cache.
-    pub no_cache: bool,
-    /// Whether the builder pulls base images that it already has.
-    pub pull: bool,
-    /// The size of `/dev/shm` for `RUN` instructions, in bytes. `None`: the default of the builder.
-    pub shm_size: Option<u64>,
-    /// The platforms to build for, such as `linux/arm64`. Empty: that of the service or of the
-    /// builder.
-    pub platforms: Vec<String>,
-    /// Images or other sources whose layers the builder can reuse.
-    pub cache_from: Vec<String>,
-}
-
-/// When an image is pulled (Compose Specification, *pull_policy*).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PullPolicy {
-    /// Before every deployment, even if the engine has the image.
-    Always,
-    /// The engine must have the image.
-    Never,
-    /// If the engine does not have the image: `missing` or `if_not_present`. The loader also
-    /// converts intervals such as `daily` to this value, with a warning.
-    Missing,
-    /// The image is built, not pulled.
-    Build,
 }
 
 /// A single published port. The loader expands port ranges.

@@ -120,7 +120,7 @@ fn decimal(value: u128, unit: u128) -> String {
 
 /// Parses a byte size such as `64m` or `1.5g`. The unit can be `b`, `k`, `kb`, `kib`, `m` and so
 /// on, after an optional space. Units are powers of 1024, and a fraction of a byte is truncated.
-pub(crate) fn parse_bytes(text: &str) -> Option<i64> {
+pub fn parse_bytes(text: &str) -> Option<i64> {
     let last = text.rfind(|c: char| c.is_ascii_digit() || c == '.' || c == ' ')?;
     let (number, unit) = text.split_at(last + 1);
     let number = number.strip_suffix(' ').unwrap_or(number);

@@ -13,5 +13,6 @@ pub mod read_state;
 pub mod rebalance;
 pub mod recover;
 pub mod rolling_upgrade;
+pub mod service_images;
 pub mod status;
 pub mod up;

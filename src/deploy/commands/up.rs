@@ -5,10 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use indexmap::IndexMap;
-
 use crate::bootstrap::BootstrapError;
-use crate::deploy::deployment::Deployment;
+use crate::deploy::builds;
 use crate::deploy::error::{DeployError, LocatedError};
 use crate::deploy::event::Event;
 use crate::deploy::execute;
@@ -23,10 +21,10 @@ use crate::deploy::state::lock::{self, Lock, Taken};
 use crate::deploy::state::{command_text, digest_key, known_projects};
 use crate::plan::operations::rolling;
 use crate::plan::resources::images;
-use crate::plan::{self, Action, Intent, Plan, Reason, Step, UpOptions};
+use crate::plan::{self, Action, Intent, Plan, Step, UpOptions};
 use hoist_compose::model::{GroupProvider, HostGroup};
 use hoist_compose::{Project, Service};
-use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation};
+use hoist_engine::{Engine, ImageName, Observation};
 
 /// Deploys a project: creates missing hosts, builds and distributes images, and changes services
 /// that differ.
@@ -93,6 +91,7 @@ pub(in crate::deploy) async fn change(
     let started = Instant::now();
     check_intent(project, intent)?;
     let contents = Contents::read(project)?;
+    let operator = &operator.with_image_progress(intent.images());
     let mut survey = survey(project, operator).await?;
     let quiet = may_be_quiet(project, survey.as_ref(), intent);
     if !quiet {
@@ -123,7 +122,9 @@ pub(in crate::deploy) async fn change(
     let outcome = match built {
         Ok(built) => {
             let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
-                .with_images(exact_images(intent));
+                .with_images(exact_images(intent))
+                .with_pull_policies(intent)
+                .await?;
             let looked = session.observe().await;
             let mut observed = match looked {
                 // Failed hosts are the likely cause, so report them first.
@@ -393,50 +394,23 @@ pub(in crate::deploy) async fn build(
             .insert(builder.name.clone(), builder.images(&images::names(project)).await?);
     }
     let name = builder.map(|builder| builder.name.as_str());
-    let services = images::to_build(project, &observed, name, intent.images());
-    let steps: Vec<Step> = services
-        .iter()
-        .filter(|service| intent.selects(project, service))
-        .map(|service| Step {
-            action: Action::BuildImage {
-                image: images::name(project, service),
-                service: service.name.clone(),
-            },
-            after: Vec::new(),
-            reason: Reason::default(),
-        })
-        .collect();
-    let Some(Action::BuildImage { image, .. }) = steps.first().map(|step| &step.action) else {
-        return Ok(Vec::new());
-    };
-    let Some(builder) = builder else {
-        let source = match operator.local_engine() {
-            Err(error) => error,
-            Ok(engine) => match engine.ping().await {
-                Err(error) => error,
-                // It answers now, so the next run can build.
-                Ok(()) => EngineError::Unreachable {
-                    engine: engine.name.clone(),
-                    endpoint: engine.endpoint().to_owned(),
-                    source: "it did not answer when this command started".into(),
-                },
-            },
-        };
-        return Err(DeployError::NoBuilder {
-            image: image.to_string(),
-            source,
-        });
-    };
-    let engines = Engines {
-        manager: None,
-        hosts: IndexMap::new(),
-    };
-    let contents = Arc::new(Contents::default());
-    let deployment = Deployment::new(Arc::clone(project), operator, engines, Some(builder.clone()), contents);
-    let plan = Plan {
-        steps,
-        ..Plan::default()
-    };
-    execute::execute(&plan, &deployment).await?;
-    Ok(plan.images().into_iter().cloned().collect())
+    let mut services = images::to_build(project, &observed, name, intent.images());
+    let selected = project
+        .services
+        .values()
+        .filter(|service| intent.selects(project, service));
+    let selected: Vec<&str> = selected.map(|service| service.name.as_str()).collect();
+    let needed = plan::order::reachable(project, &selected, &images::context_services);
+    services.retain(|service| {
+        needed
+            .iter()
+            .any(|other| images::name(project, other) == images::name(project, service))
+    });
+    builds::in_order(
+        project,
+        &operator.with_image_progress(intent.images()),
+        builder,
+        &services,
+    )
+    .await
 }

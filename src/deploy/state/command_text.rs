@@ -27,6 +27,7 @@ pub(in crate::deploy) fn of_up(options: &UpOptions) -> String {
         (in_service.is_some_and(|asked| !asked.force), "--upgrade"),
         (in_service.is_some_and(|asked| asked.force), "--force-upgrade"),
         (options.images.build, "--build"),
+        (options.images.no_build, "--no-build"),
         (options.images.pull, "--pull"),
         (options.force_recreate, "--force-recreate"),
         (options.no_recreate, "--no-recreate"),

@@ -4,14 +4,17 @@
 //! An image that exists only on this machine is streamed to the hosts, without a registry or a
 //! temporary file. Any other image comes from its registry and is pinned to its current digest.
 
+use futures_util::future::try_join_all;
+
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ImageProgress};
 use crate::plan::resources::images;
 use crate::plan::swarm::runtime::{self, Runtime};
+use hoist_compose::model::{NamedContext, PullPolicy};
 use hoist_engine::error::cause_chain;
 use hoist_engine::transfer::transfer;
-use hoist_engine::{Engine, EngineError, ImageName};
+use hoist_engine::{Engine, EngineError, ImageName, labels};
 
 /// Builds the image of a service on the operator's engine.
 pub(in crate::deploy) async fn build(
@@ -36,8 +39,20 @@ pub(in crate::deploy) async fn build(
     if let (true, Some(platform)) = (build.platforms.is_empty(), &service.platform) {
         build.platforms.push(platform.clone());
     }
-    let tell_line = |line: &str| tell(ImageProgress::Building { line: line.to_owned() });
-    tell_line("");
+    let project = &deployment.project;
+    for context in build.additional_contexts.values_mut() {
+        if let NamedContext::Service(name) = context
+            && let Some(other) = project.services.get(name.as_str())
+        {
+            *context = NamedContext::Image(other.image_name(&project.name));
+            // The builder pulls all base images or none, and this one is in no registry.
+            build.pull = false;
+        }
+    }
+    build.labels.insert(labels::PROJECT.to_owned(), project.name.clone());
+    build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
+    let tell_line = |line: &str| tell(ImageProgress::Output { line: line.to_owned() });
+    tell(ImageProgress::Building { line: String::new() });
     let building = async {
         let credentials = deployment.credentials.for_build().await;
         builder.build(image.as_str(), &build, &credentials, tell_line).await
@@ -81,16 +96,22 @@ pub(in crate::deploy) async fn provide(
             reason,
         });
     }
+    let always = own.is_some_and(|own| own.pull_policy == Some(PullPolicy::Always));
     let from_here = here
         .as_ref()
-        .is_some_and(|found| built || by_id || found.digest.is_none());
+        .is_some_and(|found| built || by_id || (found.digest.is_none() && !always));
     let work = async {
         match (&deployment.builder, here) {
             (Some(builder), Some(found)) if from_here => send(deployment, builder, image, &found.id, hosts).await,
             (_, _) => {
                 let platform = own.and_then(|own| own.platform.as_deref());
-                let pulled = pull(deployment, image, platform, hosts).await;
-                pulled.map_err(|error| missing(image, service, &error))?;
+                let engines = hosts.iter().filter_map(|host| deployment.engine(host).ok());
+                let pulls: Vec<_> = engines
+                    .map(|engine| pull(deployment, image, platform, engine))
+                    .collect();
+                try_join_all(pulls)
+                    .await
+                    .map_err(|error| missing(image, service, &error))?;
                 match runs_in_swarm_service(deployment, image) {
                     true => pin(deployment, image, service).await,
                     false => Ok(()),
@@ -188,39 +209,35 @@ async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Resul
     }
 }
 
-/// Pulls an image on each of the hosts.
-async fn pull(
+/// Pulls an image on one engine.
+pub(in crate::deploy) async fn pull(
     deployment: &Deployment,
     image: &ImageName,
     platform: Option<&str>,
-    hosts: &[String],
+    engine: &Engine,
 ) -> Result<(), EngineError> {
     let credentials = deployment.credentials.for_image(image).await;
-    for host in hosts {
-        let Ok(engine) = deployment.engine(host) else {
-            continue;
-        };
-        let tell = |word: hoist_engine::images::PullProgress| {
-            let progress = ImageProgress::Pulling {
-                host: host.clone(),
-                status: word.status,
-            };
-            deployment.events.emit(Event::Image {
-                image: image.to_string(),
-                progress,
-            });
-        };
-        engine.pull(image, platform, &credentials, tell).await?;
-        let progress = ImageProgress::Provided { host: host.clone() };
+    let tell = |progress| {
         deployment.events.emit(Event::Image {
             image: image.to_string(),
             progress,
-        });
-    }
+        })
+    };
+    let tell_status = |message: hoist_engine::images::PullProgress| {
+        tell(ImageProgress::Pulling {
+            host: engine.name.clone(),
+            status: message.status,
+        })
+    };
+    engine.pull(image, platform, &credentials, tell_status).await?;
+    tell(ImageProgress::Provided {
+        host: engine.name.clone(),
+    });
     Ok(())
 }
 
-fn missing(image: &ImageName, service: &str, error: &EngineError) -> StepError {
+/// Returns the error of an image that cannot be pulled.
+pub(in crate::deploy) fn missing(image: &ImageName, service: &str, error: &EngineError) -> StepError {
     let reason = match error {
         EngineError::Image { reason, .. } => reason.clone(),
         other => cause_chain(other),

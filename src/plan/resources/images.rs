@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::plan::{Consequence, Difference, ServicePlan};
-use hoist_compose::model::{Project, PullPolicy, Service};
+use hoist_compose::model::{NamedContext, Project, PullPolicy, Service};
 use hoist_engine::observation::{ObservedImage, ObservedService};
 use hoist_engine::{ImageName, Observation, labels};
 
@@ -16,6 +16,35 @@ pub struct ImageOptions {
     pub build: bool,
     /// `--pull`: query the registry again for images that come from one.
     pub pull: bool,
+    /// `--pull POLICY`: overrides `pull_policy` of all services.
+    pub policy: Option<PullPolicy>,
+    /// `--no-build`: do not even build missing images.
+    pub no_build: bool,
+    /// Report no progress of pulls.
+    pub quiet_pull: bool,
+    /// Report no output of builds.
+    pub quiet_build: bool,
+}
+
+impl ImageOptions {
+    /// Returns the pull policy that applies to a service.
+    pub fn policy_of(&self, service: &Service) -> PullPolicy {
+        self.policy.or(service.pull_policy).unwrap_or(PullPolicy::Missing)
+    }
+}
+
+/// Returns the services whose images are additional contexts of a service's build.
+pub fn context_services(service: &Service) -> Vec<&str> {
+    let contexts = service
+        .build
+        .iter()
+        .flat_map(|build| build.additional_contexts.values());
+    contexts
+        .filter_map(|context| match context {
+            NamedContext::Service(name) => Some(name.as_str()),
+            NamedContext::Image(_) => None,
+        })
+        .collect()
 }
 
 /// Returns the services whose images must be built on the operator's engine, one service per image.
@@ -29,11 +58,11 @@ pub fn to_build<'a>(
     project
         .services
         .values()
-        .filter(|service| service.build.is_some())
+        .filter(|service| service.build.is_some() && !options.no_build)
         .filter(|service| {
             let name = name(project, service);
             let wanted = options.build
-                || service.pull_policy == Some(PullPolicy::Build)
+                || options.policy_of(service) == PullPolicy::Build
                 || at_builder(observed, builder, &name).is_none();
             wanted && seen.insert(name)
         })
@@ -64,7 +93,7 @@ pub fn local_image_id(
     service: &Service,
     image: &ImageName,
 ) -> Option<String> {
-    let found = at_builder(observed, builder, image)?;
+    let found = at_builder(observed, builder, image).filter(|_| !observed.pulled.contains_key(image))?;
     (service.build.is_some() || found.digest.is_none()).then(|| found.id.clone())
 }
 
@@ -141,7 +170,7 @@ pub(in crate::plan) fn difference(
 
 /// Returns the first digits of an image's id, as `docker images` shows them.
 pub fn short_id(id: &str) -> String {
-    id.trim_start_matches("sha256:").chars().take(12).collect()
+    id.rsplit("sha256:").next().unwrap_or(id).chars().take(12).collect()
 }
 
 /// Returns those of `hosts` that do not have the image with this id.

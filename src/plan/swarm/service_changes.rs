@@ -116,7 +116,11 @@ pub(in crate::plan) fn plan(
     builder.define(service, spec.labels.as_ref());
     let image = images::name(project, service);
     let keeps_image = builder.intent.keeps_definitions() && running.is_some();
-    let exact = builder.intent.exact_image(&service.name).cloned();
+    let exact = builder
+        .intent
+        .exact_image(&service.name)
+        .or(observed.pulled.get(&image))
+        .cloned();
     let local_image_id = exact
         .as_ref()
         .map(ImageName::to_string)

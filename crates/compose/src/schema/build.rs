@@ -21,7 +21,7 @@ pub const BUILD: Object = object(&[
     key("cache_from", TEXTS),
     key("cache_to", TEXTS).approximated("has no effect: the builder does not export its cache"),
     key("no_cache", BOOLEAN),
-    key("additional_contexts", LIST_OR_MAP).refused("the builder supports only one context"),
+    key("additional_contexts", LIST_OR_MAP),
     key("pull", BOOLEAN),
     EXTRA_HOSTS,
     key("isolation", TEXT).refused("it applies only to Windows"),

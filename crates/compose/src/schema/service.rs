@@ -23,7 +23,7 @@ const SERVICE_KEYS: &[Key] = &[
         .printed(Stated)
         .approximated("has no effect: `up` does not show the output of services; use `hoist logs`"),
     key("build", Either(&[TEXT, In(&build::BUILD)])).by(By::Builder),
-    key("develop", Optional(&In(&DEVELOP))).approximated("has no effect: Hoist has no `watch` command"),
+    key("develop", Optional(&In(&DEVELOP))),
     key("blkio_config", In(&BLKIO)).by(By::Placed),
     key("cap_add", TEXTS),
     key("cap_drop", TEXTS),

@@ -111,7 +111,6 @@ fn approximated_attributes_cause_one_warning_each() {
 ";
     let expected = [
         "4:5 `attach` has no effect: `up` does not show the output of services; use `hoist logs`",
-        "5:5 `develop` has no effect: Hoist has no `watch` command",
         "6:37 `sbom` has no effect: the builder creates no SBOM",
     ];
     assert_eq!(warnings(text), expected);

@@ -11,8 +11,8 @@ use crate::canonical::first_port_of_range;
 use crate::findings::Findings;
 use crate::ingress;
 use crate::model::{
-    Build, Dependency, DependencyCondition, FileReference, Healthcheck, Logging, Port, PortMode, Protocol, PullPolicy,
-    Restart, RuntimeChoice, Service, Ulimit,
+    Build, Dependency, DependencyCondition, FileReference, Healthcheck, Logging, NamedContext, Port, PortMode,
+    Protocol, PullPolicy, Restart, RuntimeChoice, Service, Ulimit,
 };
 use crate::nearest;
 use crate::paths::Base;
@@ -23,7 +23,10 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         separator: Default::default(),
         name: name.to_owned(),
         image: text(node, "image"),
-        build: node.get("build").filter(|build| build.as_map().is_some()).map(build),
+        build: node
+            .get("build")
+            .filter(|build| build.as_map().is_some())
+            .map(|node| build(node, findings)),
         pull_policy: pull_policy(node, findings),
         platform: text(node, "platform"),
         command: optional_texts(node, "command"),
@@ -72,6 +75,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         stop_grace_period: duration(node, "stop_grace_period"),
         post_start: hooks::hooks(node, "post_start"),
         pre_stop: hooks::hooks(node, "pre_stop"),
+        watch: hooks::watch_rules(node, findings),
         init: optional_flag(node, "init"),
         read_only: flag(node, "read_only"),
         tty: flag(node, "tty"),
@@ -119,7 +123,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
     service
 }
 
-fn build(node: &Node) -> Build {
+fn build(node: &Node, findings: &mut Findings) -> Build {
     Build {
         context: text(node, "context").map(PathBuf::from).unwrap_or_default(),
         dockerfile: text(node, "dockerfile"),
@@ -135,7 +139,26 @@ fn build(node: &Node) -> Build {
         shm_size: unsigned_bytes(node, "shm_size"),
         platforms: texts(node, "platforms"),
         cache_from: texts(node, "cache_from"),
+        additional_contexts: entries(node, "additional_contexts")
+            .filter_map(|(name, entry)| Some((name.clone(), named_context(&entry.value, findings)?)))
+            .collect(),
+        memory: None,
     }
+}
+
+fn named_context(node: &Node, findings: &mut Findings) -> Option<NamedContext> {
+    let text = node.as_text()?;
+    if let Some(service) = text.strip_prefix("service:") {
+        return Some(NamedContext::Service(service.to_owned()));
+    }
+    let image = text.strip_prefix("docker-image://");
+    if image.is_none() {
+        findings.refuse(
+            "additional contexts other than `service:` and `docker-image://` are not supported",
+            &node.place,
+        );
+    }
+    image.map(|image| NamedContext::Image(image.to_owned()))
 }
 
 fn pull_policy(service: &Node, findings: &mut Findings) -> Option<PullPolicy> {

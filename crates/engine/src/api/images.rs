@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bollard::query_parameters::{CreateImageOptions, ListImagesOptions, RemoveImageOptions, TagImageOptions};
+use bollard::query_parameters::{
+    CreateImageOptions, ListImagesOptions, PushImageOptions, RemoveImageOptions, TagImageOptions,
+};
 use futures_util::StreamExt;
 
 use super::image_name::ImageName;
@@ -186,6 +188,35 @@ impl Engine {
         self.image(name.as_str())
             .await?
             .ok_or_else(|| cannot("the pull ended, but the engine does not have the image".into()))
+    }
+
+    /// Pushes an image to its registry. Calls `progress` with each status message.
+    pub async fn push(
+        &self,
+        name: &ImageName,
+        credentials: &Credentials,
+        mut progress: impl FnMut(String),
+    ) -> Result<(), EngineError> {
+        let action = format!("push image `{name}`");
+        let Some(repository) = name.repository() else {
+            return Err(self.refused(&action, None, "an image id does not name a registry"));
+        };
+        let options = PushImageOptions {
+            tag: Some(name.tag_or_digest().to_owned()),
+            ..PushImageOptions::default()
+        };
+        let patient = self.with_timeout(PULL_TIMEOUT);
+        // Engines require the header even without a login.
+        let login = credentials.for_image(name).unwrap_or_default();
+        let mut messages = patient.docker.push_image(&repository, Some(options), Some(login));
+        while let Some(message) = messages.next().await {
+            let message = message.map_err(self.failed(&action))?;
+            if let Some(reason) = message.error_detail.and_then(|detail| detail.message) {
+                return Err(self.refused(&action, None, &reason));
+            }
+            progress(message.status.unwrap_or_default());
+        }
+        Ok(())
     }
 
     /// Returns the current digest of an image in its registry. The engine asks the registry but

@@ -59,13 +59,14 @@ impl ContextPlan {
         let inside = relative(&folder, &path);
         let foreign = match (&inside, foreign) {
             (_, Some(text)) => Some(text),
-            (Some(_), None) => {
+            (Some(_), None) if build.additional_contexts.is_empty() => {
                 // Check the file before the upload, so that the error contains its path.
                 fs::metadata(&path).map_err(|source| unreadable(&path, source))?;
                 None
             }
-            (None, None) => Some(fs::read(&path).map_err(|source| unreadable(&path, source))?),
+            (_, None) => Some(fs::read(&path).map_err(|source| unreadable(&path, source))?),
         };
+        let foreign = foreign.map(|text| super::named_contexts::replace(text, &build.additional_contexts));
         let own = own_ignore.filter(|path| path.is_file());
         let ignore_path = own.unwrap_or_else(|| folder.join(IGNORE_FILE));
         let ignore_text = match fs::read_to_string(&ignore_path) {

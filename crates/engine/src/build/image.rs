@@ -77,6 +77,12 @@ impl Engine {
             ));
         }
         let context = build.context.to_string_lossy();
+        if is_remote(&context) && !build.additional_contexts.is_empty() {
+            return Err(failed(
+                "`additional_contexts` needs a local `context`".to_owned(),
+                Vec::new(),
+            ));
+        }
         let (target, body, packing) = if is_remote(&context) {
             let dockerfile = build.dockerfile.as_deref().unwrap_or("Dockerfile");
             (
@@ -148,6 +154,7 @@ fn target(image: &str, build: &Build, dockerfile: &str) -> Target {
         .with("cachefrom", &serde_json::to_string(&cache).unwrap_or_default())
         .with_all("extrahosts", hosts.iter().map(String::as_str))
         .with_some("target", build.target.as_deref())
+        .with_some("memory", build.memory.map(|bytes| bytes.to_string()).as_deref())
         .with_some("networkmode", build.network.as_deref())
         .with_some("shmsize", build.shm_size.map(|bytes| bytes.to_string()).as_deref())
         .with_some("platform", build.platforms.first().map(String::as_str))

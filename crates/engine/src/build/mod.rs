@@ -3,3 +3,4 @@
 mod context;
 mod dockerignore;
 mod image;
+mod named_contexts;

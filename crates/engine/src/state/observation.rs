@@ -49,6 +49,9 @@ pub struct Observation {
     pub ingress: ObservedIngress,
     /// Available images, by engine name and then by requested name.
     pub images: BTreeMap<String, BTreeMap<ImageName, ObservedImage>>,
+    /// The images that this command has pulled already. In a cluster, each value has the current
+    /// digest.
+    pub pulled: BTreeMap<ImageName, ImageName>,
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
     /// reason.
     pub unreachable: Vec<(String, String)>,

@@ -44,7 +44,9 @@ pub(super) fn provide(
         return Ok(());
     }
     let image = images::name(builder.project, service);
-    let anew = builder.intent.images().pull || service.pull_policy == Some(PullPolicy::Always);
+    let options = builder.intent.images();
+    let anew =
+        (options.pull || options.policy_of(service) == PullPolicy::Always) && !observed.pulled.contains_key(&image);
     let built_here = observed.cluster.is_none() && builder.images.contains_key(&image);
     let hosts_without_image: Vec<String> = match replica::id_of_local_image(builder, service) {
         Some(id) => images::hosts_without_image(observed, &image, &id, hosts.into_iter()),

@@ -15,6 +15,16 @@ services:
       shm_size: 1m
       tags: [web:2]
       platforms: [linux/amd64]
+      additional_contexts: {base: "docker-image://debian"}
+    develop:
+      watch:
+        - path: ./web
+          action: sync+exec
+          target: /web
+          exec: {command: [reload], user: web, privileged: true, working_dir: /web, environment: {A: b}}
+          include: ["*.html"]
+          ignore: [drafts]
+          initial_sync: true
     blkio_config:
       weight: 100
       weight_device: [{path: /dev/a, weight: 200}]

@@ -1,0 +1,69 @@
+//! Defines how the image of a service is built or pulled.
+
+use std::path::PathBuf;
+
+use indexmap::IndexMap;
+
+/// Build settings (Compose Specification, *build*). Each field has the name of its attribute.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Build {
+    /// The absolute path of the directory that the builder reads. Remote contexts, such as the URL
+    /// of a Git repository, stay as written.
+    pub context: PathBuf,
+    /// Relative to the context. `None`: `dockerfile_inline` is set instead.
+    pub dockerfile: Option<String>,
+    /// The content of the Dockerfile, instead of a file.
+    pub dockerfile_inline: Option<String>,
+    /// Build arguments. Those without a value have that of the environment, or are removed. `None`
+    /// occurs only without [`Stages::normalization`](crate::Stages::normalization).
+    pub args: IndexMap<String, Option<String>>,
+    /// The stage of the Dockerfile to build. `None`: the last one.
+    pub target: Option<String>,
+    /// Labels of the image.
+    pub labels: IndexMap<String, String>,
+    /// The network for `RUN` instructions, such as `host` or `none`. `None`: the default of the
+    /// builder.
+    pub network: Option<String>,
+    /// Host names and their addresses, for `RUN` instructions.
+    pub extra_hosts: Vec<(String, String)>,
+    /// Names of the image in addition to that of the service.
+    pub tags: Vec<String>,
+    /// Whether the builder ignores its cache.
+    pub no_cache: bool,
+    /// Whether the builder pulls base images that it already has.
+    pub pull: bool,
+    /// The size of `/dev/shm` for `RUN` instructions, in bytes. `None`: the default of the builder.
+    pub shm_size: Option<u64>,
+    /// The platforms to build for, such as `linux/arm64`. Empty: that of the service or of the
+    /// builder.
+    pub platforms: Vec<String>,
+    /// Images or other sources whose layers the builder can reuse.
+    pub cache_from: Vec<String>,
+    /// Images by the name that they have in the Dockerfile.
+    pub additional_contexts: IndexMap<String, NamedContext>,
+    /// The memory limit of `RUN` instructions in bytes. Only the command line sets it.
+    pub memory: Option<u64>,
+}
+
+/// A value of `additional_contexts`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NamedContext {
+    /// `service:NAME`: the image that this service builds.
+    Service(String),
+    /// `docker-image://NAME`.
+    Image(String),
+}
+
+/// When an image is pulled (Compose Specification, *pull_policy*).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PullPolicy {
+    /// Before every deployment, even if the engine has the image.
+    Always,
+    /// The engine must have the image.
+    Never,
+    /// If the engine does not have the image: `missing` or `if_not_present`. The loader also
+    /// converts intervals such as `daily` to this value, with a warning.
+    Missing,
+    /// The image is built, not pulled.
+    Build,
+}

@@ -1,0 +1,218 @@
+//! Runs `build`, `pull` and `push`. They change no replica, so they take no lock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+
+use super::up::check_named;
+use crate::deploy::builds;
+use crate::deploy::deployment::Deployment;
+use crate::deploy::error::{DeployError, StepFailure};
+use crate::deploy::event::{Event, ImageProgress};
+use crate::deploy::operator::Operator;
+use crate::deploy::selection::Selection;
+use crate::deploy::state::{audit, command_text};
+use crate::deploy::steps;
+use crate::plan::order;
+use crate::plan::resources::images;
+use hoist_compose::model::{Project, PullPolicy, Service};
+use hoist_engine::error::cause_chain;
+use hoist_engine::{EngineError, ImageName};
+
+/// Returns the named services, or all if there are no names.
+///
+/// # Errors
+///
+/// The project lacks one of them.
+pub fn chosen<'a>(
+    project: &'a Project,
+    names: &[String],
+    with_dependencies: bool,
+) -> Result<Vec<&'a Service>, DeployError> {
+    check_named(project, names)?;
+    let all = project
+        .services
+        .keys()
+        .filter(|name| names.is_empty() || names.contains(name));
+    let all: Vec<&str> = all.map(String::as_str).collect();
+    Ok(order::reachable(project, &all, &|service| match with_dependencies {
+        true => order::dependencies(service),
+        false => Vec::new(),
+    }))
+}
+
+/// Returns those of the services that have `build`, and their additional contexts.
+pub fn to_build<'a>(project: &'a Project, services: &[&Service]) -> Vec<&'a Service> {
+    let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
+    let mut all = order::reachable(project, &names, &images::context_services);
+    all.retain(|service| service.build.is_some());
+    all
+}
+
+/// Builds images on the operator's engine.
+///
+/// # Errors
+///
+/// Names the builds that failed, and those that were skipped because of them.
+pub async fn build(project: &Arc<Project>, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
+    let builder = operator.builder().await;
+    builds::in_order(project, operator, builder.as_ref(), services)
+        .await
+        .map(drop)
+}
+
+/// Returns the names under which built images are pushed. A service without `image` has none.
+pub fn to_push(services: &[&Service]) -> BTreeSet<ImageName> {
+    let named = services
+        .iter()
+        .filter_map(|service| service.image.as_ref().zip(service.build.as_ref()));
+    named
+        .flat_map(|(image, build)| build.tags.iter().chain([image]))
+        .map(|name| ImageName::parse(name))
+        .collect()
+}
+
+/// Pushes images from the operator's engine.
+///
+/// # Errors
+///
+/// Names the images that were not pushed, unless failures are ignored.
+pub async fn push(images: &BTreeSet<ImageName>, ignore_failures: bool, operator: &Operator) -> Result<(), DeployError> {
+    let engine = &operator.local_engine()?;
+    let pushes = images.iter().map(|image| async move {
+        let credentials = operator.credentials.for_image(image).await;
+        let progress = |status| tell(operator, image, ImageProgress::Pushing { status });
+        let pushed = engine.push(image, &credentials, progress).await;
+        let error = pushed.map(|()| tell(operator, image, ImageProgress::Pushed)).err()?;
+        failure(operator, image, error, ignore_failures)
+    });
+    run_all(operator, pushes).await
+}
+
+/// Options of `pull`.
+#[derive(Debug, Clone, Copy)]
+pub struct PullOptions {
+    /// Overrides `pull_policy` of all services.
+    pub policy: Option<PullPolicy>,
+    pub ignore_buildable: bool,
+    pub ignore_failures: bool,
+}
+
+impl PullOptions {
+    /// Returns whether the command pulls the image of a service.
+    pub fn includes(&self, project: &Project, service: &Service) -> bool {
+        let is_ignored = self.ignore_buildable && images::source(project, service).build.is_some();
+        service.image.is_some()
+            && !is_ignored
+            && !matches!(
+                self.policy.or(service.pull_policy),
+                Some(PullPolicy::Never | PullPolicy::Build)
+            )
+    }
+}
+
+/// Pulls the images of these services on the selected hosts that may run them.
+///
+/// # Errors
+///
+/// Names each image and host that failed. An image that can be built causes only a warning.
+pub async fn pull(
+    selection: &Selection,
+    services: &[&Service],
+    options: PullOptions,
+    operator: &Operator,
+) -> Result<(), DeployError> {
+    let project = &selection.project;
+    let work = async {
+        let pool = selection.connect(operator).await?;
+        let builder = operator.builder().await;
+        let deployment = &Deployment::new(
+            Arc::clone(project),
+            operator,
+            pool.engines.clone(),
+            None,
+            Arc::default(),
+        );
+        let mut wanted = BTreeMap::new();
+        for service in services {
+            let is_buildable = images::source(project, service).build.is_some();
+            let mut engines = deployment.engines_for(service).await?;
+            engines.retain(|engine| selection.has_host(&engine.name));
+            // `up` takes such an image from the operator's engine.
+            engines.extend(builder.as_ref().filter(|_| is_buildable && selection.hosts.is_empty()));
+            for engine in engines {
+                let key = (images::name(project, service), engine.name.clone());
+                wanted.insert(key, (engine, *service, is_buildable));
+            }
+        }
+        let pulls = wanted
+            .into_iter()
+            .map(|((image, host), (engine, service, is_buildable))| async move {
+                let only_missing = options.policy.or(service.pull_policy) == Some(PullPolicy::Missing);
+                if only_missing && matches!(engine.image(image.as_str()).await, Ok(Some(_))) {
+                    tell(operator, &image, ImageProgress::Provided { host });
+                    return None;
+                }
+                let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine).await;
+                failure(operator, &image, pulled.err()?, options.ignore_failures || is_buildable)
+            });
+        run_all(operator, pulls).await
+    };
+    audit::recorded(
+        &project.name,
+        operator,
+        &command_text::of("pull", &[], &selection.services),
+        work,
+    )
+    .await
+}
+
+fn tell(operator: &Operator, image: &ImageName, progress: ImageProgress) {
+    operator.events.emit(Event::Image {
+        image: image.to_string(),
+        progress,
+    });
+}
+
+/// Reports a failure, and returns it unless it is ignored.
+fn failure(operator: &Operator, image: &ImageName, error: EngineError, is_ignored: bool) -> Option<StepFailure> {
+    let message = cause_chain(&error);
+    let failure = StepFailure {
+        subject: format!("image `{image}`"),
+        error: error.into(),
+    };
+    tell(
+        operator,
+        image,
+        ImageProgress::Failed {
+            reason: failure.error.reason(),
+        },
+    );
+    if is_ignored {
+        operator.events.emit(Event::Warning { message, hint: None });
+    }
+    (!is_ignored).then_some(failure)
+}
+
+async fn run_all(
+    operator: &Operator,
+    calls: impl Iterator<Item = impl Future<Output = Option<StepFailure>>>,
+) -> Result<(), DeployError> {
+    let all = stream::iter(calls)
+        .buffer_unordered(operator.parallel)
+        .collect::<Vec<_>>();
+    let failed: Vec<StepFailure> = operator
+        .unless_interrupted("images", all)
+        .await?
+        .into_iter()
+        .flatten()
+        .collect();
+    match failed.is_empty() {
+        true => Ok(()),
+        false => Err(DeployError::Steps {
+            failed,
+            skipped: Vec::new(),
+        }),
+    }
+}
