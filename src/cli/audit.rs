@@ -16,8 +16,8 @@ use crate::ui::output::Output;
 /// last 1,000. Fails if a record was changed or removed.
 #[derive(Debug, Args)]
 pub struct AuditArguments {
-    /// Output format
-    #[arg(long, value_enum, default_value = "table", value_name = "FORMAT")]
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
 }
 
@@ -25,10 +25,11 @@ pub struct AuditArguments {
 pub async fn audit(arguments: AuditArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_or_recall(settings, output)?;
     let log = deploy::commands::audit::read(&project, &settings.read_only_operator(output)).await?;
-    output.data(&match arguments.format {
-        TableFormat::Json => shown::json(&log.records),
-        TableFormat::Table => shown::table(&log.records),
-    });
+    output.data(
+        &arguments
+            .format
+            .choose(shown::table(&log.records), shown::json(&log.records))?,
+    );
     if log.faults.is_empty() {
         return Ok(());
     }

@@ -21,8 +21,8 @@ use crate::ui::output::Output;
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct HistoryArguments {
-    /// Output format
-    #[arg(long, value_enum, default_value = "table", value_name = "FORMAT")]
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
     /// Show values that may be secret
     #[arg(long)]
@@ -70,9 +70,6 @@ pub async fn history(arguments: HistoryArguments, settings: &Settings, output: &
     if !arguments.show_values {
         history.redact(&project);
     }
-    output.data(&match arguments.format {
-        TableFormat::Json => shown::json(&history),
-        TableFormat::Table => shown::table(&history),
-    });
+    output.data(&arguments.format.choose(shown::table(&history), shown::json(&history))?);
     Ok(())
 }

@@ -57,8 +57,8 @@ struct LsArguments {
     /// Print only names
     #[arg(short, long)]
     quiet: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value = "table", value_name = "FORMAT")]
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
 }
 
@@ -74,7 +74,10 @@ struct SshArguments {
 
 /// Loads the project and runs a command on its pool's hosts.
 pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load(settings, output)?;
+    let project = match arguments.command {
+        HostsCommand::Ls(_) | HostsCommand::Ssh(_) => project::load_running(&[], settings, output)?.0,
+        _ => project::load(settings, output)?,
+    };
     match arguments.command {
         HostsCommand::Up(arguments) => change::up(arguments, &project, settings, output).await,
         HostsCommand::Trust(arguments) => super::pki::trust(arguments, &project, settings, output).await,
@@ -86,10 +89,11 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
         HostsCommand::Ls(arguments) => {
             let operator = settings.read_only_operator(output);
             let hosts = deploy::commands::read_state::hosts(&project, &operator).await?;
-            output.data(&match (arguments.quiet, arguments.format) {
-                (true, _) => tables::host_names(&hosts),
-                (false, TableFormat::Json) => tables::hosts_json(&hosts),
-                (false, TableFormat::Table) => tables::hosts(&hosts),
+            output.data(&match arguments.quiet {
+                true => tables::host_names(&hosts),
+                false => arguments
+                    .format
+                    .choose(tables::hosts(&hosts), tables::hosts_json(&hosts))?,
             });
             Ok(())
         }

@@ -3,21 +3,24 @@
 use clap::Args;
 
 use super::error::CliError;
-use super::project;
+use super::scope::{Period, Scope};
 use super::settings::Settings;
 use crate::deploy::Operator;
 use crate::deploy::commands::logs::Logs;
 use crate::ui::logs::{self as shown, LogLine, LogPrinter};
 use crate::ui::output::{Output, Stream};
-use hoist_compose::Project;
 use hoist_engine::logs::LogOptions;
 
-/// Show the logs of services from all hosts.
+/// Show the logs of services from all hosts, in the order of time.
 #[derive(Debug, Args)]
 pub struct LogsArguments {
-    /// Limit to these services
-    #[arg(value_name = "SERVICE")]
-    services: Vec<String>,
+    #[command(flatten)]
+    scope: Scope,
+    #[command(flatten)]
+    period: Period,
+    /// Limit to the replica with this number
+    #[arg(long, value_name = "NUMBER", requires = "services")]
+    index: Option<u64>,
     /// Follow log output until no replica runs
     #[arg(short, long)]
     follow: bool,
@@ -43,7 +46,7 @@ pub struct LogsArguments {
 struct Tail(Option<u64>);
 
 fn parse_tail(text: &str) -> Result<Tail, String> {
-    if text == "all" {
+    if text == "all" || text == "-1" {
         return Ok(Tail(None));
     }
     text.parse()
@@ -53,49 +56,32 @@ fn parse_tail(text: &str) -> Result<Tail, String> {
 
 /// Loads the project and prints the log lines of its replicas.
 pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load(settings, output)?;
+    let mut selection = arguments.scope.declared(settings, output)?;
+    selection.index = arguments.index.filter(|index| *index > 0);
     let options = LogOptions {
         follow: arguments.follow,
         tail: arguments.tail.0,
         timestamps: arguments.timestamps,
-        ..LogOptions::default()
+        since: arguments.period.since,
+        until: arguments.period.until,
     };
     let look = shown::LogOptions {
         prefix: !arguments.no_log_prefix,
         colour: !arguments.no_color,
         raw: arguments.raw,
     };
-    print(&project, &arguments.services, settings, &options, look, output).await
-}
-
-/// Follows the logs of all services until no replica runs or the operator interrupts.
-pub(super) async fn follow(project: &Project, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let options = LogOptions {
-        follow: true,
-        ..LogOptions::default()
-    };
-    print(project, &[], settings, &options, shown::LogOptions::default(), output).await
-}
-
-async fn print(
-    project: &Project,
-    services: &[String],
-    settings: &Settings,
-    options: &LogOptions,
-    look: shown::LogOptions,
-    output: &Output,
-) -> Result<(), CliError> {
     let operator = Operator {
         // Ctrl-C ends a followed log without an error.
         interrupt: super::interrupt::on_signals(),
         ..settings.read_only_operator(output)
     };
-    let mut logs = Logs::open(project, services, &operator, options).await?;
+    let mut logs = Logs::open(&selection, &operator, &options).await?;
     let names = logs.names();
     let mut printer = LogPrinter::new(output, look, names.iter().map(String::as_str));
     loop {
         let next = tokio::select! {
-            () = operator.interrupt.cancelled() => return Ok(()),
+            biased;
+            () = operator.interrupt.cancelled() => logs.next_received().map(Ok),
             next = logs.next() => next,
         };
         let Some(line) = next else { return Ok(()) };
@@ -103,8 +89,9 @@ async fn print(
         printer.print(&LogLine {
             name: line.source,
             text: line.text,
-            stderr: line.stderr,
-            timestamp: line.timestamp.map(|at| at.to_string()),
+            // `docker compose logs` prints both streams to stdout.
+            stderr: false,
+            timestamp: line.timestamp.map(|at| format!("{at:.9}")),
         });
         if output.is_closed(Stream::Stdout) {
             return Ok(());

@@ -19,22 +19,27 @@ mod diff;
 mod discovery;
 mod down;
 pub mod error;
+mod events;
 mod format;
 mod global;
 mod history;
 mod hosts;
 mod image_options;
+mod images;
 mod import;
 mod in_service;
 mod interrupt;
 mod lock;
 mod log;
 mod logs;
+mod ls;
 mod man;
+mod monitor;
 pub mod panic;
 mod pki;
 mod plan;
 mod plugin;
+mod port;
 mod project;
 mod ps;
 mod pull;
@@ -45,7 +50,10 @@ pub mod refusals;
 mod resume;
 mod rollback;
 mod scale;
+mod scope;
 pub mod settings;
+mod stats;
+mod top;
 mod unlock;
 mod up;
 mod upgrade;
@@ -109,6 +117,13 @@ enum Command {
     Up(up::UpArguments),
     Down(down::DownArguments),
     Ps(ps::PsArguments),
+    Top(top::TopArguments),
+    Stats(stats::StatsArguments),
+    Monitor(monitor::MonitorArguments),
+    Events(events::EventsArguments),
+    Port(port::PortArguments),
+    Images(images::ImagesArguments),
+    Ls(ls::LsArguments),
     Logs(logs::LogsArguments),
     Create(create::CreateArguments),
     Scale(scale::ScaleArguments),
@@ -187,6 +202,13 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Up(arguments) => up::up(arguments, settings, output).await,
         Command::Down(arguments) => down::down(arguments, settings, output).await,
         Command::Ps(arguments) => ps::ps(arguments, settings, output).await,
+        Command::Top(arguments) => top::top(arguments, settings, output).await,
+        Command::Stats(arguments) => stats::stats(arguments, settings, output).await,
+        Command::Monitor(arguments) => monitor::monitor(arguments, settings, output).await,
+        Command::Events(arguments) => events::events(arguments, settings, output).await,
+        Command::Port(arguments) => port::port(arguments, settings, output).await,
+        Command::Images(arguments) => images::images(arguments, settings, output).await,
+        Command::Ls(arguments) => ls::ls(arguments, settings, output).await,
         Command::Logs(arguments) => logs::logs(arguments, settings, output).await,
         Command::Create(arguments) => create::create(arguments, settings, output).await,
         Command::Scale(arguments) => scale::scale(arguments, settings, output).await,

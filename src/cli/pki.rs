@@ -30,8 +30,8 @@ Examples:
 enum PkiCommand {
     /// List the CA, the certificates of hosts and operators, and signing requests
     Status {
-        /// Output format
-        #[arg(long, value_enum, default_value = "table", value_name = "FORMAT")]
+        /// Output format; can also be a Go template
+        #[arg(long, default_value = "table", value_name = "FORMAT")]
         format: TableFormat,
     },
     /// Replace the keys and certificates of engines, one host at a time
@@ -89,7 +89,10 @@ pub struct TrustArguments {
 
 /// Loads the project and runs a command on the certificates of its pool.
 pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load(settings, output)?;
+    let project = match arguments.command {
+        PkiCommand::Status { .. } => project::load_running(&[], settings, output)?.0,
+        _ => project::load(settings, output)?,
+    };
     let reader = settings.read_only_operator(output);
     let rotation = match arguments.command {
         PkiCommand::Rotate { ca: true, .. } => Rotation::Ca,
@@ -98,10 +101,7 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
         PkiCommand::Migrate { yes } => return migrate(yes, &project, settings, output).await,
         PkiCommand::Status { format } => {
             let identities = status::status(&project, &reader).await?;
-            output.data(&match format {
-                TableFormat::Table => ui::pki::status(&identities),
-                TableFormat::Json => ui::pki::status_json(&identities),
-            });
+            output.data(&format.choose(ui::pki::status(&identities), ui::pki::status_json(&identities))?);
             return Ok(());
         }
         PkiCommand::Protect(arguments) => {

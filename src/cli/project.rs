@@ -147,7 +147,13 @@ fn at_hand(name: &str, settings: &Settings, output: &Output) -> Result<Arc<Proje
     recalled(name, KnownProject { directory, compose }, settings, output)
 }
 
-fn recalled(name: &str, known: KnownProject, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+/// Loads the stored host settings of a project.
+pub(super) fn recalled(
+    name: &str,
+    known: KnownProject,
+    settings: &Settings,
+    output: &Output,
+) -> Result<Arc<Project>, CliError> {
     let request = Request {
         files: vec![(PathBuf::from(format!("stored project `{name}`")), known.compose)],
         directory: known.directory,

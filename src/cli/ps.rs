@@ -1,44 +1,87 @@
 //! Implements `hoist ps`.
 
-use clap::Args;
+use clap::{ArgAction, Args};
 
 use super::error::CliError;
 use super::format::TableFormat;
-use super::project;
+use super::scope::Scope;
 use super::settings::Settings;
-use crate::deploy;
+use crate::deploy::commands::read_state;
 use crate::ui::output::Output;
-use crate::ui::tables;
+use crate::ui::{ps as shown, tables};
+
+const STATES: [&str; 8] = [
+    "created",
+    "running",
+    "paused",
+    "restarting",
+    "removing",
+    "exited",
+    "dead",
+    "unknown",
+];
 
 /// List the replicas of the project and their hosts.
 #[derive(Debug, Args)]
 pub struct PsArguments {
-    /// Limit to these services
-    #[arg(value_name = "SERVICE")]
-    services: Vec<String>,
-    /// Include stopped replicas
+    #[command(flatten)]
+    scope: Scope,
+    /// Include stopped replicas and the containers of `run`
     #[arg(short, long)]
     all: bool,
-    /// Print only names
+    /// Print only container ids
     #[arg(short, long)]
     quiet: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value = "table", value_name = "FORMAT")]
+    /// Print only service names
+    #[arg(long = "services")]
+    only_services: bool,
+    /// Limit to this state; repeat it for several
+    #[arg(long, value_name = "STATE", value_parser = STATES)]
+    status: Vec<String>,
+    /// Limit to a state, like `--status`
+    #[arg(long, value_name = "status=STATE", value_parser = parse_filter)]
+    filter: Vec<String>,
+    /// Include services that are not in the Compose files
+    #[arg(long, action = ArgAction::Set, num_args = 0..=1, require_equals = true, value_name = "BOOL")]
+    #[arg(default_value_t = true, default_missing_value = "true")]
+    orphans: bool,
+    /// Print whole commands, ids and mounts
+    #[arg(long)]
+    no_trunc: bool,
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
+}
+
+fn parse_filter(text: &str) -> Result<String, String> {
+    let state = text.strip_prefix("status=").filter(|state| STATES.contains(state));
+    state
+        .map(str::to_owned)
+        .ok_or_else(|| format!("expected `status=` and one of: {}", STATES.join(", ")))
 }
 
 /// Loads the project and prints its replicas.
 pub async fn ps(arguments: PsArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load(settings, output)?;
-    let operator = settings.read_only_operator(output);
-    let (mut replicas, trouble) = deploy::commands::read_state::replicas(&project, &operator, arguments.all).await?;
-    if !arguments.services.is_empty() {
-        replicas.retain(|replica| arguments.services.contains(&replica.service));
-    }
-    output.data(&match (arguments.quiet, arguments.format) {
-        (true, _) => tables::replica_names(&replicas),
-        (false, TableFormat::Json) => tables::replicas_json(&replicas),
-        (false, TableFormat::Table) => tables::replicas(&replicas),
+    let selection = match arguments.orphans {
+        true => arguments.scope.with_orphans(settings, output)?,
+        false => arguments.scope.declared(settings, output)?,
+    };
+    let (mut rows, trouble) = read_state::replicas(&selection, &settings.read_only_operator(output)).await?;
+    let states = [arguments.status, arguments.filter].concat();
+    rows.retain(|row| match states.is_empty() {
+        true => arguments.all || row.is_current,
+        false => states.contains(&row.container.state),
+    });
+    let (project, whole) = (&selection.project, arguments.no_trunc);
+    output.data(&if arguments.quiet {
+        tables::distinct(rows.iter().map(|row| row.container.id.as_str()))
+    } else if arguments.only_services {
+        tables::distinct(rows.iter().map(|row| row.service.as_str()))
+    } else {
+        let table = shown::table(&rows, !project.hosts.is_empty(), whole);
+        arguments
+            .format
+            .choose(table, shown::json(&rows, &project.name, whole))?
     });
     trouble.map_or(Ok(()), |trouble| Err(trouble.into()))
 }

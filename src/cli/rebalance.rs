@@ -3,6 +3,7 @@
 use clap::Args;
 
 use super::error::CliError;
+use super::format::TableFormat;
 use super::project;
 use super::settings::Settings;
 use super::wait_options::WaitOptions;
@@ -22,6 +23,9 @@ pub struct RebalanceArguments {
     /// Show the moves without making them
     #[arg(long)]
     dry_run: bool,
+    /// Output format of `--dry-run`; can also be a Go template
+    #[arg(long, requires = "dry_run", default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
     #[command(flatten)]
     waiting: WaitOptions,
 }
@@ -33,7 +37,11 @@ pub async fn rebalance(arguments: RebalanceArguments, settings: &Settings, outpu
         let moves =
             deploy::commands::rebalance::moves(&project, &settings.read_only_operator(output), &arguments.services)
                 .await?;
-        output.data(&tables::moves(&moves));
+        output.data(
+            &arguments
+                .format
+                .choose(tables::moves(&moves), tables::moves_json(&moves))?,
+        );
         return Ok(());
     }
     let progress = settings.progress(output);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::error::CliError;
+use super::format::TableFormat;
 use super::lock::LockArguments;
 use super::project;
 use super::settings::Settings;
@@ -55,6 +56,9 @@ pub struct UpgradeArguments {
     /// Show the steps without carrying them out
     #[arg(long)]
     dry_run: bool,
+    /// Output format of `--dry-run`; can also be a Go template
+    #[arg(long, requires = "dry_run", default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
     #[command(flatten)]
     lock: LockArguments,
 }
@@ -72,7 +76,11 @@ pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &
     if arguments.dry_run {
         let steps =
             deploy::commands::rolling_upgrade::steps(&project, &settings.read_only_operator(output), &upgrade).await?;
-        output.data(&shown::steps(&upgrade, &steps));
+        output.data(
+            &arguments
+                .format
+                .choose(shown::steps(&upgrade, &steps), shown::steps_json(&steps))?,
+        );
         return Ok(());
     }
     let request = RollingUpgrade {

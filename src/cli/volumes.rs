@@ -5,30 +5,41 @@ use clap::{Args, Subcommand};
 use super::error::CliError;
 use super::format::TableFormat;
 use super::project;
+use super::scope::Scope;
 use super::settings::Settings;
 use super::wait_options::WaitOptions;
 use crate::deploy;
+use crate::deploy::selection::unless_failed;
 use crate::ui::output::Output;
-use crate::ui::{tables, volume_move as shown};
+use crate::ui::{lists, tables, volume_move as shown};
 
 /// List named volumes and their hosts, or move a volume.
 #[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
 pub struct VolumesArguments {
+    #[command(flatten)]
+    scope: Scope,
+    /// Print only names
+    #[arg(short, long)]
+    quiet: bool,
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
     #[command(subcommand)]
-    command: VolumesCommand,
+    command: Option<VolumesCommand>,
 }
 
 #[derive(Debug, Subcommand)]
 enum VolumesCommand {
-    /// List named volumes and their hosts
+    /// List named volumes with their keys, hosts and services
     Ls(LsArguments),
     Move(MoveArguments),
 }
 
 #[derive(Debug, Args)]
 struct LsArguments {
-    /// Output format
-    #[arg(long, value_enum, default_value = "table", value_name = "FORMAT")]
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
 }
 
@@ -53,17 +64,29 @@ struct MoveArguments {
 /// Loads the project and runs a command on its volumes.
 pub async fn volumes(arguments: VolumesArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     match arguments.command {
-        VolumesCommand::Ls(arguments) => {
-            let project = project::load(settings, output)?;
+        None => {
+            let selection = arguments.scope.with_orphans(settings, output)?;
+            let pool = selection.connect(&settings.read_only_operator(output)).await?;
+            let report = deploy::commands::inspect::volumes(&selection, &pool).await?;
+            let (table, json) = lists::volumes(&report.rows, !selection.project.hosts.is_empty());
+            output.data(&match arguments.quiet {
+                true => tables::distinct(report.rows.iter().map(|row| row.volume.name.as_str())),
+                false => arguments.format.choose(table, json)?,
+            });
+            Ok(unless_failed(report.failures)?)
+        }
+        Some(VolumesCommand::Ls(arguments)) => {
+            let (project, _) = project::load_running(&[], settings, output)?;
             let operator = settings.read_only_operator(output);
             let volumes = deploy::commands::read_state::volumes(&project, &operator).await?;
-            output.data(&match arguments.format {
-                TableFormat::Json => tables::volumes_json(&volumes),
-                TableFormat::Table => tables::volumes(&volumes),
-            });
+            output.data(
+                &arguments
+                    .format
+                    .choose(tables::volumes(&volumes), tables::volumes_json(&volumes))?,
+            );
             Ok(())
         }
-        VolumesCommand::Move(arguments) => move_volume(arguments, settings, output).await,
+        Some(VolumesCommand::Move(arguments)) => move_volume(arguments, settings, output).await,
     }
 }
 

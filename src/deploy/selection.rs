@@ -51,6 +51,12 @@ impl Selection {
     /// The pool does not answer, or lacks one of the named hosts.
     pub async fn connect(&self, operator: &Operator) -> Result<Pool, DeployError> {
         let pool = pool::reached(&self.project, operator).await?;
+        self.check_hosts(&pool)?;
+        Ok(pool)
+    }
+
+    /// Fails if the pool lacks one of the named hosts.
+    pub(super) fn check_hosts(&self, pool: &Pool) -> Result<(), DeployError> {
         let names = pool.hosts.iter().map(|host| &host.name);
         let known: BTreeSet<&String> = names.chain(pool.engines.hosts.keys()).collect();
         match self.hosts.iter().find(|host| !known.contains(host)) {
@@ -59,7 +65,7 @@ impl Selection {
                 pool: self.project.pool.name.clone(),
                 known: known.into_iter().cloned().collect(),
             }),
-            None => Ok(pool),
+            None => Ok(()),
         }
     }
 
@@ -141,7 +147,11 @@ impl Selection {
     }
 
     /// Fails if neither the file nor the labels know one of the named services.
-    async fn check_services(&self, pool: &Pool, containers: &[ObservedContainer]) -> Result<(), DeployError> {
+    pub(super) async fn check_services(
+        &self,
+        pool: &Pool,
+        containers: &[ObservedContainer],
+    ) -> Result<(), DeployError> {
         let mut known: BTreeSet<String> = self.project.services.keys().cloned().collect();
         let unknown = |known: &BTreeSet<String>| self.services.iter().find(|service| !known.contains(*service));
         if self.by_labels {

@@ -49,6 +49,29 @@ pub fn size(bytes: u64) -> String {
     format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
 }
 
+/// Formats how long ago a time is, which is given in seconds since the epoch.
+pub fn ago(time: i64) -> String {
+    let seconds = jiff::Timestamp::now().as_second().saturating_sub(time);
+    format!("{} ago", age(u64::try_from(seconds).unwrap_or(0)))
+}
+
+/// Formats a size as Docker's tables do: `1.44kB`.
+pub fn decimal_size(bytes: u64) -> String {
+    rounded_size(bytes, 1000, 3, ["B", "kB", "MB", "GB", "TB"])
+}
+
+/// Formats memory as Docker's tables do: `23.54GiB`.
+pub fn binary_size(bytes: u64) -> String {
+    rounded_size(bytes, 1024, 4, ["B", "KiB", "MiB", "GiB", "TiB"])
+}
+
+fn rounded_size(bytes: u64, base: u64, digits: u32, units: [&str; 5]) -> String {
+    let power = bytes.max(1).ilog(base).min(4);
+    let value = bytes as f64 / base.pow(power) as f64;
+    let scale = f64::from(10_u32.pow(digits.saturating_sub((value as u64).max(1).ilog10() + 1)));
+    format!("{}{}", (value * scale).round() / scale, units[power as usize])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

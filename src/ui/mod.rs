@@ -1,21 +1,24 @@
 //! Renders everything that a person sees: progress, tables, findings and errors.
 //!
-//! The only I/O is writing to the streams of [`Output`].
+//! The only I/O is writing to the streams of [`Output`], and the screen of [`monitor`].
 
 pub mod audit;
 pub mod diagnostics;
 pub mod error;
 pub mod history;
 mod json;
+pub mod lists;
 mod live;
 pub mod logs;
 pub mod measure;
+pub mod monitor;
 pub mod output;
 pub mod pki;
 mod plain;
 pub mod plan;
 pub mod plural;
 pub mod progress;
+pub mod ps;
 pub mod recovery;
 pub mod rolling;
 #[cfg(test)]
@@ -23,6 +26,7 @@ mod samples;
 mod style;
 pub mod support;
 pub mod tables;
+pub mod template;
 mod text;
 pub mod volume_move;
 mod words;

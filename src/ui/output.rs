@@ -145,6 +145,14 @@ impl Output {
         self.write(Stream::Stdout, text, !self.stdout.terminal);
     }
 
+    /// Prints data that replaces all content of a terminal. A file or pipe gets it appended.
+    pub fn replace_screen(&self, text: &str) {
+        if self.stdout.terminal {
+            self.write(Stream::Stdout, "\x1b[H\x1b[J", true);
+        }
+        self.data(text);
+    }
+
     /// Prints a message to stderr, except in quiet mode.
     pub fn remark(&self, text: &str) {
         if !self.quiet {

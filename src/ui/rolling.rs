@@ -1,6 +1,6 @@
-//! Renders the steps of a rolling upgrade as a table.
+//! Renders the steps of a rolling upgrade as a table or JSON.
 
-use super::tables::Table;
+use super::tables::{Table, array};
 use crate::plan::operations::rolling::{Scales, UpgradeRequest};
 
 /// Returns one line for each step with the number of replicas of both services.
@@ -10,4 +10,13 @@ pub fn steps(upgrade: &UpgradeRequest, steps: &[Scales]) -> String {
         table.row([step.old.to_string(), step.new.to_string()]);
     }
     table.render()
+}
+
+/// Returns an array with one object for each step.
+pub fn steps_json(steps: &[Scales]) -> String {
+    array(
+        steps
+            .iter()
+            .map(|step| serde_json::json!({"old_replicas": step.old, "new_replicas": step.new})),
+    )
 }

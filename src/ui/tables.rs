@@ -1,21 +1,23 @@
-//! Renders tables for `ps`, `hosts ls` and other lists, and the same rows as JSON.
+//! Renders tables for `hosts ls` and other lists, and the same rows as JSON.
 //!
 //! The format is that of Docker: headings in capitals, three spaces between columns, no lines. Rows
 //! are never wrapped or cut, so that programs can search and split them.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
-use super::{measure, style, text};
-use crate::deploy::commands::status::{HostStatus, ReplicaStatus, VolumeStatus};
+use super::{style, text};
+use crate::deploy::commands::status::{HostStatus, VolumeStatus};
 use crate::plan::operations::rebalance::Move;
 
-const GAP: &str = "   ";
-
 /// Rows with headings. Cells may contain escape codes.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub struct Table {
     headings: Vec<String>,
     rows: Vec<Vec<String>>,
+    narrowest: usize,
+    gap: usize,
 }
 
 impl Table {
@@ -23,7 +25,34 @@ impl Table {
         Table {
             headings: headings.into_iter().map(str::to_owned).collect(),
             rows: Vec::new(),
+            narrowest: 0,
+            gap: 3,
         }
+    }
+
+    /// Creates a table whose columns are as wide as those of `docker ps`.
+    pub fn like_docker<'a>(headings: impl IntoIterator<Item = &'a str>) -> Self {
+        Table::new(headings).spaced(7, 3)
+    }
+
+    /// Sets the least width of a column, and the spaces between two.
+    pub fn spaced(self, narrowest: usize, gap: usize) -> Self {
+        Table { narrowest, gap, ..self }
+    }
+
+    /// Removes a column from all rows, unless it is `shown`.
+    pub fn optional(mut self, heading: &str, shown: bool) -> Self {
+        if let Some(column) = self.headings.iter().position(|own| own == heading && !shown) {
+            for row in self
+                .rows
+                .iter_mut()
+                .chain([&mut self.headings])
+                .filter(|row| column < row.len())
+            {
+                row.remove(column);
+            }
+        }
+        self
     }
 
     /// Adds a row. Missing cells are empty. A line break in a cell cannot forge another row.
@@ -43,12 +72,12 @@ impl Table {
                     .map(|cell| text::width(cell))
                     .max()
             })
-            .map(Option::unwrap_or_default)
+            .map(|width| width.unwrap_or(0).max(self.narrowest))
             .collect();
         let mut rendered = String::new();
         for row in every_row() {
             let cells = row.iter().zip(&widths).map(|(cell, width)| text::pad(cell, *width));
-            rendered.push_str(cells.collect::<Vec<_>>().join(GAP).trim_end());
+            rendered.push_str(cells.collect::<Vec<_>>().join(&" ".repeat(self.gap)).trim_end());
             rendered.push('\n');
         }
         rendered
@@ -65,43 +94,22 @@ pub fn moves(moves: &[Move]) -> String {
     table.render()
 }
 
-/// Renders `hoist ps`.
-pub fn replicas(rows: &[ReplicaStatus]) -> String {
-    let mut table = Table::new(["NAME", "HOST", "IMAGE", "SERVICE", "STATUS", "PORTS"]);
-    for row in rows {
-        table.row([
-            row.name.clone(),
-            row.host.clone(),
-            row.image.clone(),
-            row.service.clone(),
-            replica_status(row),
-            row.ports.join(", "),
-        ]);
-    }
-    table.render()
+/// Renders `hoist rebalance --dry-run --format json`: an array of objects.
+pub fn moves_json(moves: &[Move]) -> String {
+    array(
+        moves
+            .iter()
+            .map(|one| json!({"service": one.service, "replica": one.number, "from": one.from, "to": one.to})),
+    )
 }
 
-/// Renders `hoist ps --format json`: an array of objects.
-pub fn replicas_json(rows: &[ReplicaStatus]) -> String {
-    array(rows.iter().map(|row| {
-        json!({
-            "name": row.name,
-            "service": row.service,
-            "host": row.host,
-            "image": row.image,
-            "state": row.state,
-            "health": row.health,
-            "for_seconds": row.for_seconds,
-            "ports": row.ports,
-            "message": row.message,
-            "upgrade": row.upgrade,
-        })
-    }))
-}
-
-/// Renders `hoist ps -q`.
-pub fn replica_names(rows: &[ReplicaStatus]) -> String {
-    rows.iter().map(|row| format!("{}\n", row.name)).collect()
+/// Renders the output of `--quiet`: each value once, on its own line.
+pub fn distinct<'a>(values: impl Iterator<Item = &'a str>) -> String {
+    let values: indexmap::IndexSet<&str> = values.filter(|value| !value.is_empty()).collect();
+    values
+        .into_iter()
+        .map(|value| crate::visible::line(value) + "\n")
+        .collect()
 }
 
 /// Renders `hoist hosts ls`.
@@ -176,41 +184,6 @@ pub fn volumes_json(rows: &[VolumeStatus]) -> String {
     }))
 }
 
-/// Describes a replica's state as Docker does: `Up 2 minutes (healthy)`, `Exited (1) 3 hours ago`.
-fn replica_status(row: &ReplicaStatus) -> String {
-    let age = measure::age(row.for_seconds);
-    if row.state == "running" {
-        let health = row
-            .health
-            .as_ref()
-            .map(|health| format!(" ({health})"))
-            .unwrap_or_default();
-        let tone = match row.health.as_deref() {
-            Some("unhealthy") => style::BAD,
-            Some("starting") => style::WARN,
-            _ => style::GOOD,
-        };
-        let upgrade = row
-            .upgrade
-            .map(|upgrade| style::paint(style::WARN, &format!(", {upgrade}")))
-            .unwrap_or_default();
-        return style::paint(tone, &format!("Up {age}{health}")) + &upgrade;
-    }
-    let mut status = format!("{} {age} ago", capitalised(&row.state));
-    if let Some(message) = &row.message {
-        status.push_str(&format!(": {}", text::one_line(message)));
-    }
-    let ended_well = ["exited (0)", "complete", "completed"].contains(&row.state.as_str());
-    let failed =
-        !ended_well && (row.state.starts_with("exited") || ["failed", "rejected", "dead"].contains(&&*row.state));
-    let tone = match (failed, ended_well) {
-        (true, _) => style::BAD,
-        (_, true) => style::DIM,
-        _ => style::WARN,
-    };
-    style::paint(tone, &status)
-}
-
 fn host_state(state: &str) -> String {
     let tone = match state {
         "ready" => style::GOOD,
@@ -220,12 +193,15 @@ fn host_state(state: &str) -> String {
     style::paint(tone, state)
 }
 
-fn capitalised(text: &str) -> String {
-    let mut characters = text.chars();
-    match characters.next() {
-        Some(first) => first.to_uppercase().chain(characters).collect(),
-        None => String::new(),
-    }
+/// Renders labels as Docker's lists do: `a=1,b=2`.
+pub(super) fn joined_labels(labels: &BTreeMap<String, String>) -> String {
+    let pairs: Vec<String> = labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    pairs.join(",")
+}
+
+/// Renders one JSON object per line.
+pub(super) fn json_lines(objects: impl IntoIterator<Item = Value>) -> String {
+    objects.into_iter().map(|object| object.to_string() + "\n").collect()
 }
 
 /// Renders a JSON array with one object per line.

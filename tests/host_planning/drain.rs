@@ -58,6 +58,7 @@ fn drain_lists_services_that_can_and_cannot_move() {
         image: String::new(),
         image_id: String::new(),
         created: 0,
+        details: Default::default(),
         ports: Vec::new(),
         networks: [].into(),
         volumes: anonymous("/raw"),

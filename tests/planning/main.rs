@@ -265,6 +265,7 @@ fn running_container(container: &plan::ContainerPlan) -> ObservedContainer {
         image: container.image.to_string(),
         image_id: "sha256:1".to_owned(),
         created: 0,
+        details: Default::default(),
         ports: Vec::new(),
         networks: networks_of(container),
         volumes: volumes_of(container),

@@ -1,12 +1,13 @@
-//! Reads the logs of a project's replicas and merges them as they arrive.
+//! Reads the logs of a project's replicas and merges them in the order of time.
 //!
 //! Each log comes from the engine that runs the container, even for Swarm tasks. The service logs
 //! of a manager lose lines when a replica is replaced, and never end.
 //!
-//! With `--follow`, the containers are listed every second, and more often after a log has ended.
+//! With `--follow`, the containers are listed regularly, and more often after a log has ended.
 //! New containers are added. Other logs continue where they stopped, after a restart or a lost
 //! connection. Following ends when nothing runs any more, as with `docker compose logs -f`.
 
+mod merge;
 mod replicas;
 
 use std::collections::{BTreeSet, HashMap};
@@ -18,20 +19,25 @@ use futures_util::stream::{BoxStream, SelectAll, once};
 use futures_util::{FutureExt, StreamExt};
 use tokio::time::Instant;
 
-use self::replicas::{Activity, FoundReplicas, Replica, Run};
+use self::merge::{Admitted, Merge};
+use self::replicas::{Activity, FoundReplicas, Replica, Run, endpoints, has_no_hosts};
+use super::events::has_passed;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
-use hoist_compose::Project;
+use crate::deploy::selection::{Selection, unless_failed};
 use hoist_engine::error::cause_chain;
 use hoist_engine::log_cursor::LogCursor;
-use hoist_engine::logs::{LogLine, LogOptions, replica_name};
+use hoist_engine::logs::{LogLine, LogOptions, log_name};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, labels};
 
-/// Interval between two lists of the containers.
+/// Interval between two lists of the containers. A line also waits this long for older ones.
 const INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_ON_ONE_ENGINE: Duration = Duration::from_millis(200);
+/// Interval between two checks whether a line has waited long enough.
+const TICK: Duration = Duration::from_millis(20);
 /// The interval for a while after a log has ended. A container that restarts may be replaced soon,
 /// and its log is deleted with it.
 const SHORT_INTERVAL: Duration = Duration::from_millis(150);
@@ -47,9 +53,12 @@ const REDISCOVERY: Duration = Duration::from_secs(10);
 
 /// The merged log lines of a project's services.
 pub struct Logs<'a> {
-    project: &'a Project,
+    selection: &'a Selection,
     operator: &'a Operator,
-    services: &'a [String],
+    interval: Duration,
+    merge: Merge,
+    /// Why lines are missing. Reported after the last line.
+    failures: Vec<EngineError>,
     options: LogOptions,
     pool: Arc<Pool>,
     /// The logs by container id.
@@ -72,6 +81,7 @@ pub struct Logs<'a> {
 
 /// The log of one container.
 struct Source {
+    name: String,
     container: ObservedContainer,
     cursor: LogCursor,
     /// The latest run of the container whose log was read or is being read.
@@ -84,43 +94,53 @@ struct Source {
 enum Said {
     /// A line from before `--follow` started. It is not shown.
     Earlier(LogLine),
-    Line(LogLine),
+    Line(Admitted),
     Failed(EngineError),
     Ended,
 }
 
 impl<'a> Logs<'a> {
-    /// Starts to read the logs of the named services, or of all if none is named. A replica whose
-    /// log cannot be read is only a warning.
+    /// Starts to read the selected logs. A log driver that keeps no log is only a warning.
     ///
     /// # Errors
     ///
     /// [`DeployError::NoSuchService`], or no engine answers.
     pub async fn open(
-        project: &'a Project,
-        services: &'a [String],
+        selection: &'a Selection,
         operator: &'a Operator,
         options: &LogOptions,
     ) -> Result<Logs<'a>, DeployError> {
-        if let Some(unknown) = services.iter().find(|name| !project.services.contains_key(*name)) {
-            return Err(DeployError::NoSuchService {
-                service: unknown.clone(),
-                project: project.name.clone(),
-                known: project.services.keys().cloned().collect(),
-            });
+        let pool = selection.connect(operator).await?;
+        if selection
+            .services
+            .iter()
+            .any(|name| !selection.project.services.contains_key(name))
+        {
+            // Only labels can name this service.
+            selection.find(&pool).await?;
         }
-        let pool = pool::reached(project, operator).await?;
-        let mut found = replicas::find(&pool.engines, &project.name, services).await;
-        if found.silent.len() == pool.engines.hosts.len()
+        let options = LogOptions {
+            follow: options.follow && !has_passed(options.until),
+            ..options.clone()
+        };
+        let interval = if pool.hosts.is_empty() {
+            INTERVAL_ON_ONE_ENGINE
+        } else {
+            INTERVAL
+        };
+        let mut found = replicas::find(&pool.engines, selection).await;
+        if found.silent.len() == found.asked
             && let Some((_, error)) = found.silent.pop()
         {
             return Err(error.into());
         }
         let now = Instant::now();
         let mut logs = Logs {
-            project,
+            selection,
             operator,
-            services,
+            interval,
+            merge: Merge::new(options.follow.then_some(interval)),
+            failures: Vec::new(),
             options: options.clone(),
             pool: Arc::new(pool),
             sources: HashMap::new(),
@@ -137,7 +157,7 @@ impl<'a> Logs<'a> {
             ended: None,
             warnings: BTreeSet::new(),
         };
-        logs.tell_silent(&found);
+        logs.tell_silent(&mut found);
         for replica in found.replicas {
             logs.begin(replica, logs.options.tail);
         }
@@ -150,69 +170,100 @@ impl<'a> Logs<'a> {
     /// Returns the names of the replicas that are known so far, in order.
     pub fn names(&self) -> BTreeSet<String> {
         let sources = self.sources.values();
-        sources.map(|source| replica_name(&source.container)).collect()
+        sources.map(|source| source.name.clone()).collect()
     }
 
     /// Returns the next line, or `None` after the last one.
     ///
     /// # Errors
     ///
-    /// When following, no engine has answered for two minutes.
+    /// After the last line: a host has failed or, when following, no engine has answered for two
+    /// minutes.
     pub async fn next(&mut self) -> Option<Result<LogLine, DeployError>> {
         loop {
+            if let Some(line) = self.merge.pop() {
+                return Some(Ok(self.as_requested(line)));
+            }
             let is_over = self.idle_since.is_some_and(|since| since.elapsed() >= self.idle_limit);
             if self.streams.is_empty() && (is_over || !self.options.follow) {
-                return None;
+                let last = self.next_received().map(Ok);
+                return last.or_else(|| unless_failed(std::mem::take(&mut self.failures)).err().map(Err));
             }
-            tokio::select! {
-                said = self.streams.next(), if !self.streams.is_empty() => {
-                    if let Some(line) = said.and_then(|(id, said)| self.hear(&id, said)) {
-                        return Some(Ok(line));
-                    }
-                }
-                (found, pool) = &mut self.looking => {
-                    if let Err(error) = self.update(found, pool) {
-                        return Some(Err(error));
-                    }
-                }
+            let (began, holds_lines) = (Instant::now(), !self.merge.is_empty());
+            let (said, listed) = tokio::select! {
+                biased;
+                listed = &mut self.looking => (None, Some(listed)),
+                said = self.streams.next(), if !self.streams.is_empty() => (said, None),
+                () = tokio::time::sleep(TICK), if holds_lines => (None, None),
+            };
+            // A much longer tick means that this process did not run.
+            let longest = if holds_lines { 2 * TICK } else { Duration::MAX };
+            self.merge.waited(began.elapsed().min(longest));
+            if let Some((id, said)) = said {
+                self.hear(&id, said);
+            }
+            if let Some((found, pool)) = listed {
+                self.update(found, pool);
             }
         }
     }
 
+    /// Returns a line that still waits for older ones. A caller that stops early prints these lines.
+    pub fn next_received(&mut self) -> Option<LogLine> {
+        self.merge.pop_oldest().map(|line| self.as_requested(line))
+    }
+
+    fn as_requested(&self, mut line: LogLine) -> LogLine {
+        line.timestamp = line.timestamp.filter(|_| self.options.timestamps);
+        line
+    }
+
+    /// Closes all logs. If they are opened again, they are read only to their current end.
+    fn stop_following(&mut self) {
+        self.options.follow = false;
+        self.streams.clear();
+        for (id, source) in self.sources.iter_mut().filter(|(_, source)| source.is_open) {
+            (source.is_open, source.run) = (false, Run::Running);
+            self.merge.close(id);
+        }
+    }
+
     /// Processes a new list of the containers and schedules the next one.
-    fn update(&mut self, mut found: FoundReplicas, pool: Option<Pool>) -> Result<(), DeployError> {
+    fn update(&mut self, mut found: FoundReplicas, pool: Option<Pool>) {
         if let Some(pool) = pool {
             // Logs whose connection ends with the old pool continue over the new one.
             self.pool = Arc::new(pool);
         }
-        self.tell_silent(&found);
-        if found.silent.len() == self.pool.engines.hosts.len() {
-            let since = *self.silent_since.get_or_insert_with(Instant::now);
-            if since.elapsed() >= OUTAGE
-                && let Some((_, error)) = found.silent.pop()
-            {
-                return Err(error.into());
-            }
-        } else {
-            self.silent_since = None;
+        let is_silent = found.silent.len() == found.asked;
+        self.silent_since = is_silent.then(|| self.silent_since.unwrap_or(found.began));
+        if has_passed(self.options.until) || self.silent_since.is_some_and(|since| since.elapsed() >= OUTAGE) {
+            self.stop_following();
         }
+        self.tell_silent(&mut found);
+        self.merge.listed(found.began);
+        // A task that its host no longer lists never returns.
+        let listed: BTreeSet<&String> = found.replicas.iter().map(|replica| &replica.container.id).collect();
+        self.sources.retain(|id, source| {
+            let host = &source.container.host;
+            let has_answered = self.pool.engines.hosts.contains_key(host) && !self.silent.contains(host);
+            source.is_open || listed.contains(id) || !source.container.is_task() || !has_answered
+        });
         match found.activity {
             Activity::Running => self.idle_since = None,
             Activity::Starting => self.wait_idle(REPLACEMENT),
             Activity::None => self.wait_idle(RESTART),
-            Activity::NoHosts => {
-                // Connections to removed hosts take half a minute to fail.
-                self.streams.clear();
-                self.wait_idle(Duration::ZERO);
-            }
+            // Connections to removed hosts take half a minute to fail.
+            Activity::NoHosts => self.stop_following(),
         }
         for replica in found.replicas {
             if self.read_on(replica) {
                 self.idle_since = self.idle_since.map(|_| Instant::now());
             }
         }
-        self.look_again(found.unreached || !self.silent.is_empty());
-        Ok(())
+        match self.options.follow {
+            true => self.look_again(found.unreached || !self.silent.is_empty()),
+            false => self.looking = pending().boxed(),
+        }
     }
 
     fn wait_idle(&mut self, idle_limit: Duration) {
@@ -223,13 +274,18 @@ impl<'a> Logs<'a> {
     /// Schedules the next list of the containers. With `lacks_hosts`, some hosts of the cluster are
     /// unknown or do not answer at their last address.
     fn look_again(&mut self, lacks_hosts: bool) {
-        let (project, operator, services) = (self.project, self.operator, self.services);
+        let (selection, operator) = (self.selection, self.operator);
+        let project = &*selection.project;
         let pool = Arc::clone(&self.pool);
         let rediscover = lacks_hosts && !project.hosts.is_empty() && self.rediscovered.elapsed() >= REDISCOVERY;
         if rediscover {
             self.rediscovered = Instant::now();
         }
-        let interval = if self.may_restart() { SHORT_INTERVAL } else { INTERVAL };
+        let interval = if self.may_restart() {
+            SHORT_INTERVAL
+        } else {
+            self.interval
+        };
         let looking = async move {
             tokio::time::sleep(interval).await;
             let other = match rediscover {
@@ -239,7 +295,7 @@ impl<'a> Logs<'a> {
             };
             let other = other.filter(|other| endpoints(other) != endpoints(&pool));
             let engines = other.as_ref().map_or(&pool.engines, |other| &other.engines);
-            let found = replicas::find(engines, &project.name, services).await;
+            let found = replicas::find(engines, selection).await;
             (found, other)
         };
         self.looking = looking.boxed();
@@ -265,7 +321,7 @@ impl<'a> Logs<'a> {
         source.run = replica.run;
         if !source.is_closed {
             let options = LogOptions {
-                since: source.cursor.resume(),
+                since: source.cursor.resume().max(self.options.since),
                 tail: None,
                 ..self.options.clone()
             };
@@ -277,6 +333,7 @@ impl<'a> Logs<'a> {
     fn begin(&mut self, replica: Replica, tail: Option<u64>) {
         let id = replica.container.id.clone();
         let source = Source {
+            name: log_name(&replica.container),
             container: replica.container,
             cursor: LogCursor::default(),
             run: replica.run,
@@ -306,11 +363,17 @@ impl<'a> Logs<'a> {
             timestamps: true,
             ..options
         };
-        let said = |line: Result<LogLine, EngineError>| match line {
-            Ok(line) => Said::Line(line),
-            Err(error) => Said::Failed(error),
+        let space = self.merge.open(id);
+        let said = move |line: Result<LogLine, EngineError>| {
+            let space = space.clone();
+            async move {
+                match line {
+                    Ok(line) => Said::Line(space.admit(line).await),
+                    Err(error) => Said::Failed(error),
+                }
+            }
         };
-        let mut said = engine.container_logs(&source.container, &options).map(said).boxed();
+        let mut said = engine.container_logs(&source.container, &options).then(said).boxed();
         if last_is_earlier {
             let last = LogOptions {
                 follow: false,
@@ -329,20 +392,21 @@ impl<'a> Logs<'a> {
         self.streams.push(signed.boxed());
     }
 
-    /// Processes an event of a log and returns a line if one should be shown.
-    fn hear(&mut self, id: &str, said: Said) -> Option<LogLine> {
-        let source = self.sources.get_mut(id)?;
+    /// Processes an event of a log.
+    fn hear(&mut self, id: &str, said: Said) {
+        let Some(source) = self.sources.get_mut(id) else { return };
         match said {
             Said::Earlier(line) => {
                 source.cursor.pass(&line);
-                None
             }
-            Said::Line(mut line) => {
-                let is_new = source.cursor.pass(&line);
-                line.timestamp = line.timestamp.filter(|_| self.options.timestamps);
-                is_new.then_some(line)
+            Said::Line(mut admitted) => {
+                admitted.line.source.clone_from(&source.name);
+                if source.cursor.pass(&admitted.line) {
+                    self.merge.push(id, admitted);
+                }
             }
             Said::Ended => {
+                self.merge.close(id);
                 source.is_open = false;
                 let is_awaited = self.may_restart();
                 self.ended = Some(Instant::now());
@@ -351,7 +415,6 @@ impl<'a> Logs<'a> {
                 if self.options.follow && !is_awaited {
                     self.look_again(!self.silent.is_empty());
                 }
-                None
             }
             Said::Failed(error) => {
                 let gone = error.is_not_found() || error.is_conflict();
@@ -360,12 +423,15 @@ impl<'a> Logs<'a> {
                 // When following, the log continues once the engine answers. Its silence is
                 // reported for the host.
                 let continues = self.options.follow && error.is_unreachable();
-                if !gone && !continues {
+                if continues {
+                    source.run = Run::Running;
+                } else if error.is_unreachable() {
+                    self.failures.push(error);
+                } else if !gone {
                     let container = &source.container;
                     let service = container.labels.get(labels::SERVICE).unwrap_or(&container.name).clone();
                     self.warn_of_log(&service, &error, unreadable);
                 }
-                None
             }
         }
     }
@@ -386,8 +452,12 @@ impl<'a> Logs<'a> {
         }
     }
 
-    /// Warns about hosts that do not answer, once per outage.
-    fn tell_silent(&mut self, found: &FoundReplicas) {
+    /// Warns about hosts that do not answer, once per outage. They are failures if no further
+    /// attempt follows.
+    fn tell_silent(&mut self, found: &mut FoundReplicas) {
+        if !self.options.follow {
+            self.failures.extend(found.silent.drain(..).map(|(_, error)| error));
+        }
         for (host, error) in &found.silent {
             if !self.silent.contains(host) {
                 self.operator.events.emit(Event::Warning {
@@ -401,20 +471,4 @@ impl<'a> Logs<'a> {
         }
         self.silent = found.silent.iter().map(|(host, _)| host.clone()).collect();
     }
-}
-
-/// Returns whether the pool's hosts were removed. Stopped hosts do not count, because they may run
-/// again.
-async fn has_no_hosts(project: &Project, operator: &Operator) -> bool {
-    match pool::providers(project, operator) {
-        Ok(providers) => providers.list().await.is_ok_and(|hosts| hosts.is_empty()),
-        Err(_) => false,
-    }
-}
-
-fn endpoints(pool: &Pool) -> HashMap<&str, &str> {
-    let engines = pool.engines.hosts.iter();
-    engines
-        .map(|(host, engine)| (host.as_str(), engine.endpoint()))
-        .collect()
 }

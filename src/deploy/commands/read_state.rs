@@ -5,25 +5,26 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::status::{self, HostStatus, ReplicaStatus, Started, VolumeStatus};
+use super::ps::{self, MeshPorts, ReplicaStatus};
+use super::status::{self, HostStatus, VolumeStatus};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, Survey};
 use crate::deploy::operator::Operator;
+use crate::deploy::selection::Selection;
 use crate::hosts::Host;
+use crate::plan::resources::volumes::is_instance;
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedContainer, ObservedNode, TaskState};
+use hoist_engine::observation::{ObservedNode, TaskState};
 use hoist_engine::quorum::Answer;
-use hoist_engine::{Engines, Observation, labels, observe};
+use hoist_engine::{Engines, Observation, labels, models, observe};
 
-/// Time limit for an engine to return the start times of its containers.
-const START_LIMIT: Duration = Duration::from_secs(2);
 /// Time limit for one list from the cluster.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// Time limit for a ping to a host that did not answer earlier.
 const MOMENT: Duration = Duration::from_millis(1500);
 
-/// Returns the replicas of a project. Includes those that have ended only with `all`.
+/// Returns the selected replicas, including those that have ended.
 ///
 /// The second value is an error if the list may be incomplete. Either the cluster has no leader, or
 /// hosts that it reports as ready did not answer. A host that the cluster reports as down is only a
@@ -31,54 +32,68 @@ const MOMENT: Duration = Duration::from_millis(1500);
 ///
 /// # Errors
 ///
-/// No engine answers.
+/// No engine answers, or the selection names an unknown service or host.
 pub async fn replicas(
-    project: &Project,
+    selection: &Selection,
     operator: &Operator,
-    all: bool,
 ) -> Result<(Vec<ReplicaStatus>, Option<DeployError>), DeployError> {
-    let now = seconds(jiff::Timestamp::now());
+    let project = &*selection.project;
+    let selected = |mut rows: Vec<ReplicaStatus>| {
+        rows.retain(|row| selection.has_service(&row.service) && selection.has_host(&row.container.host));
+        rows.retain(|row| selection.index.is_none_or(|index| row.number == Some(index)));
+        rows
+    };
     let mut stopped = Vec::new();
-    let pool = if project.hosts.is_empty() {
+    let mut pool = if project.hosts.is_empty() {
         pool::reached(project, operator).await?
     } else {
         let survey = pool::survey(project, operator).await?;
         if survey.quorum.is_leaderless() {
             let own = format!("{}={}", labels::PROJECT, project.name);
             let (containers, _) = observe::containers_by_engine(&survey.engines, &[&own]).await;
-            let started = started(&survey.engines, &containers).await;
-            let rows = status::replicas_by_engine(&containers, &survey.difference.keep, &started, all, now);
+            let rows = selected(ps::replicas_by_engine(&containers, &survey.difference.keep));
             return Ok((rows, Some(survey.not_ready(project))));
         }
         stopped.extend(survey.existing.iter().filter(|host| !host.running).cloned());
         tell_stopped(&stopped, operator);
         without_lost_hosts(survey, operator).into_pool(project)?
     };
+    selection.check_hosts(&pool)?;
+    pool.engines.hosts.retain(|host, _| selection.has_host(host));
     let (mut observed, silent) = observe::observe_what_answers(&pool.engines, &project.name).await?;
     // The cluster needs some seconds to notice that a host has stopped.
     for node in observed.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
         node.ready &= !stopped.iter().any(|host| host.name == node.host_name());
     }
     tell_unreachable(&observed, operator);
-    let started = started(&pool.engines, observed.containers.iter().chain(&observed.replicas)).await;
+    selection.check_services(&pool, &observed.containers).await?;
+    let mesh = mesh_ports(&pool.engines, &observed).await?;
     let silent = (!silent.is_empty()).then_some(DeployError::Silent { silent });
-    Ok((status::replicas(&observed, &pool.hosts, &started, all, now), silent))
+    Ok((selected(ps::replicas(&observed, &pool.hosts, &mesh)), silent))
 }
 
-fn seconds(time: jiff::Timestamp) -> f64 {
-    time.as_millisecond() as f64 / 1000.0
-}
-
-/// Returns the start times of running containers. Omits containers of engines that are too slow.
-async fn started(engines: &Engines, containers: impl IntoIterator<Item = &ObservedContainer>) -> Started {
-    let containers = containers.into_iter();
-    let asked = containers.filter(|found| found.state == "running").map(|found| async {
-        let inspected = engines.hosts.get(&found.host)?.inspect_container(&found.id);
-        let inspected = tokio::time::timeout(START_LIMIT, inspected).await.ok()?.ok()?;
-        let started: jiff::Timestamp = inspected.state?.started_at?.parse().ok()?;
-        Some((found.id.clone(), seconds(started)))
-    });
-    join_all(asked).await.into_iter().flatten().collect()
+/// Asks the cluster about the services that use the routing mesh.
+async fn mesh_ports(engines: &Engines, observed: &Observation) -> Result<MeshPorts, DeployError> {
+    let mut mesh = MeshPorts::new();
+    let Some(manager) = &engines.manager else {
+        return Ok(mesh);
+    };
+    for service in &observed.services {
+        let mut ports = service
+            .spec
+            .endpoint_spec
+            .iter()
+            .flat_map(|endpoint| &endpoint.ports)
+            .flatten();
+        if ports.any(|port| port.publish_mode != Some(models::EndpointPortConfigPublishModeEnum::HOST)) {
+            let found = match manager.mesh_ports(&service.id).await {
+                Err(error) if error.is_not_found() => continue,
+                outcome => outcome?,
+            };
+            mesh.insert(service.id.clone(), found);
+        }
+    }
+    Ok(mesh)
 }
 
 /// Removes hosts that neither this machine nor the cluster can reach, and warns about them.
@@ -132,7 +147,11 @@ fn tell_lost(host: &str, reason: &str, operator: &Operator) {
 /// No engine answers.
 pub async fn volumes(project: &Project, operator: &Operator) -> Result<Vec<VolumeStatus>, DeployError> {
     let pool = pool::reached(project, operator).await?;
-    let observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
+    let mut observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
+    observed.volumes.retain(|found| {
+        found.labels.get(labels::PROJECT) == Some(&project.name)
+            || project.volumes.keys().any(|key| is_instance(project, key, found))
+    });
     tell_unreachable(&observed, operator);
     Ok(status::volumes(project, &observed))
 }

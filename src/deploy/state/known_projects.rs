@@ -46,6 +46,21 @@ pub fn recall(state: &Path, project: &str) -> Option<KnownProject> {
     json_file::read(&path(state, project))
 }
 
+/// Returns all stored projects with their names, the most recently changed one last.
+pub fn all(state: &Path) -> Vec<(String, KnownProject)> {
+    let mut files: Vec<_> = std::fs::read_dir(state.join("projects"))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect();
+    files.sort_by_cached_key(|file| file.metadata().and_then(|data| data.modified()).ok());
+    let known = files.into_iter().filter_map(|file| {
+        let name = file.file_name().to_str()?.strip_suffix(".json")?.to_owned();
+        recall(state, &name).map(|known| (name, known))
+    });
+    known.collect()
+}
+
 fn path(state: &Path, project: &str) -> PathBuf {
     state.join("projects").join(format!("{project}.json"))
 }

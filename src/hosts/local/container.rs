@@ -269,6 +269,7 @@ mod tests {
             image: String::new(),
             image_id: String::new(),
             created: 0,
+            details: Default::default(),
             ports: Vec::new(),
             networks: [].into(),
             volumes: Vec::new(),

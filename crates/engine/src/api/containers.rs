@@ -350,6 +350,7 @@ fn pack(files: &[UploadedFile]) -> std::io::Result<Vec<u8>> {
 }
 
 fn observed_container(host: &str, summary: models::ContainerSummary) -> ObservedContainer {
+    let details = super::listing::ContainerDetails::of(&summary);
     let status = summary.status.unwrap_or_default();
     let networks = summary
         .network_settings
@@ -391,6 +392,7 @@ fn observed_container(host: &str, summary: models::ContainerSummary) -> Observed
             .into_iter()
             .filter_map(mounted_volume)
             .collect(),
+        details,
         definition: None,
     }
 }

@@ -31,6 +31,8 @@ pub(super) struct LineReader {
     ready: VecDeque<Line>,
 }
 
+/// Output without line breaks is split after about this many bytes, so that it cannot fill the memory.
+const LONGEST_LINE: usize = 4 << 20;
 const HEAD: usize = 8;
 const STDERR: u8 = 2;
 const ENGINE: u8 = 3;
@@ -89,6 +91,10 @@ impl LineReader {
             let line = self.buffer.split_to(end + 1).freeze();
             self.message(1, &line);
         }
+        if self.buffer.len() >= LONGEST_LINE {
+            let part = self.buffer.split().freeze();
+            self.message(1, &part);
+        }
     }
 
     fn message(&mut self, stream: u8, message: &Bytes) {
@@ -115,7 +121,7 @@ impl LineReader {
             rest = &rest[end + 1..];
         }
         text.extend_from_slice(rest);
-        if stream == ENGINE && !text.is_empty() {
+        if (stream == ENGINE && !text.is_empty()) || text.len() >= LONGEST_LINE {
             self.emit(line, &text);
         } else if !text.is_empty() {
             line.text = String::new();

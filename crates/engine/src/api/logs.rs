@@ -41,6 +41,8 @@ pub struct LogOptions {
     pub tail: Option<u64>,
     /// Only lines from this time on; `None` for the start of the log.
     pub since: Option<Timestamp>,
+    /// Only lines up to this time; `None` for the end of the log.
+    pub until: Option<Timestamp>,
     /// Whether to read the engine's timestamps, which [`LogLine::timestamp`] then contains.
     pub timestamps: bool,
 }
@@ -71,15 +73,13 @@ impl Engine {
     }
 
     fn lines(&self, container: &str, options: &LogOptions, writer: Writer) -> LogStream {
-        let since = options
-            .since
-            .map(|since| format!("{}.{:09}", since.as_second(), since.subsec_nanosecond()));
         let target = Target::new(format!("/containers/{container}/logs"))
             .with("stdout", "1")
             .with("stderr", "1")
             .with_flag("follow", options.follow)
             .with_flag("timestamps", options.timestamps)
-            .with_some("since", since.as_deref())
+            .with_some("since", options.since.map(time_parameter).as_deref())
+            .with_some("until", options.until.map(time_parameter).as_deref())
             .with(
                 "tail",
                 &options.tail.map_or_else(|| "all".to_owned(), |lines| lines.to_string()),
@@ -121,6 +121,22 @@ pub fn replica_name(container: &ObservedContainer) -> String {
         (Some(_), None, Some(service)) => format!("{service}.{}", container.host),
         _ => container.name.clone(),
     }
+}
+
+/// Returns a replica's name before its log lines: like [`replica_name`], but `web-1` instead of
+/// `shop-web-1`.
+pub fn log_name(container: &ObservedContainer) -> String {
+    let project = container.labels.get(labels::PROJECT).map_or("", String::as_str);
+    let short = ['-', '_'].into_iter().find_map(|separator| {
+        let short = format!("{}{separator}{}", container.service(), container.number()?);
+        (container.name == format!("{project}{separator}{short}")).then_some(short)
+    });
+    short.unwrap_or_else(|| replica_name(container))
+}
+
+/// Formats a time as the Engine API expects it.
+pub(super) fn time_parameter(time: Timestamp) -> String {
+    format!("{}.{:09}", time.as_second(), time.subsec_nanosecond())
 }
 
 struct Reading {

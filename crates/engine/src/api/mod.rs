@@ -2,6 +2,7 @@
 //!
 //! Most files add methods to [`Engine`](crate::Engine), grouped by the objects of the Engine API.
 
+pub mod activity;
 pub mod cluster;
 pub(crate) mod container_definitions;
 pub mod containers;
@@ -10,6 +11,7 @@ mod host_paths;
 pub(crate) mod image_name;
 pub mod images;
 mod inherited_labels;
+pub mod listing;
 pub mod log_cursor;
 mod log_frames;
 pub mod logs;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use super::labels;
 use crate::api::image_name::ImageName;
+use crate::api::listing::ContainerDetails;
 use crate::models;
 use crate::transport::connection::EngineVersion;
 
@@ -302,6 +303,8 @@ pub struct ObservedContainer {
     pub networks: BTreeMap<String, String>,
     /// Named and anonymous volumes.
     pub volumes: Vec<MountedVolume>,
+    /// What only `ps` shows.
+    pub details: ContainerDetails,
     /// How the container was created. `None` if the observation does not need it.
     pub definition: Option<Arc<ContainerDefinition>>,
 }

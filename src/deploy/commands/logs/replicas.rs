@@ -4,9 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::time::Instant;
 
+use crate::deploy::hosts::pool::{self, Pool};
+use crate::deploy::operator::Operator;
+use crate::deploy::selection::Selection;
 use crate::deploy::steps::containers::final_name;
-use hoist_engine::observation::{ObservedContainer, SetAside, TaskState};
+use hoist_compose::Project;
+use hoist_engine::observation::{ObservedContainer, TaskState};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 
 /// A host that takes longer is missing in this list.
@@ -14,6 +19,10 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// The result of listing the containers once.
 pub(super) struct FoundReplicas {
+    /// When the first request was sent.
+    pub began: Instant,
+    /// Number of hosts that were asked.
+    pub asked: usize,
     pub replicas: Vec<Replica>,
     pub activity: Activity,
     /// Hosts that did not answer.
@@ -39,6 +48,8 @@ impl FoundReplicas {
     /// Returns the result for a pool without hosts.
     pub fn without_hosts() -> FoundReplicas {
         FoundReplicas {
+            began: Instant::now(),
+            asked: 0,
             replicas: Vec::new(),
             activity: Activity::NoHosts,
             silent: Vec::new(),
@@ -62,16 +73,20 @@ pub(super) enum Run {
     },
 }
 
-/// Lists the containers of the named services, or of all if none is named.
-pub(super) async fn find(engines: &Engines, project: &str, services: &[String]) -> FoundReplicas {
-    let label = format!("{}={project}", labels::PROJECT);
+/// Lists the selected containers.
+pub(super) async fn find(engines: &Engines, selection: &Selection) -> FoundReplicas {
+    let began = Instant::now();
+    let label = selection.label();
     let wanted = |labels: &BTreeMap<String, String>| {
-        let service = labels.get(labels::SERVICE);
-        services.is_empty() || service.is_some_and(|service| services.contains(service))
+        labels
+            .get(labels::SERVICE)
+            .is_some_and(|service| selection.has_service(service))
     };
-    let on_hosts = engines.hosts.iter().map(|(host, engine)| async {
+    let mut hosts: Vec<(&String, &Engine)> = engines.hosts.iter().collect();
+    hosts.retain(|(host, _)| selection.has_host(host));
+    let on_hosts = hosts.into_iter().map(|(host, engine)| async {
         let engine = engine.with_timeout(ANSWER_LIMIT);
-        (host.clone(), on_host(&engine, &label, &wanted).await)
+        (host.clone(), on_host(&engine, &label, selection).await)
     });
     let awaited = async {
         let Some(manager) = &engines.manager else {
@@ -98,6 +113,8 @@ pub(super) async fn find(engines: &Engines, project: &str, services: &[String]) 
     };
     let (on_hosts, awaited) = tokio::join!(join_all(on_hosts), awaited);
     let mut found = FoundReplicas {
+        began,
+        asked: on_hosts.len(),
         replicas: Vec::new(),
         activity: Activity::None,
         silent: Vec::new(),
@@ -130,13 +147,9 @@ struct Awaited {
     lost: Vec<String>,
 }
 
-async fn on_host(
-    engine: &Engine,
-    label: &str,
-    wanted: &impl Fn(&BTreeMap<String, String>) -> bool,
-) -> Result<Vec<Replica>, EngineError> {
+async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<Vec<Replica>, EngineError> {
     let mut containers = engine.containers(&[label]).await?;
-    containers.retain(|found| SetAside::read(&found.name).is_none() && !found.is_one_off() && wanted(&found.labels));
+    containers.retain(|found| selection.has(found));
     join_all(containers.into_iter().map(|mut container| async {
         container.name = final_name(&container.name).to_owned();
         let run = match container.state.as_str() {
@@ -157,4 +170,21 @@ async fn on_host(
     .await
     .into_iter()
     .collect()
+}
+
+/// Returns whether the pool's hosts were removed. Stopped hosts do not count, because they may run
+/// again.
+pub(super) async fn has_no_hosts(project: &Project, operator: &Operator) -> bool {
+    match pool::providers(project, operator) {
+        Ok(providers) => providers.list().await.is_ok_and(|hosts| hosts.is_empty()),
+        Err(_) => false,
+    }
+}
+
+/// Returns the addresses of the engines by host.
+pub(super) fn endpoints(pool: &Pool) -> BTreeMap<&str, &str> {
+    let engines = pool.engines.hosts.iter();
+    engines
+        .map(|(host, engine)| (host.as_str(), engine.endpoint()))
+        .collect()
 }

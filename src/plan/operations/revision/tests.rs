@@ -176,6 +176,7 @@ fn container_image_is_identified_by_digest_or_id() {
         image: "web:1".to_owned(),
         image_id: id.to_owned(),
         created: 0,
+        details: Default::default(),
         ports: Vec::new(),
         networks: BTreeMap::new(),
         volumes: Vec::new(),

@@ -1,0 +1,230 @@
+//! Merges the lines of many logs by their timestamps, with a bounded queue for each log.
+//!
+//! The oldest line is next once every open log has a line in its queue. A followed log may stay
+//! silent, so the merge waits for it only for a while. Its clock runs only while it waits: a slow
+//! reader of the output does not make logs seem silent.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
+
+use hoist_engine::logs::LogLine;
+
+/// Bytes in the queue of one log. A log whose queue is full is not read.
+const CAPACITY: usize = 128 * 1024;
+/// Bytes that a line needs in addition to its text.
+const OVERHEAD: usize = 256;
+/// No followed line waits longer, even if a host does not answer or its clock is wrong.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
+
+/// The free space of a queue.
+#[derive(Clone)]
+pub(super) struct Space(Arc<Semaphore>);
+
+/// A line that occupies space in its queue.
+pub(super) struct Admitted {
+    pub line: LogLine,
+    _space: Option<OwnedSemaphorePermit>,
+}
+
+impl Space {
+    /// Waits until the line fits.
+    pub async fn admit(self, line: LogLine) -> Admitted {
+        let size = (line.text.len() + OVERHEAD).min(CAPACITY) as u32;
+        Admitted {
+            line,
+            _space: self.0.acquire_many_owned(size).await.ok(),
+        }
+    }
+}
+
+/// The queues by container id.
+pub(super) struct Merge {
+    queues: BTreeMap<String, Queue>,
+    /// How long to wait for a silent log. `None` if all logs end by themselves.
+    delay: Option<Duration>,
+    clock: Duration,
+    /// The logs of all containers that started before this time are known.
+    listed: Instant,
+}
+
+struct Queue {
+    lines: VecDeque<Queued>,
+    space: Space,
+    /// When the log counts as silent. `None` if it has ended.
+    awaited_until: Option<Duration>,
+    /// A line has waited too long, so the whole queue is passed on.
+    is_overdue: bool,
+}
+
+struct Queued {
+    admitted: Admitted,
+    arrived: Instant,
+    clock: Duration,
+}
+
+impl Merge {
+    pub fn new(delay: Option<Duration>) -> Self {
+        Merge {
+            queues: BTreeMap::new(),
+            delay,
+            clock: Duration::ZERO,
+            listed: Instant::now(),
+        }
+    }
+
+    /// Expects lines of a log.
+    pub fn open(&mut self, id: &str) -> Space {
+        let queue = self.queues.entry(id.to_owned()).or_insert_with(|| Queue {
+            lines: VecDeque::new(),
+            space: Space(Arc::new(Semaphore::new(CAPACITY))),
+            awaited_until: None,
+            is_overdue: false,
+        });
+        // The first line takes longer, because it needs a connection.
+        queue.awaited_until = Some(self.delay.map_or(Duration::MAX, |delay| self.clock + 2 * delay));
+        queue.space.clone()
+    }
+
+    /// Expects no more lines of a log.
+    pub fn close(&mut self, id: &str) {
+        if let Some(queue) = self.queues.get_mut(id) {
+            queue.awaited_until = None;
+        }
+        self.queues
+            .retain(|_, queue| queue.awaited_until.is_some() || !queue.lines.is_empty());
+    }
+
+    pub fn push(&mut self, id: &str, admitted: Admitted) {
+        if let Some(queue) = self.queues.get_mut(id) {
+            queue.awaited_until = Some(self.delay.map_or(Duration::MAX, |delay| self.clock + delay));
+            queue.lines.push_back(Queued {
+                admitted,
+                arrived: Instant::now(),
+                clock: self.clock,
+            });
+        }
+    }
+
+    /// Advances the clock.
+    pub fn waited(&mut self, time: Duration) {
+        self.clock += time;
+        for queue in self.queues.values_mut().filter(|_| self.delay.is_some()) {
+            queue.is_overdue |= queue
+                .lines
+                .front()
+                .is_some_and(|first| self.clock - first.clock >= LONGEST_WAIT);
+        }
+    }
+
+    /// Notes that all containers of a list that began at this time are open.
+    pub fn listed(&mut self, began: Instant) {
+        self.listed = began;
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.queues.values().all(|queue| queue.lines.is_empty())
+    }
+
+    /// Returns the oldest line, unless an older one may still arrive.
+    pub fn pop(&mut self) -> Option<LogLine> {
+        let queues = || self.queues.values();
+        let is_awaited =
+            |queue: &Queue| queue.lines.is_empty() && queue.awaited_until.is_some_and(|until| until > self.clock);
+        let is_due = |delay: Duration| {
+            let first = queues().filter_map(|queue| queue.lines.front());
+            let oldest = first.min_by_key(|first| first.admitted.line.timestamp);
+            oldest.is_some_and(|oldest| oldest.clock + delay <= self.clock && oldest.arrived <= self.listed)
+                // A delay would limit the throughput of a fast log.
+                || queues().any(|queue| queue.space.0.available_permits() < CAPACITY / 2)
+        };
+        let is_next =
+            queues().any(|queue| queue.is_overdue) || (!queues().any(is_awaited) && self.delay.is_none_or(is_due));
+        if is_next { self.pop_oldest() } else { None }
+    }
+
+    /// Returns the oldest line without waiting for others.
+    pub fn pop_oldest(&mut self) -> Option<LogLine> {
+        let filled = self.queues.values_mut().filter(|queue| !queue.lines.is_empty());
+        let queue = filled.min_by_key(|queue| queue.lines[0].admitted.line.timestamp)?;
+        let first = queue.lines.pop_front()?;
+        queue.is_overdue &= !queue.lines.is_empty();
+        Some(first.admitted.line)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    const DELAY: Duration = Duration::from_secs(1);
+
+    /// Adds a line, and returns whether it fits.
+    fn write(merge: &mut Merge, id: &str, second: i64) -> bool {
+        let line = LogLine {
+            service: None,
+            source: id.to_owned(),
+            host: String::new(),
+            stderr: false,
+            timestamp: jiff::Timestamp::from_second(second).ok(),
+            text: second.to_string(),
+        };
+        let Some(admitted) = merge.open(id).admit(line).now_or_never() else {
+            return false;
+        };
+        merge.push(id, admitted);
+        true
+    }
+
+    fn ready(merge: &mut Merge) -> String {
+        std::iter::from_fn(|| merge.pop()).map(|line| line.text).collect()
+    }
+
+    #[test]
+    fn finite_log_is_awaited_until_its_end() {
+        let mut merge = Merge::new(None);
+        merge.open("slow");
+        write(&mut merge, "fast", 2);
+        merge.waited(10 * LONGEST_WAIT);
+        assert_eq!(ready(&mut merge), "");
+        write(&mut merge, "slow", 1);
+        assert_eq!(ready(&mut merge), "1");
+        merge.close("slow");
+        assert_eq!(ready(&mut merge), "2");
+    }
+
+    #[test]
+    fn followed_line_waits_for_new_containers() {
+        let mut merge = Merge::new(Some(DELAY));
+        merge.listed(Instant::now() - DELAY);
+        write(&mut merge, "old", 2);
+        merge.waited(DELAY);
+        assert_eq!(ready(&mut merge), "");
+        write(&mut merge, "new", 1);
+        merge.listed(Instant::now());
+        merge.waited(DELAY);
+        assert_eq!(ready(&mut merge), "12");
+    }
+
+    #[test]
+    fn wrong_clock_does_not_hold_other_logs_for_ever() {
+        let mut merge = Merge::new(Some(DELAY));
+        write(&mut merge, "right", 9);
+        merge.waited(LONGEST_WAIT);
+        write(&mut merge, "behind", 1);
+        assert_eq!(ready(&mut merge), "19");
+    }
+
+    #[test]
+    fn full_queue_accepts_a_line_after_one_has_left() {
+        let mut merge = Merge::new(Some(DELAY));
+        assert!(!(0..1000).all(|_| write(&mut merge, "fast", 1)));
+        assert!(merge.pop().is_some());
+        assert!(write(&mut merge, "fast", 1));
+    }
+}
