@@ -7,6 +7,7 @@ use super::scope::{Period, Scope};
 use super::settings::Settings;
 use crate::deploy::Operator;
 use crate::deploy::commands::logs::Logs;
+use crate::deploy::selection::Selection;
 use crate::ui::logs::{self as shown, LogLine, LogPrinter};
 use crate::ui::output::{Output, Stream};
 use hoist_engine::logs::LogOptions;
@@ -70,6 +71,37 @@ pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output
         colour: !arguments.no_color,
         raw: arguments.raw,
     };
+    print(selection, options, look, settings, output).await
+}
+
+/// Follows the logs of all services until no replica runs or the operator interrupts.
+pub(super) async fn follow(
+    project: &std::sync::Arc<hoist_compose::Project>,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let selection = Selection {
+        project: project.clone(),
+        by_labels: false,
+        services: Vec::new(),
+        hosts: Vec::new(),
+        index: None,
+        one_offs: false,
+    };
+    let options = LogOptions {
+        follow: true,
+        ..LogOptions::default()
+    };
+    print(selection, options, shown::LogOptions::default(), settings, output).await
+}
+
+async fn print(
+    selection: Selection,
+    options: LogOptions,
+    look: shown::LogOptions,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
     let operator = Operator {
         // Ctrl-C ends a followed log without an error.
         interrupt: super::interrupt::on_signals(),

@@ -1,7 +1,7 @@
 //! Tests commands that change the hosts of a pool while services run: create, drain, label, replace
 //! and remove.
 
-use hoist_test_support::{LocalHost, Project, docker, inside, json, pool_resources};
+use hoist_test_support::{LocalHost, Project, docker, inside, pool_resources};
 use serde_json::Value;
 
 use crate::membership::{leader_host_is_removed_and_recreated, leading_host};
@@ -195,20 +195,12 @@ fn ps_lists_all_replicas_if_one_engine_is_blocked(project: &Project, hosts: &[Lo
     let output = project.run(&["ps", "--format", "json"]);
     rule("D");
     output.exits(35);
-    let rows = json(&output.stdout);
-    assert_eq!(rows.as_array().unwrap().len(), 4, "{rows}");
+    assert_eq!(output.json_lines().len(), 4, "{output}");
     assert!(
         output.stderr.contains("lab-2") && output.stderr.contains(&hosts[1].address),
         "{output}"
     );
-    assert_eq!(
-        project
-            .hoist_json(&["ps", "--format", "json"])
-            .as_array()
-            .unwrap()
-            .len(),
-        4
-    );
+    assert_eq!(project.ps(&[]).len(), 4);
 }
 
 fn pool_in_use_is_not_removed(project: &Project, hosts: &[LocalHost]) {

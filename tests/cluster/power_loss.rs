@@ -72,11 +72,11 @@ fn assert_commands_agree(project: &Project, remaining: &[LocalHost], lost: &[Loc
                 .unwrap()
         };
         let ps = project.run(&["ps", "--format", "json"]);
-        let replicas: Vec<serde_json::Value> = serde_json::from_str(&ps.stdout).unwrap_or_default();
+        let replicas = ps.json_lines();
         let counts = |host: &LocalHost, expected: usize| {
             let listed = replicas
                 .iter()
-                .filter(|row| row["host"] == *host.name && row["state"] == "running");
+                .filter(|row| row["Host"] == *host.name && row["State"] == "running");
             listed.count() == expected && row(host)["replicas"].as_u64().unwrap_or(0) == expected as u64
         };
         let serves = |host: &LocalHost| {

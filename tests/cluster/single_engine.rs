@@ -101,14 +101,7 @@ fn project_without_hosts_runs_on_current_context() {
     project.hoist(&["up"]);
     assert_eq!(all_ids(&project), first);
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
-    assert_eq!(
-        project
-            .hoist_json(&["ps", "--format", "json"])
-            .as_array()
-            .unwrap()
-            .len(),
-        6
-    );
+    assert_eq!(project.ps(&[]).len(), 6);
 
     // A changed variable replaces only the container that uses it.
     project.run_with(&[("MOOD", "merry")], &["up"]).succeeds();

@@ -101,8 +101,7 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     let again: Vec<String> = machines.iter().map(|machine| inside(&machine.id, REPLICAS)).collect();
     assert!(again.iter().all(|ids| ids.lines().count() == 1), "{again:?}");
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
-    let listed = project.hoist_json(&["ps", "--format", "json"]);
-    assert_eq!(listed.as_array().unwrap().len(), 2);
+    assert_eq!(project.ps(&[]).len(), 2);
     let logs = project.hoist(&["logs"]);
     assert!(
         logs.lines().filter(|line| line.contains("here is")).count() >= 2,

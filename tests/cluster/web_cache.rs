@@ -192,17 +192,16 @@ fn foreign_identity() -> (String, String) {
 
 fn commands_list_running_replicas(project: &Project) {
     let hosts = project.hosts();
-    let listed = project.hoist_json(&["ps", "--format", "json"]);
     let mut shown: Vec<(String, String)> = Vec::new();
-    for replica in listed.as_array().unwrap() {
+    for replica in project.ps(&[]) {
         assert_eq!(
-            (&replica["state"], &replica["health"]),
+            (&replica["State"], &replica["Health"]),
             (&"running".into(), &"healthy".into()),
             "{replica}"
         );
         shown.push((
-            replica["service"].as_str().unwrap().into(),
-            replica["host"].as_str().unwrap().into(),
+            replica["Service"].as_str().unwrap().into(),
+            replica["Host"].as_str().unwrap().into(),
         ));
     }
     let mut expected: Vec<(String, String)> = Vec::new();

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use hoist_test_support::{ENGINE_SOCKET, SocketProxy, docker};
+use hoist_test_support::{CommandResult, ENGINE_SOCKET, Project, Running, SocketProxy, docker};
 
 use super::project;
 
@@ -11,13 +11,22 @@ use super::project;
 const WRITES: &str = "image: busybox, command: [sh, -c, \"trap 'echo $$WORD bye; exit 0' TERM; echo ready >&2; n=0; \
                       while :; do n=$$((n+1)); echo $$WORD $$n; echo $$WORD wrong $$n >&2; sleep 0.1; done\"]";
 
-/// Returns the lines of one replica from an output with prefixes.
+/// Returns the lines that one replica wrote to stdout, from an output with prefixes.
 fn lines_of<'a>(output: &'a str, replica: &str) -> Vec<&'a str> {
     let lines = output.lines().filter_map(|line| line.split_once(" | "));
     lines
         .filter(|(name, _)| name.trim_end() == replica)
         .map(|(_, text)| text)
+        .filter(|text| *text != "ready" && !text.contains("wrong"))
         .collect()
+}
+
+/// Follows the log from before `act` to its end.
+fn follow_during(project: &Project, act: impl FnOnce()) -> CommandResult {
+    let mut running = Running::reading_stdout(&mut project.command(&["logs", "--follow"]));
+    assert!(running.read_until(|line| line.contains("ready")), "{}", running.wait());
+    act();
+    running.wait()
 }
 
 /// Returns the current stdout log of a container.
@@ -37,7 +46,7 @@ fn follow_includes_restarted_and_new_containers() {
     project.run(&["up"]).succeeds();
     let (one, two) = (format!("{}-web-1", project.name), format!("{}-web-2", project.name));
     let mut after = Vec::new();
-    let result = project.act_when("ready", &["logs", "--follow"], |_| {
+    let result = follow_during(&project, || {
         for _ in 0..3 {
             std::thread::sleep(Duration::from_millis(400));
             docker(&["restart", "--time", "2", &one]);
@@ -50,10 +59,10 @@ fn follow_includes_restarted_and_new_containers() {
     });
     // `logs --follow` ends by itself when no container runs.
     result.succeeds();
-    let seen = lines_of(&result.stdout, &one);
+    let seen = lines_of(&result.stdout, "web-1");
     let (first, second): (Vec<&str>, Vec<&str>) = seen.iter().partition(|line| line.starts_with("first"));
     assert_eq!(second, after[0].lines().collect::<Vec<_>>());
-    assert_eq!(lines_of(&result.stdout, &two), after[1].lines().collect::<Vec<_>>());
+    assert_eq!(lines_of(&result.stdout, "web-2"), after[1].lines().collect::<Vec<_>>());
     // The log of the first container was removed with it. The container ran four times and counted
     // from 1 each time.
     let runs: Vec<&[&str]> = first.split(|line| *line == "first bye").collect();
@@ -63,11 +72,9 @@ fn follow_includes_restarted_and_new_containers() {
         let whole: Vec<String> = (1..=run.len()).map(|number| format!("first {number}")).collect();
         assert_eq!(*run, whole);
     }
-    let wrong = lines_of(&result.stderr, &two);
-    assert!(
-        wrong.contains(&"ready") && wrong.contains(&"second wrong 1"),
-        "{wrong:?}"
-    );
+    for line in ["web-2  | ready\n", "web-2  | second wrong 1\n"] {
+        assert!(result.stdout.contains(line), "{result}");
+    }
 }
 
 #[test]
@@ -101,7 +108,7 @@ fn follow_continues_after_dropped_connection() {
     let web = format!("{}-web-1", project.name);
     let proxy = SocketProxy::start(Path::new(ENGINE_SOCKET));
     project.set("DOCKER_HOST", &format!("unix://{}", proxy.socket().display()));
-    let result = project.act_when("ready", &["logs", "--follow"], |_| {
+    let result = follow_during(&project, || {
         for _ in 0..4 {
             std::thread::sleep(Duration::from_millis(1500));
             assert!(proxy.close_all() > 0);
@@ -111,5 +118,5 @@ fn follow_continues_after_dropped_connection() {
     });
     result.succeeds();
     let written = written(&web);
-    assert_eq!(lines_of(&result.stdout, &web), written.lines().collect::<Vec<_>>());
+    assert_eq!(lines_of(&result.stdout, "web-1"), written.lines().collect::<Vec<_>>());
 }

@@ -93,6 +93,15 @@ impl CommandResult {
         &self.stderr[start.unwrap_or(0)..]
     }
 
+    /// Parses each line of stdout as JSON.
+    #[track_caller]
+    pub fn json_lines(&self) -> Vec<serde_json::Value> {
+        let lines = self.stdout.lines().map(serde_json::from_str);
+        lines
+            .collect::<Result<_, _>>()
+            .unwrap_or_else(|error| panic!("{error}: {self}"))
+    }
+
     /// Returns stdout followed by stderr.
     pub fn output(&self) -> String {
         format!("{}{}", self.stdout, self.stderr)

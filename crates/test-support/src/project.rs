@@ -198,6 +198,14 @@ impl Project {
         json(&self.hoist(words))
     }
 
+    /// Returns the objects of `hoist ps --format json` with these further arguments.
+    #[track_caller]
+    pub fn ps(&self, words: &[&str]) -> Vec<Value> {
+        self.run(&[&["ps", "--format", "json"], words].concat())
+            .succeeds()
+            .json_lines()
+    }
+
     /// Runs `hoist`, calls `act` with the process id when stderr contains `words`, and waits until
     /// `hoist` ends.
     #[track_caller]

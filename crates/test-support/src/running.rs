@@ -17,6 +17,8 @@ pub struct Running {
     stdout: Option<JoinHandle<String>>,
     stderr: Receiver<Line>,
     lines: Vec<Line>,
+    /// `stdout` and `stderr` have changed places.
+    swapped: bool,
 }
 
 /// A line of stderr.
@@ -32,6 +34,17 @@ impl Running {
     /// Starts a program and reads its output in the background.
     #[track_caller]
     pub fn start(command: &mut Command) -> Running {
+        Running::start_reading(command, false)
+    }
+
+    /// Starts a program whose stdout [`Running::read_until`] reads instead of its stderr.
+    #[track_caller]
+    pub fn reading_stdout(command: &mut Command) -> Running {
+        Running::start_reading(command, true)
+    }
+
+    #[track_caller]
+    fn start_reading(command: &mut Command, swapped: bool) -> Running {
         let started = Instant::now();
         let mut child = command
             .stdin(Stdio::null())
@@ -39,13 +52,17 @@ impl Running {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap_or_else(|error| panic!("cannot start `{}`: {error}", words_of(command)));
-        let mut stdout = child.stdout.take().unwrap();
+        let mut stdout: Box<dyn Read + Send> = Box::new(child.stdout.take().unwrap());
+        let mut stderr: Box<dyn Read + Send> = Box::new(child.stderr.take().unwrap());
+        if swapped {
+            std::mem::swap(&mut stdout, &mut stderr);
+        }
         let stdout = std::thread::spawn(move || {
             let mut bytes = Vec::new();
             stdout.read_to_end(&mut bytes).unwrap();
             text(&bytes)
         });
-        let lines = BufReader::new(child.stderr.take().unwrap()).split(b'\n');
+        let lines = BufReader::new(stderr).split(b'\n');
         let (sender, stderr) = channel();
         std::thread::spawn(move || {
             for line in lines {
@@ -61,6 +78,7 @@ impl Running {
             stdout: Some(stdout),
             stderr,
             lines: Vec::new(),
+            swapped,
         }
     }
 
@@ -111,13 +129,17 @@ impl Running {
         self.read_until(|_| false);
         let stdout = self.stdout.take().expect("only this function takes it").join().unwrap();
         let status = self.child.wait().unwrap();
-        CommandResult {
+        let mut result = CommandResult {
             command: std::mem::take(&mut self.command),
             code: status.code(),
             stdout,
             stderr: self.lines.iter().map(|line| format!("{}\n", line.text)).collect(),
             took: self.started.elapsed(),
+        };
+        if self.swapped {
+            std::mem::swap(&mut result.stdout, &mut result.stderr);
         }
+        result
     }
 
     fn end(&mut self) {

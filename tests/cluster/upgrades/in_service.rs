@@ -46,8 +46,10 @@ pub fn versions(project: &Project) -> Vec<String> {
 
 /// Returns the upgrade state that `ps` shows for the service.
 fn upgrade_state(project: &Project) -> Value {
-    let rows = project.hoist_json(&["ps", "--format", "json", "site"]);
-    rows[0]["upgrade"].clone()
+    project
+        .ps(&["site"])
+        .first()
+        .map_or(Value::Null, |row| row["Upgrade"].clone())
 }
 
 fn kept(project: &Project) -> String {
