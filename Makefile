@@ -112,6 +112,12 @@ test-host-updates: ## change ports, certificates, engines and images of hosts un
 	@setup/engine
 	@setup/run-tests host-updates
 
+.PHONY: test-logs
+test-logs: ## follow the logs of 50 replicas on three hosts for five minutes
+	@setup/packages
+	@setup/engine
+	@setup/run-tests logs
+
 test-rotation: ## rotate the CA and the keys of hosts under load, with 20 kills
 	@setup/packages
 	@setup/engine

@@ -192,7 +192,10 @@ fn unknown_service_or_option_is_usage_error() {
     let result = project.run(&["up", "wbe"]);
     result.fails(
         2,
-        &["no service `wbe`", "hint: use one of the project's services: web, db"],
+        &[
+            "no such service: wbe",
+            "hint: use one of the project's services: web, db",
+        ],
     );
     assert_eq!(project.run(&["up", "--nope"]).code, Some(2));
     assert_eq!(project.run(&["nope"]).code, Some(2));

@@ -183,11 +183,20 @@ pub async fn run(mut arguments: Arguments) -> u8 {
         project = tracing::field::Empty
     );
     let as_compose = WITH_COMPOSE_EXIT_CODES.contains(&arguments.command.name().as_str());
+    // These keep Hoist's exit codes for other failures.
+    let is_list = matches!(
+        arguments.command,
+        Command::Ps(_) | Command::Logs(_) | Command::Volumes(_)
+    );
     match carry_out(arguments.command, &settings, &output).instrument(span).await {
         Ok(()) => 0,
         Err(error) => {
             error.show(&output);
-            if as_compose {
+            let is_unknown = matches!(
+                error,
+                CliError::Deploy(crate::deploy::DeployError::NoSuchService { .. })
+            );
+            if as_compose || (is_list && is_unknown) {
                 error.compose_exit_code()
             } else {
                 error.exit_code()

@@ -145,7 +145,7 @@ pub enum DeployError {
         reason: String,
     },
     /// The project has no service with this name.
-    #[error("no service `{service}` in project `{project}`")]
+    #[error("no such service: {service} (project `{project}`)")]
     NoSuchService {
         service: String,
         project: String,

@@ -163,6 +163,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn each_event_matches_the_schema() {
+        let mut schema: Value = serde_json::from_str(include_str!("../../docs/schemas/progress.json")).unwrap();
+        schema["additionalProperties"] = false.into();
+        for event in samples::every_event() {
+            assert!(jsonschema::is_valid(&schema, &object(&event, "T")), "{event:?}");
+        }
+    }
+
+    #[test]
     fn each_event_is_one_json_line() {
         let objects = samples::every_event();
         let lines: Vec<String> = objects.iter().map(|event| object(event, "T").to_string()).collect();

@@ -1,5 +1,9 @@
 //! Runs the commands that Hoist shares with Docker Compose, on one engine and on three hosts.
 
+mod json;
+mod logs;
+mod monitor;
+mod observing;
 mod pool;
 
 use std::process::Command;
@@ -44,7 +48,7 @@ fn other_program(project: &Project, program: &str, words: &[&str]) -> Command {
 }
 
 /// The tests that need hosts. They share one pool, because booting it takes longer than most of them.
-const ON_POOL: &[pool::Part] = &[];
+const ON_POOL: &[pool::Part] = &[("logs", logs::on_pool), ("observing", observing::on_pool)];
 
 #[test]
 fn commands_work_on_three_hosts() {
