@@ -369,6 +369,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,
         StepError::BeforeLost { .. } => 12,
         StepError::Ingress(_) => 12,
+        StepError::FileConflict { .. } => 9,
         StepError::Interrupted => interrupt::EXIT_CODE,
     }
 }

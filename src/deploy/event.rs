@@ -116,6 +116,8 @@ pub enum ResourceKind {
     Volume,
     Config,
     Secret,
+    /// The source of a bind mount.
+    Files,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

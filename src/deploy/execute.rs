@@ -12,8 +12,10 @@ use tracing::Instrument;
 use super::deployment::Deployment;
 use super::error::{DeployError, StepError, StepFailure};
 use super::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
+use super::steps::mirror;
 use super::steps::remove_resource::{self, remove_when_unused};
 use super::steps::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services};
+use crate::plan::resources::project_files;
 use crate::plan::{Action, ObjectKind, Plan};
 
 /// Reports the notes of the plan and executes its steps. Returns the number of changes.
@@ -194,6 +196,23 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
                 .create_volume(volume.request.clone())
                 .await?;
             resource(ResourceKind::Volume, &volume.name, ResourceProgress::Created);
+            Ok(())
+        }
+        Action::CopyFiles { source, hosts, is_new } => {
+            let name = project_files::shown(&source);
+            if is_new {
+                resource(ResourceKind::Files, &name, ResourceProgress::Creating);
+            }
+            mirror::update(deployment, &source, &hosts).await?;
+            resource(
+                ResourceKind::Files,
+                &name,
+                if is_new {
+                    ResourceProgress::Created
+                } else {
+                    ResourceProgress::Changed
+                },
+            );
             Ok(())
         }
         Action::CreateObject { object } => {
@@ -378,6 +397,9 @@ fn tell_failure(action: &Action, error: &StepError, deployment: &Deployment) {
         }
         Action::CreateNetwork { network } => fail_resource(deployment, ResourceKind::Network, &network.name, reason),
         Action::RemoveNetwork { name, .. } => fail_resource(deployment, ResourceKind::Network, name, reason),
+        Action::CopyFiles { source, .. } => {
+            fail_resource(deployment, ResourceKind::Files, &project_files::shown(source), reason)
+        }
         Action::CreateVolume { volume } => fail_resource(deployment, ResourceKind::Volume, &volume.name, reason),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
             fail_resource(deployment, ResourceKind::Volume, name, reason);
@@ -422,6 +444,7 @@ pub(super) fn subject(action: &Action) -> String {
         Action::CreateNetwork { network } => format!("network `{}`", network.name),
         Action::SettleIngress { .. } => "the ingress".to_owned(),
         Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
+        Action::CopyFiles { source, .. } => format!("files `{}`", project_files::shown(source)),
         Action::CreateVolume { volume } => format!("volume `{}`", volume.name),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
             format!("volume `{name}`")

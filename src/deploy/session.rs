@@ -19,6 +19,7 @@ use super::operator::Operator;
 use super::preflight::Preflight;
 use super::state::contents::Contents;
 use super::state::digest_key;
+use super::steps::mirror;
 use super::wait::address_probe::{self, Outcome};
 use super::wait::published;
 use crate::plan::operations::revision::Digests;
@@ -119,6 +120,7 @@ impl<'a> DeploymentSession<'a> {
             let mut observed = retry(SILENT_HOST, passes, observe).await?;
             observed.pulled.clone_from(&self.pulled);
             if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
+                mirror::observe(engines, &self.project.name, &self.contents, &mut observed).await?;
                 return Ok(observed);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use indexmap::IndexMap;
 
+use super::resources::project_files;
 use hoist_compose::model::{Healthcheck, Mount, MountKind, Project, Recursive, Service, ServiceNetwork, Volume};
 use hoist_compose::service_hash;
 use hoist_engine::{labels, models};
@@ -126,7 +127,10 @@ fn one_mount(project: &Project, mount: &Mount) -> models::Mount {
             recursive,
         } => models::Mount {
             typ: Some(models::MountType::BIND),
-            source: Some(source.clone()),
+            source: Some(
+                project_files::source(project, mount)
+                    .map_or_else(|| source.clone(), |inner| project_files::on_host(&project.name, inner)),
+            ),
             bind_options: Some(models::MountBindOptions {
                 create_mountpoint: create_host_path.then_some(true),
                 propagation: propagation.as_deref().and_then(|text| text.parse().ok()),

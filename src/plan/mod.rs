@@ -152,6 +152,14 @@ pub enum Action {
     CreateVolume {
         volume: Box<VolumePlan>,
     },
+    /// Updates the hosts' copies of a file or folder that services mount.
+    CopyFiles {
+        /// Relative to the project folder.
+        source: std::path::PathBuf,
+        hosts: Vec<String>,
+        /// None of the hosts has a former version.
+        is_new: bool,
+    },
     CreateObject {
         object: ObjectPlan,
     },

@@ -9,8 +9,8 @@ use super::containers::shared_host;
 use super::ingress::Claim;
 use super::intent::Intent;
 use super::replacement;
-use super::resources::images;
 use super::resources::volumes::Pins;
+use super::resources::{images, project_files};
 use super::{Action, Difference, Note, Plan, Readiness, Reason, Step, order};
 use hoist_compose::model::{DependencyCondition, DeployMode, Project, Service};
 use hoist_engine::{ImageName, Observation, labels};
@@ -146,6 +146,12 @@ impl PlanBuilder<'_> {
         if let Some(partner) = partner {
             return Some(format!("shares namespaces or volumes with `{partner}`"));
         }
+        if self
+            .single_files(service)
+            .is_some_and(|now| running.get(labels::MOUNTED_FILES) != Some(&now))
+        {
+            return Some("a mounted file changed".to_owned());
+        }
         let before = running.get(labels::RESTARTS_WITH);
         let before = before.map(|before| before.split(',').collect::<BTreeSet<_>>());
         let with = restarts_with(service).find(|name| {
@@ -157,6 +163,11 @@ impl PlanBuilder<'_> {
             self.replaced.contains(*name) || (other && !self.intent.keeps_definitions())
         })?;
         Some(format!("restarts with `{with}`"))
+    }
+
+    fn single_files(&self, service: &Service) -> Option<String> {
+        project_files::single_files(self.project, service, self.situation.observed)
+            .filter(|_| !self.intent.keeps_definitions())
     }
 
     /// Returns the label with the definitions of the dependencies that a service restarts with:
@@ -220,6 +231,10 @@ impl PlanBuilder<'_> {
             _ => running.map(replacement::kept_labels).unwrap_or_default(),
         };
         all.extend(self.restarts_with(service, running));
+        let files = self
+            .single_files(service)
+            .or_else(|| running?.get(labels::MOUNTED_FILES).cloned());
+        all.extend(files.map(|digest| (labels::MOUNTED_FILES.to_owned(), digest)));
         all
     }
 

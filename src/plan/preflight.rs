@@ -7,7 +7,6 @@
 pub mod engine_versions;
 mod error;
 pub mod external;
-mod files;
 pub mod hosts;
 mod names;
 mod networks;
@@ -47,7 +46,6 @@ pub(in crate::plan) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service
         }
         let mut found: Vec<PlanError> = external::check(builder, service, as_containers);
         let others = [
-            files::check(service, as_containers),
             names::check(builder, service, as_containers),
             networks::check(builder, service, as_containers),
             placeholders::check(builder, service, as_containers),

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use super::{measure, plural, style, text};
 use crate::hosts::Change;
 use crate::plan::ingress::{IngressChange, IngressPlan};
+use crate::plan::resources::project_files;
 use crate::plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
 use hoist_compose::Place;
 
@@ -296,6 +297,13 @@ fn lines(step: &Step) -> Vec<Line> {
             hosts: vec![volume.host.clone()],
             ..resource(Effect::Create, "create_volume", "volume", &volume.name)
         },
+        Action::CopyFiles { source, hosts, is_new } => {
+            let effect = if *is_new { Effect::Create } else { Effect::Change };
+            Line {
+                hosts: hosts.clone(),
+                ..resource(effect, "copy_files", "files", &project_files::shown(source))
+            }
+        }
         Action::CreateObject { object } => {
             resource(Effect::Create, "create_object", object_kind(object.kind), &object.name)
         }

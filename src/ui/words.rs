@@ -315,13 +315,14 @@ fn build_step(line: &str) -> Option<String> {
     Some(text::cut(&format!("{number} {}", words.join(" ")), LONGEST_STEP))
 }
 
-/// Returns the name of a kind: `network`, `volume`, `config` or `secret`.
+/// Returns the name of a kind, such as `network`.
 pub fn resource_kind(kind: ResourceKind) -> &'static str {
     match kind {
         ResourceKind::Network => "network",
         ResourceKind::Volume => "volume",
         ResourceKind::Config => "config",
         ResourceKind::Secret => "secret",
+        ResourceKind::Files => "files",
     }
 }
 

@@ -125,6 +125,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::CreateNetwork { network } => format!("create network {}", network.name),
                 Action::CreateVolume { volume } => format!("create volume {} on {}", volume.name, volume.host),
                 Action::CreateObject { object } => format!("create object {}", object.key),
+                Action::CopyFiles { source, .. } => format!("copy files {}", source.display()),
                 Action::RelabelObject { object, .. } => format!("relabel object {}", object.key),
                 Action::CreateService { service } => format!("create service {}", service.service),
                 Action::UpdateService { service, .. } => format!("update service {}", service.service),

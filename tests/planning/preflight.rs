@@ -84,16 +84,6 @@ fn ignored_tuning_attribute_is_an_error_with_strict() {
 }
 
 #[test]
-fn read_only_containers_cannot_get_configs() {
-    let text = "services: {web: {image: web, read_only: true, configs: [key]}}\nconfigs: {key: {file: key}}";
-    assert_eq!(
-        errors(text, &one_engine()),
-        ["1:41 service `web` runs as containers, which cannot get `configs` together with `read_only`"]
-    );
-    up(&project(&text.replace("true", "false")), &one_engine());
-}
-
-#[test]
 fn ipv6_without_subnet_has_a_note_on_an_older_cluster() {
     let project = project("services: {web: {image: web}}\nnetworks: {default: {enable_ipv6: true}}");
     let has_note = |version| {

@@ -18,12 +18,14 @@ pub use api::{activity, cluster, containers, exec, images, listing, log_cursor, 
 /// The data types of the Engine API.
 pub use bollard::models;
 pub use client_config::{context, context_store, credentials, logins};
-pub use copy::{transfer, volume_copy};
+pub use copy::{local_files, transfer, volume_copy};
 pub use state::{labels, observation, observe, quorum};
 pub use transport::tls;
 
+pub use api::host_paths::HostFolder;
 pub use api::image_name::ImageName;
 pub use api::signing::Signer;
+pub use build::dockerignore::Ignore;
 pub use cluster::SwarmState;
 pub use credentials::Credentials;
 pub use error::EngineError;

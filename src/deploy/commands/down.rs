@@ -14,6 +14,7 @@ use crate::deploy::state::command_text;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
 use crate::deploy::state::revisions::Revisions;
+use crate::deploy::steps::mirror;
 use crate::plan;
 use hoist_compose::Project;
 use hoist_engine::observe;
@@ -89,6 +90,7 @@ async fn remove(
             );
             let changes = execute::execute(&plan, &deployment).await?;
             if all_goes {
+                mirror::remove(&deployment, &observed).await?;
                 // The revisions are of no use without the configs and secrets that they refer to.
                 Revisions::of(&project.name, operator, &pool.engines).forget().await?;
             }

@@ -77,7 +77,13 @@ pub async fn planned(
 ) -> Result<VolumeMove, DeployError> {
     check(project)?;
     let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::new(project, operator, &pool, None, Contents::read(project)?)?;
+    let session = DeploymentSession::new(
+        project,
+        operator,
+        &pool,
+        None,
+        Contents::read(project)?.with_sources(project, true)?,
+    )?;
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;
     nobody_else_uses(&session.deployment(), &planned).await?;
@@ -119,7 +125,13 @@ async fn change(
     volume: &str,
     to: &str,
 ) -> Result<usize, DeployError> {
-    let session = DeploymentSession::new(project, operator, pool, None, Contents::read(project)?)?;
+    let session = DeploymentSession::new(
+        project,
+        operator,
+        pool,
+        None,
+        Contents::read(project)?.with_sources(project, true)?,
+    )?;
     let deployment = session.deployment();
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;

@@ -54,7 +54,13 @@ async fn spread(
     services: &[String],
 ) -> Result<(), DeployError> {
     let started = Instant::now();
-    let session = DeploymentSession::new(project, operator, pool, None, Contents::read(project)?)?;
+    let session = DeploymentSession::new(
+        project,
+        operator,
+        pool,
+        None,
+        Contents::read(project)?.with_sources(project, true)?,
+    )?;
     let deployment = session.deployment();
     let manager = deployment.manager()?;
     let mut observed = session.observe().await?;
@@ -121,7 +127,13 @@ async fn spread(
 pub async fn moves(project: &Arc<Project>, operator: &Operator, services: &[String]) -> Result<Vec<Move>, DeployError> {
     check(project, services)?;
     let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::new(project, operator, &pool, None, Contents::read(project)?)?;
+    let session = DeploymentSession::new(
+        project,
+        operator,
+        &pool,
+        None,
+        Contents::read(project)?.with_sources(project, true)?,
+    )?;
     let observed = session.observe().await?;
     let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
     Ok(moves)

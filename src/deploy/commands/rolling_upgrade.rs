@@ -79,7 +79,7 @@ async fn change(
 ) -> Result<(), DeployError> {
     let started = Instant::now();
     up::check_named(project, [&request.upgrade.new])?;
-    let contents = Contents::read(project)?;
+    let contents = Contents::read(project)?.with_sources(project, true)?;
     let pool = lock.reach(project, operator).await?;
     let builder = operator.builder().await;
     let new = Intent::Apply(UpOptions {
@@ -133,7 +133,13 @@ pub async fn steps(
 ) -> Result<Vec<Scales>, DeployError> {
     up::check_named(project, [&upgrade.new])?;
     let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::new(project, operator, &pool, None, Contents::read(project)?)?;
+    let session = DeploymentSession::new(
+        project,
+        operator,
+        &pool,
+        None,
+        Contents::read(project)?.with_sources(project, true)?,
+    )?;
     let begun = begin(&session, &session.observe().await?, upgrade)?;
     Ok(begun.now.steps(begun.last, upgrade.batch).collect())
 }

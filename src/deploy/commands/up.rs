@@ -19,6 +19,7 @@ use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock, Taken};
 use crate::deploy::state::{command_text, digest_key, known_projects};
+use crate::deploy::steps::mirror;
 use crate::plan::operations::rolling;
 use crate::plan::resources::images;
 use crate::plan::{self, Action, Intent, Plan, Step, UpOptions};
@@ -90,7 +91,7 @@ pub(in crate::deploy) async fn change(
 ) -> Result<(), DeployError> {
     let started = Instant::now();
     check_intent(project, intent)?;
-    let contents = Contents::read(project)?;
+    let contents = Contents::read(project)?.with_sources(project, !matches!(intent, Intent::Restore { .. }))?;
     let operator = &operator.with_image_progress(intent.images());
     let mut survey = survey(project, operator).await?;
     let quiet = may_be_quiet(project, survey.as_ref(), intent);
@@ -283,7 +284,7 @@ pub async fn plan(
     show_hosts: impl Fn(&Plan),
 ) -> Result<Plan, DeployError> {
     check_intent(project, intent)?;
-    let contents = Contents::read(project)?;
+    let contents = Contents::read(project)?.with_sources(project, !matches!(intent, Intent::Restore { .. }))?;
     let builder = operator.builder().await;
     let mut images = images::names(project);
     images.extend(exact_images(intent).cloned());
@@ -336,6 +337,7 @@ pub async fn plan(
         }
         observed
     };
+    mirror::observe(&engines, &project.name, &contents, &mut observed).await?;
     let restarting = survey.may_restart(&settings(project, operator));
     let pace = &project.pool.host_updates;
     let at_once = host_options(project, intent).all_at_once;

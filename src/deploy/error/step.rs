@@ -109,6 +109,13 @@ pub enum StepError {
     /// The cluster accepted a network, but cannot set it up.
     #[error("network `{network}`: the cluster does not assign its subnets")]
     NetworkNotAllocated { network: String },
+    /// Copying a file of the project would destroy data that a container wrote.
+    #[error("`{name}` changed both on this machine and on {host}")]
+    FileConflict {
+        name: String,
+        host: String,
+        on_host: String,
+    },
     /// The ingress routes of several projects conflict.
     #[error(transparent)]
     Ingress(#[from] IngressError),
@@ -183,6 +190,7 @@ impl StepError {
             | StepError::NetworkNotAllocated { .. }
             | StepError::DependencyFailed { .. }
             | StepError::Ingress(_)
+            | StepError::FileConflict { .. }
             | StepError::Interrupted => self.to_string(),
         }
     }
@@ -238,6 +246,9 @@ impl StepError {
             }
             StepError::BeforeLost { service, .. } => {
                 format!("run `hoist confirm {service}` to keep the current version, or `hoist history` to list the revisions that you can restore")
+            }
+            StepError::FileConflict { host, on_host, .. } => {
+                format!("to keep the host's version, list the file or its folder in `.hoistignore`; to replace it, delete `{on_host}` on {host}")
             }
             StepError::Ingress(error) => error.hint(),
             StepError::Interrupted => return None,

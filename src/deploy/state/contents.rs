@@ -2,9 +2,11 @@
 //!
 //! Contents go to engines only. They never appear in `Debug` output, events or errors.
 
+pub(in crate::deploy) mod bind_sources;
 mod certificates;
 
 use std::collections::{BTreeMap, HashMap};
+use std::path::PathBuf;
 
 use hmac::{Hmac, Mac};
 use sha2::Sha256;
@@ -23,6 +25,8 @@ pub struct Contents {
     /// about the content.
     pub config_digests: BTreeMap<String, String>,
     pub secret_digests: BTreeMap<String, String>,
+    /// The sources of bind mounts, by their path in the project folder.
+    pub(in crate::deploy) sources: BTreeMap<PathBuf, bind_sources::Source>,
 }
 
 impl std::fmt::Debug for Contents {
@@ -73,6 +77,13 @@ impl Contents {
         Ok(contents)
     }
 
+    /// Adds the sources of bind mounts. Without `read`, they count as missing on this machine, so
+    /// the hosts keep what they have. A project from a revision must not be read.
+    pub(in crate::deploy) fn with_sources(mut self, project: &Project, read: bool) -> Result<Contents, DeployError> {
+        self.sources = bind_sources::of(project, read)?;
+        Ok(self)
+    }
+
     /// Computes the digests with a key that only the pool's operators have.
     pub fn with_digests(mut self, key: &[u8]) -> Contents {
         let digests = |all: &HashMap<String, Vec<u8>>| {
@@ -82,6 +93,9 @@ impl Contents {
         };
         self.config_digests = digests(&self.configs);
         self.secret_digests = digests(&self.secrets);
+        for source in self.sources.values_mut() {
+            source.digest = source.description().map(|text| keyed_digest(key, text.as_bytes()));
+        }
         self
     }
 

@@ -9,13 +9,18 @@ use std::path::Path;
 
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
+use crate::plan::resources::project_files;
 use hoist_compose::{Project, Service};
 
 /// Returns the key for the digests that detect changed configs and secrets. It belongs to the pool,
 /// so that all of its operators compute the same digests.
 pub(in crate::deploy) fn of_project(project: &Project, operator: &Operator) -> Result<Vec<u8>, DeployError> {
     let certified = |service: &Service| service.ingress.iter().any(|route| route.tls.is_some());
-    if project.configs.is_empty() && project.secrets.is_empty() && !project.services.values().any(certified) {
+    if project_files::sources(project).is_empty()
+        && project.configs.is_empty()
+        && project.secrets.is_empty()
+        && !project.services.values().any(certified)
+    {
         return Ok(Vec::new());
     }
     of(

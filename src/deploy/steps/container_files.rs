@@ -8,6 +8,7 @@ pub(in crate::deploy) mod locks;
 
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
+use crate::plan::operations::revision::Digests;
 use crate::plan::{ContainerPlan, ObjectKind, secret_folder};
 use hoist_compose::model::FileReference;
 use hoist_engine::containers::UploadedFile;
@@ -24,6 +25,7 @@ pub(super) async fn copy_configs(
     id: &str,
 ) -> Result<(), EngineError> {
     let files: Vec<UploadedFile> = references(planned, ObjectKind::Config)
+        .filter(|_| !is_read_only(planned))
         .filter_map(|reference| file(deployment, ObjectKind::Config, reference, reference.target.clone()))
         .collect();
     match files.is_empty() {
@@ -45,7 +47,10 @@ pub(super) async fn provide_secrets(
         true => secret_folder::WITH_SYSTEMD,
         false => secret_folder::WITHOUT_SYSTEMD,
     };
-    let secrets: Vec<FileReference> = references(planned, ObjectKind::Secret).cloned().collect();
+    // The same files in the same order as `secret_folder::files`.
+    let mut secrets = planned.files.clone();
+    secrets.retain(|(kind, _)| *kind == ObjectKind::Secret || is_read_only(planned));
+    secrets.sort_by_key(|(kind, _)| *kind == ObjectKind::Config);
     write_secrets(deployment, engine, parent, name, &secrets).await
 }
 
@@ -67,12 +72,16 @@ pub(super) async fn restore_secrets(
         return Ok(());
     };
     let own = found.config.and_then(|config| config.labels).unwrap_or_default();
-    let (project, digests) = (&deployment.project, &deployment.contents.secret_digests);
+    let project = &deployment.project;
+    let digests = Digests {
+        configs: &deployment.contents.config_digests,
+        secrets: &deployment.contents.secret_digests,
+    };
     if let Some(number) = own.get(labels::CONTAINER_NUMBER).and_then(|number| number.parse().ok())
         && let Some(defined) = project.services.get(service)
         && secret_folder::name(&project.name, defined, number, digests).as_deref() == Some(name)
     {
-        write_secrets(deployment, engine, parent, name, &defined.secrets).await?;
+        write_secrets(deployment, engine, parent, name, &secret_folder::files(defined)).await?;
     } else if !engine.has_path(&format!("{parent}/{name}")).await? {
         return Err(StepError::ServiceFailed {
             service: service.to_owned(),
@@ -124,13 +133,13 @@ async fn write_secrets(
     engine: &Engine,
     parent: &str,
     name: &str,
-    secrets: &[FileReference],
+    secrets: &[(ObjectKind, FileReference)],
 ) -> Result<Vec<models::Mount>, EngineError> {
     // The folder keeps out the users of the host, whatever the modes of the files are.
     let mut files = vec![empty(format!("{name}/"), 0o700)];
     let mut mounts = Vec::new();
-    for (index, reference) in secrets.iter().enumerate() {
-        let Some(file) = file(deployment, ObjectKind::Secret, reference, format!("{name}/{index}")) else {
+    for (index, (kind, reference)) in secrets.iter().enumerate() {
+        let Some(file) = file(deployment, *kind, reference, format!("{name}/{index}")) else {
             continue;
         };
         mounts.push(models::Mount {
@@ -144,6 +153,14 @@ async fn write_secrets(
     }
     engine.write_host_files(parent, &files).await?;
     Ok(mounts)
+}
+
+fn is_read_only(planned: &ContainerPlan) -> bool {
+    planned
+        .body
+        .host_config
+        .as_ref()
+        .is_some_and(|host| host.readonly_rootfs == Some(true))
 }
 
 fn references(planned: &ContainerPlan, kind: ObjectKind) -> impl Iterator<Item = &FileReference> {
@@ -163,7 +180,7 @@ fn file(deployment: &Deployment, kind: ObjectKind, reference: &FileReference, pa
 }
 
 /// Returns an empty file or folder that belongs to root.
-fn empty(path: String, mode: u32) -> UploadedFile {
+pub(super) fn empty(path: String, mode: u32) -> UploadedFile {
     UploadedFile {
         path,
         content: Vec::new(),

@@ -11,6 +11,7 @@ pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;
 pub(in crate::deploy) mod images;
 pub(in crate::deploy) mod ingress;
+pub(in crate::deploy) mod mirror;
 pub(in crate::deploy) mod networks;
 pub(in crate::deploy) mod object_ids;
 pub(in crate::deploy) mod previous_containers;

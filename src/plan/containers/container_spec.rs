@@ -98,7 +98,7 @@ pub(in crate::plan) fn container(
     let set = comparison::container::set_by_file(project, &body, &attachments);
     let unreported = unreported::definition(service, &images::name(project, service), digests, set);
     all.insert(labels::DEFINITION.to_owned(), unreported);
-    let secret_folder = super::secret_folder::name(&project.name, service, number, digests.secrets);
+    let secret_folder = super::secret_folder::name(&project.name, service, number, digests);
     all.extend(secret_folder.map(|name| (labels::SECRETS.to_owned(), name)));
     if service.deploy.rollback.is_some() {
         // Not in the digest, because it does not affect the running container.

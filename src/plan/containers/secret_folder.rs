@@ -1,10 +1,10 @@
 //! Names the folder in a host's memory from which a container mounts its secrets.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::plan::digest;
-use hoist_compose::model::Service;
+use crate::plan::operations::revision::Digests;
+use crate::plan::{ObjectKind, digest};
+use hoist_compose::model::{FileReference, Service};
 use hoist_engine::models;
 
 /// The parent of these folders on hosts with systemd, which always mounts a tmpfs at `/run`.
@@ -13,11 +13,26 @@ pub const WITH_SYSTEMD: &str = "/run/hoist-secrets";
 /// every user could place files there.
 pub const WITHOUT_SYSTEMD: &str = "/dev/hoist-secrets";
 
+/// Returns the files in the folder: the secrets, and the configs of a read-only container, into
+/// which engines copy nothing.
+pub fn files(service: &Service) -> Vec<(ObjectKind, FileReference)> {
+    let secrets = service.secrets.iter().map(|file| (ObjectKind::Secret, file.clone()));
+    let configs = service.configs.iter().filter(|_| service.read_only);
+    secrets
+        .chain(configs.map(|file| (ObjectKind::Config, file.clone())))
+        .collect()
+}
+
 /// Returns the name of the folder of one replica. It changes with the secrets, so a container that
 /// is kept for a rollback keeps its own. `None` if the service has no secrets.
-pub fn name(project: &str, service: &Service, number: u64, digests: &BTreeMap<String, String>) -> Option<String> {
-    let files: Vec<_> = (service.secrets.iter())
-        .map(|file| (digests.get(&file.source), &file.uid, &file.gid, file.mode))
+pub fn name(project: &str, service: &Service, number: u64, digests: Digests<'_>) -> Option<String> {
+    let of_kind = |kind| match kind {
+        ObjectKind::Config => digests.configs,
+        ObjectKind::Secret => digests.secrets,
+    };
+    let files: Vec<_> = files(service)
+        .into_iter()
+        .map(|(kind, file)| (of_kind(kind).get(&file.source), file.uid, file.gid, file.mode))
         .collect();
     (!files.is_empty()).then(|| digest::of(&(project, &service.name, number, files)))
 }

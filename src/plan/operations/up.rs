@@ -14,7 +14,7 @@ use crate::plan::plan_builder::{PlanBuilder, Situation};
 use crate::plan::preflight::PreflightError;
 use crate::plan::resources::objects::{self, Objects};
 use crate::plan::resources::volumes::Pins;
-use crate::plan::resources::{encryption, images, networks, recreated};
+use crate::plan::resources::{encryption, host_paths, images, networks, recreated};
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::swarm::service_changes::is_global;
 use crate::plan::{Action, Intent, Plan, PlanError, order, preflight};
@@ -119,6 +119,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     } else {
         Objects::default()
     };
+    host_paths::copy_project_files(&mut builder, &chosen);
     orphans::remove_blocking_orphans(&mut builder, &chosen);
     let mut planned_services = Vec::new();
     for service in chosen {

@@ -37,9 +37,6 @@ pub enum PreflightError {
         kind: &'static str,
         name: String,
     },
-    /// Engines do not copy files into a container with a read-only root file system.
-    #[error("service `{service}` runs as containers, which cannot get `configs` together with `read_only`")]
-    ReadOnlyContainers { service: String },
     /// The name of the service in the cluster is invalid.
     #[error("the cluster does not accept the service name `{name}`: {reason}")]
     ServiceName {
@@ -173,7 +170,6 @@ impl PreflightError {
             | PreflightError::PortInUse { path, .. } => path.clone(),
             PreflightError::VolumeMissing { key, .. } => format!("volumes.{key}"),
             PreflightError::ObjectForContainers { service, kind, .. } => format!("services.{service}.{kind}s"),
-            PreflightError::ReadOnlyContainers { service } => format!("services.{service}.read_only"),
             PreflightError::ServiceName { service, .. } | PreflightError::PartnerElsewhere { service, .. } => {
                 format!("services.{service}")
             }
@@ -216,9 +212,6 @@ impl PreflightError {
             }
             PreflightError::ObjectForContainers { kind, .. } => {
                 format!("define the {kind} with `file` or `environment` instead of `external`")
-            }
-            PreflightError::ReadOnlyContainers { .. } => {
-                "remove `read_only`, or mount the files with `volumes` instead of `configs`".into()
             }
             PreflightError::ServiceName { .. } => {
                 "rename the service, or set `x-runtime: container` to run it as containers".into()

@@ -7,5 +7,6 @@ pub mod host_paths;
 pub mod images;
 pub(in crate::plan) mod networks;
 pub(in crate::plan) mod objects;
+pub mod project_files;
 pub(in crate::plan) mod recreated;
 pub mod volumes;

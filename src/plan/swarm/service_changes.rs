@@ -16,7 +16,7 @@ use crate::plan::{
     Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, ingress, placement,
     replacement,
 };
-use hoist_compose::model::{DeployMode, MountKind, Service};
+use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels, models};
 
@@ -456,19 +456,5 @@ fn say_what_differs(builder: &mut PlanBuilder<'_>, service: &Service, ipvs: bool
             ),
             Some(format!("services.{}.volumes", service.name)),
         );
-    }
-    let here = builder.project.directory.to_string_lossy().into_owned();
-    for (index, mount) in service.mounts.iter().enumerate() {
-        if let MountKind::Bind { source, .. } = &mount.kind
-            && source.starts_with(&here)
-        {
-            builder.note(
-                format!(
-                    "service `{}`: the bind mount source `{source}` is a path on each host, not on this machine; Hoist does not copy it",
-                    service.name
-                ),
-                Some(format!("services.{}.volumes.{index}", service.name)),
-            );
-        }
     }
 }

@@ -4,10 +4,14 @@
 //! image. They also create the missing source of a `binds` entry when a client reads files of the
 //! container, even if it never ran.
 
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
 use futures_util::StreamExt;
 use sha2::{Digest, Sha256};
 
 use super::containers::UploadedFile;
+use crate::copy::local_files::{FileState, Owner, below};
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::transport::connection::Engine;
@@ -18,7 +22,108 @@ const NO_IMAGE: &str = "sha256:0000000000000000000000000000000000000000000000000
 /// several exist at the same time.
 const EMPTY: &str = "hoist-empty";
 
+/// Gives access to a folder of a host. Names are relative to it, and symbolic links cannot lead to
+/// other files of the host.
+#[must_use = "`close` removes the helper container"]
+pub struct HostFolder {
+    engine: Engine,
+    helper: String,
+}
+
+impl HostFolder {
+    /// See [`Engine::file_state`].
+    pub async fn state(&self, name: &Path) -> Result<Option<FileState>, EngineError> {
+        self.engine.file_state(&self.helper, &below("/path", name)).await
+    }
+
+    /// See [`Engine::delete_file`].
+    pub async fn delete(&self, name: &Path) -> Result<(), EngineError> {
+        self.engine.delete_file(&self.helper, &below("/path", name)).await
+    }
+
+    /// See [`Engine::upload`].
+    pub async fn write(&self, files: &[UploadedFile]) -> Result<(), EngineError> {
+        self.engine.upload(&self.helper, "/path", files).await
+    }
+
+    /// See [`Engine::send_files`].
+    pub async fn send(&self, files: Vec<(PathBuf, PathBuf)>) -> Result<(), EngineError> {
+        self.engine
+            .send_files(&self.helper, Path::new("/path"), files, Owner::Same)
+            .await
+    }
+
+    /// Creates a symbolic link in an existing folder.
+    pub async fn link(&self, name: &Path, target: &Path) -> Result<(), EngineError> {
+        self.engine
+            .send_entry(&self.helper, &below("/path", name), tar::EntryType::Symlink, target)
+            .await
+    }
+
+    /// Returns the content of a file of at most 256 MiB; `None` if it does not exist.
+    pub async fn read(&self, name: &Path) -> Result<Option<Vec<u8>>, EngineError> {
+        let archive = match self.archive(name, 1 << 28).await {
+            Err(error) if error.is_not_found() => return Ok(None),
+            other => other?.unwrap_or_default(),
+        };
+        let mut archive = tar::Archive::new(archive.as_slice());
+        let mut content = Vec::new();
+        let first = archive.entries().and_then(|mut entries| {
+            entries
+                .next()
+                .unwrap_or_else(|| Err(std::io::ErrorKind::FileTooLarge.into()))
+        });
+        let read = first.and_then(|mut entry| entry.read_to_end(&mut content));
+        read.map_err(|error| self.engine.refused("read a file of the host", None, &error.to_string()))?;
+        Ok(Some(content))
+    }
+
+    /// Returns whether an existing path is or contains anything but folders.
+    pub async fn has_files(&self, name: &Path) -> Result<bool, EngineError> {
+        let Some(archive) = self.archive(name, 1 << 20).await? else {
+            return Ok(true);
+        };
+        let mut archive = tar::Archive::new(archive.as_slice());
+        let only_folders = archive.entries().is_ok_and(|mut entries| {
+            entries.all(|entry| entry.is_ok_and(|entry| entry.header().entry_type().is_dir()))
+        });
+        Ok(!only_folders)
+    }
+
+    /// Returns `None` if the archive has more than `limit` bytes.
+    async fn archive(&self, name: &Path, limit: usize) -> Result<Option<Vec<u8>>, EngineError> {
+        let mut chunks = self
+            .engine
+            .download_archive(&self.helper, &below("/path", name).to_string_lossy());
+        let mut archive = Vec::new();
+        while let Some(chunk) = chunks.next().await {
+            archive.extend_from_slice(&chunk?);
+            if archive.len() > limit {
+                return Ok(None);
+            }
+        }
+        Ok(Some(archive))
+    }
+
+    /// Removes the helper container.
+    pub async fn close(self) -> Result<(), EngineError> {
+        self.engine.remove_helper(&self.helper).await
+    }
+}
+
 impl Engine {
+    /// Opens a folder of the host, which is created if it is missing. It must not be open already.
+    /// With `writable`, SELinux lets containers use its files.
+    pub async fn open_folder(&self, path: &str, writable: bool) -> Result<HostFolder, EngineError> {
+        let helper = name_of(&format!("open {path}"));
+        let option = if writable { "z" } else { "ro" };
+        self.create_helper(&helper, format!("{path}:/path:{option}")).await?;
+        Ok(HostFolder {
+            engine: self.clone(),
+            helper,
+        })
+    }
+
     /// Returns whether a path exists on the engine's host.
     ///
     /// # Errors

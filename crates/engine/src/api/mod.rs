@@ -7,7 +7,7 @@ pub mod cluster;
 pub(crate) mod container_definitions;
 pub mod containers;
 pub mod exec;
-mod host_paths;
+pub(crate) mod host_paths;
 pub(crate) mod image_name;
 pub mod images;
 mod inherited_labels;

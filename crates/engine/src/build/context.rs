@@ -19,8 +19,10 @@ use hoist_compose::model::Build;
 /// lists it too, so that the engine removes the file before the first `COPY`.
 const FOREIGN_DOCKERFILE: &str = ".hoist.dockerfile";
 const IGNORE_FILE: &str = ".dockerignore";
-const CHUNK: usize = 128 * 1024;
+pub(crate) const CHUNK: usize = 128 * 1024;
 const QUEUE: usize = 8;
+/// The `docker` command sets the same owner. The build cache then does not depend on the user.
+const OWNER: (u64, u64) = (0, 0);
 
 /// The files to send, and the name of the Dockerfile among them.
 #[derive(Debug)]
@@ -34,7 +36,7 @@ pub(super) struct ContextPlan {
     pub(super) dockerfile: String,
 }
 
-pub(super) type Chunks = mpsc::Receiver<io::Result<Bytes>>;
+pub(crate) type Chunks = mpsc::Receiver<io::Result<Bytes>>;
 
 impl ContextPlan {
     /// Reads the ignore file, and the Dockerfile if it is outside the context.
@@ -105,16 +107,7 @@ impl ContextPlan {
     /// Starts to pack the context. The handle returns the error if packing fails. Packing stops
     /// when the receiver is dropped.
     pub(super) fn stream(self) -> (Chunks, JoinHandle<Result<(), EngineError>>) {
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        let packing = tokio::task::spawn_blocking(move || {
-            let failed = sender.clone();
-            let outcome = self.pack(ChunkWriter { sender });
-            if let Err(error) = &outcome {
-                let _ = failed.blocking_send(Err(io::Error::other(error.to_string())));
-            }
-            outcome
-        });
-        (receiver, packing)
+        in_background(move |writer| self.pack(writer))
     }
 
     fn pack(&self, writer: impl Write) -> Result<(), EngineError> {
@@ -166,32 +159,49 @@ impl ContextPlan {
             let wanted = !self.ignore.excludes(&name) || self.always.contains(&name);
             if metadata.is_dir() {
                 if wanted {
-                    append(archive, &path, &name, &metadata)?;
+                    append(archive, &path, &name, &metadata, OWNER)?;
                 }
                 let needed = self.always.iter().any(|always| always.starts_with(&format!("{name}/")));
                 if wanted || needed || self.ignore.may_take_back_in(&name) {
                     self.pack_folder(archive, &path, &name)?;
                 }
             } else if wanted {
-                append(archive, &path, &name, &metadata)?;
+                append(archive, &path, &name, &metadata, OWNER)?;
             }
         }
         Ok(())
     }
 }
 
-fn append(
+/// Runs `pack` in a separate thread, and returns the chunks that it writes.
+pub(crate) fn in_background(
+    pack: impl FnOnce(&mut dyn Write) -> Result<(), EngineError> + Send + 'static,
+) -> (Chunks, JoinHandle<Result<(), EngineError>>) {
+    let (sender, receiver) = mpsc::channel(QUEUE);
+    let packing = tokio::task::spawn_blocking(move || {
+        let failed = sender.clone();
+        let outcome = pack(&mut ChunkWriter { sender });
+        if let Err(error) = &outcome {
+            let _ = failed.blocking_send(Err(io::Error::other(error.to_string())));
+        }
+        outcome
+    });
+    (receiver, packing)
+}
+
+/// Adds a file, folder or symbolic link with the ids of a user and a group.
+pub(crate) fn append(
     archive: &mut tar::Builder<impl Write>,
     path: &Path,
     name: &str,
     metadata: &fs::Metadata,
+    (user, group): (u64, u64),
 ) -> Result<(), EngineError> {
     let wrong = |source| unreadable(path, source);
     let mut header = tar::Header::new_gnu();
     header.set_metadata(metadata);
-    // The `docker` command sets the same owner. The build cache then does not depend on the user.
-    header.set_uid(0);
-    header.set_gid(0);
+    header.set_uid(user);
+    header.set_gid(group);
     if metadata.is_symlink() {
         header.set_size(0);
         let target = fs::read_link(path).map_err(wrong)?;
@@ -212,7 +222,7 @@ fn append(
     }
 }
 
-fn unreadable(path: &Path, source: io::Error) -> EngineError {
+pub(crate) fn unreadable(path: &Path, source: io::Error) -> EngineError {
     EngineError::BuildContext {
         path: path.to_owned(),
         source,

@@ -8,7 +8,7 @@ use globset::{GlobBuilder, GlobMatcher};
 
 /// The patterns of one file, in order.
 #[derive(Debug, Default)]
-pub(super) struct Ignore {
+pub struct Ignore {
     patterns: Vec<Pattern>,
 }
 
@@ -26,7 +26,7 @@ impl Ignore {
     /// # Errors
     ///
     /// A pattern is invalid. The message contains its line number.
-    pub(super) fn parse(text: &str) -> Result<Ignore, String> {
+    pub fn parse(text: &str) -> Result<Ignore, String> {
         let mut patterns = Vec::new();
         for (number, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
             let line = line.trim();
@@ -63,7 +63,7 @@ impl Ignore {
 
     /// Returns whether a file or folder is excluded. `path` is relative to the context's root and
     /// separated by `/`.
-    pub(super) fn excludes(&self, path: &str) -> bool {
+    pub fn excludes(&self, path: &str) -> bool {
         let mut excluded = false;
         for pattern in &self.patterns {
             // Match only patterns that would change the result.
@@ -75,7 +75,7 @@ impl Ignore {
     }
 
     /// Returns whether an excluded folder may contain files that an exception includes again.
-    pub(super) fn may_take_back_in(&self, folder: &str) -> bool {
+    pub fn may_take_back_in(&self, folder: &str) -> bool {
         let parts: Vec<&str> = folder.split('/').collect();
         self.patterns.iter().filter(|pattern| pattern.exception).any(|pattern| {
             parts

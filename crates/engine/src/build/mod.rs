@@ -1,6 +1,6 @@
 //! Builds images: packs the build context and sends it to an engine.
 
-mod context;
-mod dockerignore;
+pub(crate) mod context;
+pub(crate) mod dockerignore;
 mod image;
 mod named_contexts;

@@ -1,5 +1,6 @@
 //! Copies images and volumes from one engine to others.
 
 mod archive_digest;
+pub mod local_files;
 pub mod transfer;
 pub mod volume_copy;

@@ -115,6 +115,8 @@ pub const REPLACES_TO: &str = "dev.hoist.replaces.to";
 /// On a service that restarts with its dependencies: the dependencies and the digests of their
 /// definitions, as `NAME=DIGEST`, separated by commas.
 pub const RESTARTS_WITH: &str = "dev.hoist.restarts-with";
+/// On a service or container: keyed digest of the single project files that it mounts.
+pub const MOUNTED_FILES: &str = "dev.hoist.mounted-files";
 /// On a service: DNS names in addition to its own name and its aliases, separated by commas.
 pub const ANSWERS_FOR: &str = "dev.hoist.answers-for";
 /// On the config that locks a project: the project.

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use super::bind_source::ObservedSource;
 use super::labels;
 use crate::api::image_name::ImageName;
 use crate::api::listing::ContainerDetails;
@@ -53,6 +54,8 @@ pub struct Observation {
     /// The images that this command has pulled already. In a cluster, each value has the current
     /// digest.
     pub pulled: BTreeMap<ImageName, ImageName>,
+    /// The sources of bind mounts that hosts get, by their path in the project folder.
+    pub bind_sources: BTreeMap<std::path::PathBuf, ObservedSource>,
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
     /// reason.
     pub unreachable: Vec<(String, String)>,

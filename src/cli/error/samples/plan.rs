@@ -136,7 +136,6 @@ pub fn preflight() -> Vec<Sample> {
             kind: "secret",
             name: "token".into()
         },
-        ReadOnlyContainers { service: "web".into() },
         ServiceName {
             service: "web.1".into(),
             name: "shop_web.1".into(),

@@ -27,6 +27,11 @@ pub fn steps() -> Vec<Sample> {
             reason: "container shop-db-1 is unhealthy".into(),
             log: log()
         },
+        FileConflict {
+            name: "./data/shop.db".into(),
+            host: "lab-2".into(),
+            on_host: "/var/lib/hoist-projects/shop/files/tree/data/shop.db".into()
+        },
         NetworkKept {
             network: "shop_back".into(),
             host: "lab-2".into()

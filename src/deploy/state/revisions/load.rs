@@ -8,9 +8,11 @@ use std::path::{Path, PathBuf};
 
 use crate::deploy::error::DeployError;
 use crate::plan::operations::revision::Revision;
-use hoist_compose::model::FileSource;
+use crate::plan::resources::project_files;
+use hoist_compose::model::{FileSource, MountKind};
 use hoist_compose::reserved_labels::is_reserved;
 use hoist_compose::{Project, Request, Stages};
+use hoist_engine::local_files::below;
 
 /// Loads the project of a revision, with the hosts of the current Compose file.
 pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
@@ -63,6 +65,14 @@ pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<
         // The images were built already, and the revision names them.
         service.image = Some(service.image_name(&former.name));
         service.build = None;
+        // The operator who deployed it may have the project in another folder.
+        for mount in service.mounts.iter_mut().filter(|_| !project.hosts.is_empty()) {
+            if let MountKind::Bind { source, .. } = &mut mount.kind
+                && let Some(inner) = project_files::inside(Path::new(&revision.directory), source)
+            {
+                *source = below(&project.directory, inner).display().to_string();
+            }
+        }
     }
     drop_reserved_labels(&mut former);
     Ok(former)
