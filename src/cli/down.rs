@@ -1,15 +1,19 @@
 //! Implements `hoist down`.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use clap::Args;
 
 use super::error::CliError;
-use super::lock::LockArguments;
-use super::project;
 use super::settings::Settings;
+use super::wait_options::WaitOptions;
+use super::{discovery, global, project};
 use crate::deploy;
-use crate::deploy::commands::down::DownOptions;
+use crate::deploy::commands::down::{DownOptions, RemovedImages};
 use crate::plan;
 use crate::ui::output::Output;
+use hoist_compose::Project;
 
 /// Stop and remove services and networks.
 ///
@@ -23,7 +27,7 @@ pub struct DownArguments {
     /// Remove named and anonymous volumes with their data
     #[arg(short, long)]
     volumes: bool,
-    /// Also remove services of the project that are not in the Compose files; their volumes are kept
+    /// Also remove containers of `run`, and services that are not in the Compose files, but not their volumes [env: COMPOSE_REMOVE_ORPHANS]
     #[arg(long)]
     remove_orphans: bool,
     /// Also remove the hosts of the pool
@@ -32,31 +36,56 @@ pub struct DownArguments {
     /// Remove hosts even if other projects run on them
     #[arg(long, requires = "hosts")]
     force: bool,
-    /// Seconds to wait until replicas have stopped [default: 600]
+    /// Remove images from the hosts: those of services without `image` (local), or those of all services
+    #[arg(long, value_name = "WHICH", value_parser = ["local", "all"])]
+    rmi: Option<String>,
+    /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
     #[command(flatten)]
-    lock: LockArguments,
+    waiting: WaitOptions,
 }
 
 /// Loads the project and removes it.
 pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let (project, whole) = project::load_running(&[], settings, output)?;
-    let progress = settings.progress(output);
-    let operator = arguments
-        .lock
-        .apply(settings.operator(progress.events(), arguments.timeout));
+    let (project, whole) = project::load_running(&arguments.services, settings, output)?;
     let options = DownOptions {
         what: plan::DownOptions {
             services: arguments.services,
             volumes: arguments.volumes,
-            remove_orphans: arguments.remove_orphans,
+            remove_orphans: arguments.remove_orphans
+                || global::flag(&discovery::own_variables(settings), "COMPOSE_REMOVE_ORPHANS")?,
             whole,
+            timeout: arguments.timeout.map(Duration::from_secs),
+            keep_resources: false,
         },
+        images: arguments.rmi.map(|which| {
+            if which == "all" {
+                RemovedImages::All
+            } else {
+                RemovedImages::Local
+            }
+        }),
         hosts: arguments.hosts,
         force: arguments.force,
     };
-    let outcome = deploy::commands::down::down(project, &operator, options).await;
-    progress.finish();
-    Ok(outcome?)
+    remove(project, options, &arguments.waiting, settings, output).await
+}
+
+/// Removes a project. A dry run prints the plan.
+pub(super) async fn remove(
+    project: Arc<Project>,
+    options: DownOptions,
+    waiting: &WaitOptions,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    if settings.dry_run {
+        let plan = deploy::commands::down::plan(&project, &settings.read_only_operator(output), &options).await?;
+        output.data(&crate::ui::plan::render(&plan));
+        return Ok(());
+    }
+    let progress = settings.progress(output);
+    let operator = waiting.operator(settings, progress.events());
+    Ok(deploy::commands::down::down(project, &operator, options).await?)
 }

@@ -118,6 +118,10 @@ impl CliError {
                 DeployError::Steps { failed, .. } => failed.first().map_or(1, |failure| of_step(&failure.error)),
                 DeployError::Interrupted { .. } => interrupt::EXIT_CODE,
                 DeployError::NotRunning { .. } => 1,
+                DeployError::NotCreated { .. }
+                | DeployError::NoContainers { .. }
+                | DeployError::PlacedBySwarm { .. }
+                | DeployError::PreStopFailed { .. } => 1,
                 DeployError::AuditBroken { .. } => 50,
                 DeployError::Locked { .. } => 17,
                 DeployError::LockLost { .. } => 18,
@@ -254,6 +258,13 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::NotApplied { .. } => {
             "the services run without these values; remove them from the file, or use hosts that support them".into()
         }
+        DeployError::NotCreated { .. } | DeployError::NoContainers { .. } => {
+            "run `hoist up` to create and start the services".into()
+        }
+        DeployError::PlacedBySwarm { .. } => {
+            "leave out `--host`, or run `hoist hosts drain` to move all replicas off a host".into()
+        }
+        DeployError::PreStopFailed { .. } => "fix the hook; the containers were stopped anyway".into(),
         DeployError::NoGroups { .. } => "add hosts under `x-hosts`".into(),
         DeployError::WholePool { .. } => "run `hoist hosts down` to remove the whole pool".into(),
         DeployError::VolumeMove(error) => return error.hint(),

@@ -9,8 +9,14 @@ pub const EXIT_CODE: u8 = 130;
 
 /// Returns a token that is cancelled at the first signal.
 pub fn on_signals() -> CancellationToken {
-    let token = CancellationToken::new();
-    let cancelled = token.clone();
+    let [token] = on_each_signal();
+    token
+}
+
+/// Returns one token for each of the next `N` signals. A further signal ends the process.
+pub fn on_each_signal<const N: usize>() -> [CancellationToken; N] {
+    let tokens = std::array::from_fn(|_| CancellationToken::new());
+    let cancelled: [CancellationToken; N] = tokens.clone();
     tokio::spawn(async move {
         let (Ok(mut interrupt), Ok(mut terminate)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
         else {
@@ -21,12 +27,12 @@ pub fn on_signals() -> CancellationToken {
                 _ = interrupt.recv() => {}
                 _ = terminate.recv() => {}
             }
-            if seen > 0 {
-                #[expect(clippy::exit, reason = "the operator asked twice: nothing is waited for any more")]
+            let Some(token) = cancelled.get::<usize>(seen) else {
+                #[expect(clippy::exit, reason = "the operator asked again: nothing is waited for any more")]
                 std::process::exit(i32::from(EXIT_CODE));
-            }
-            cancelled.cancel();
+            };
+            token.cancel();
         }
     });
-    token
+    tokens
 }

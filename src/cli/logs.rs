@@ -74,28 +74,8 @@ pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output
     print(selection, options, look, settings, output).await
 }
 
-/// Follows the logs of all services until no replica runs or the operator interrupts.
-pub(super) async fn follow(
-    project: &std::sync::Arc<hoist_compose::Project>,
-    settings: &Settings,
-    output: &Output,
-) -> Result<(), CliError> {
-    let selection = Selection {
-        project: project.clone(),
-        by_labels: false,
-        services: Vec::new(),
-        hosts: Vec::new(),
-        index: None,
-        one_offs: false,
-    };
-    let options = LogOptions {
-        follow: true,
-        ..LogOptions::default()
-    };
-    print(selection, options, shown::LogOptions::default(), settings, output).await
-}
-
-async fn print(
+/// Prints logs until they end or the operator interrupts.
+pub(super) async fn print(
     selection: Selection,
     options: LogOptions,
     look: shown::LogOptions,

@@ -29,6 +29,8 @@ mod images;
 mod import;
 mod in_service;
 mod interrupt;
+mod kill;
+mod lifecycle;
 mod lock;
 mod log;
 mod logs;
@@ -36,6 +38,7 @@ mod ls;
 mod man;
 mod monitor;
 pub mod panic;
+mod pause;
 mod pki;
 mod plan;
 mod plugin;
@@ -47,18 +50,24 @@ mod push;
 mod rebalance;
 mod recover;
 pub mod refusals;
+mod restart;
 mod resume;
+mod rm;
 mod rollback;
 mod scale;
 mod scope;
 pub mod settings;
+mod start;
 mod stats;
+mod stop;
 mod top;
 mod unlock;
+mod unpause;
 mod up;
 mod upgrade;
 mod version;
 mod volumes;
+mod wait;
 mod wait_options;
 
 use clap::{CommandFactory, Parser, Subcommand};
@@ -116,6 +125,14 @@ Examples:
 enum Command {
     Up(up::UpArguments),
     Down(down::DownArguments),
+    Start(start::StartArguments),
+    Stop(stop::StopArguments),
+    Restart(restart::RestartArguments),
+    Kill(kill::KillArguments),
+    Pause(pause::PauseArguments),
+    Unpause(unpause::UnpauseArguments),
+    Rm(rm::RmArguments),
+    Wait(wait::WaitArguments),
     Ps(ps::PsArguments),
     Top(top::TopArguments),
     Stats(stats::StatsArguments),
@@ -210,6 +227,14 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
     match command {
         Command::Up(arguments) => up::up(arguments, settings, output).await,
         Command::Down(arguments) => down::down(arguments, settings, output).await,
+        Command::Start(arguments) => start::start(arguments, settings, output).await,
+        Command::Stop(arguments) => stop::stop(arguments, settings, output).await,
+        Command::Restart(arguments) => restart::restart(arguments, settings, output).await,
+        Command::Kill(arguments) => kill::kill(arguments, settings, output).await,
+        Command::Pause(arguments) => pause::pause(arguments, settings, output).await,
+        Command::Unpause(arguments) => unpause::unpause(arguments, settings, output).await,
+        Command::Rm(arguments) => rm::rm(arguments, settings, output).await,
+        Command::Wait(arguments) => wait::wait(arguments, settings, output).await,
         Command::Ps(arguments) => ps::ps(arguments, settings, output).await,
         Command::Top(arguments) => top::top(arguments, settings, output).await,
         Command::Stats(arguments) => stats::stats(arguments, settings, output).await,

@@ -114,7 +114,7 @@ pub fn select(
 ///
 /// This is the case with `-p` and without `-f`. Existing files then determine only the hosts and
 /// the order in which services stop. If they define no hosts, Hoist uses the hosts of the last
-/// deployment from this machine.
+/// deployment from this machine. If there is no file, `COMPOSE_PROJECT_NAME` works like `-p`.
 ///
 /// # Errors
 ///
@@ -126,7 +126,17 @@ pub fn load_running(
 ) -> Result<(Arc<Project>, bool), CliError> {
     let said = settings.project_name.as_deref();
     let Some(name) = said.filter(|name| !name.is_empty() && settings.files.is_empty()) else {
-        return Ok((load_with(services, settings, output)?, false));
+        let loaded = load_with(services, settings, output);
+        if let Err(CliError::NoFile { .. }) = loaded
+            && let Some(name) = discovery::own_variables(settings).get("COMPOSE_PROJECT_NAME")
+            && !name.is_empty()
+        {
+            return Ok(match known_projects::recall(&settings.state, name) {
+                Some(known) => (recalled(name, known, settings, output)?, true),
+                None => (at_hand(name, settings, output)?, true),
+            });
+        }
+        return Ok((loaded?, false));
     };
     let known = known_projects::recall(&settings.state, name);
     let known = known.map(|known| recalled(name, known, settings, output)).transpose()?;

@@ -220,7 +220,13 @@ impl Settings {
         }
     }
 
-    fn operator_until(&self, events: Events, service_timeout: Option<u64>, interrupt: CancellationToken) -> Operator {
+    /// Returns the operator for a command that handles signals itself.
+    pub fn operator_until(
+        &self,
+        events: Events,
+        service_timeout: Option<u64>,
+        interrupt: CancellationToken,
+    ) -> Operator {
         Operator {
             user: self.user.clone(),
             machine: self.machine.clone(),

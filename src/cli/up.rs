@@ -1,5 +1,7 @@
 //! Implements `hoist up`.
 
+mod attached;
+
 use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,9 +80,8 @@ pub struct UpArguments {
     /// On one engine, return when the containers are started
     #[arg(short, long)]
     detach: bool,
-    /// Follow the logs after all services have started
-    #[arg(long, conflicts_with = "detach")]
-    attach: bool,
+    #[command(flatten)]
+    attach: attached::AttachArguments,
 }
 
 /// Loads the project, applies it and prints the addresses of its services.
@@ -92,7 +93,8 @@ pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) ->
     }
     let loaded = project::load_to_deploy_with(&arguments.services, settings, output);
     let has_pool = loaded.as_ref().is_ok_and(|project| !project.hosts.is_empty());
-    let waits = has_pool || arguments.wait || settings.wait || arguments.in_service().is_some();
+    let waits =
+        has_pool || arguments.wait || settings.wait && !arguments.attach.aborts() || arguments.in_service().is_some();
     let outcome = async { apply(loaded?, &arguments, waits, settings, output).await };
     match outcome.await {
         Err(error) if !waits => Err(error.shown_as_compose(output)),
@@ -112,15 +114,15 @@ async fn apply(
         return plan::show(&project, &(&options).into(), settings, output).await;
     }
     change_options::ask_about_volumes(&project, &mut options, settings, output).await;
+    if arguments.attach.is_requested() || !(waits || arguments.detach || arguments.no_start) {
+        let arguments = (&arguments.attach, &arguments.waiting);
+        return Box::pin(attached::up(project, &options, arguments, settings, output)).await;
+    }
     let progress = settings.progress(output);
     let operator = arguments.waiting.operator(settings, progress.events());
     let outcome = deploy::commands::up::up(project.clone(), &operator, &options).await;
     progress.finish();
-    outcome?;
-    if arguments.attach {
-        super::logs::follow(&project, settings, output).await?;
-    }
-    Ok(())
+    Ok(outcome?)
 }
 
 impl UpArguments {

@@ -1,6 +1,7 @@
 //! Defines the timeouts of commands that change a project.
 
 use clap::Args;
+use tokio_util::sync::CancellationToken;
 
 use super::lock::LockArguments;
 use super::settings::Settings;
@@ -21,5 +22,11 @@ impl WaitOptions {
     /// Returns the operator with these timeouts.
     pub fn operator(&self, settings: &Settings, events: Events) -> Operator {
         self.lock.apply(settings.operator(events, self.wait_timeout))
+    }
+
+    /// Returns the same operator for a command that handles signals itself.
+    pub fn operator_until(&self, settings: &Settings, events: Events, interrupt: CancellationToken) -> Operator {
+        self.lock
+            .apply(settings.operator_until(events, self.wait_timeout, interrupt))
     }
 }

@@ -37,6 +37,8 @@ pub struct Deployment {
     pub(super) secret_folders: Arc<super::steps::container_files::locks::FolderLocks>,
     pub(super) tasks: super::wait::task_watch::TaskWatch,
     pub(super) definitions: Arc<Definitions>,
+    /// Descriptions of the `pre_stop` hooks that have failed.
+    pub(super) failed_hooks: Arc<Mutex<Vec<String>>>,
 }
 
 impl Deployment {
@@ -65,6 +67,7 @@ impl Deployment {
             secret_folders: Arc::default(),
             tasks,
             definitions: Arc::new(definitions),
+            failed_hooks: Arc::default(),
         }
     }
 

@@ -154,6 +154,18 @@ pub enum DeployError {
     /// The service has no running replica, or none with this number.
     #[error("service \"{service}\" is not running{}", index.map(|index| format!(" container #{index}")).unwrap_or_default())]
     NotRunning { service: String, index: Option<u64> },
+    /// `start` finds nothing of a service.
+    #[error("service \"{service}\" has no container to start")]
+    NotCreated { service: String },
+    /// The command finds no container to act on.
+    #[error("no containers for project \"{project}\"")]
+    NoContainers { project: String },
+    /// The command cannot change a Swarm service on some hosts only.
+    #[error("`--host` does not apply to service `{service}`: Swarm decides where its replicas run")]
+    PlacedBySwarm { service: String },
+    /// `pre_stop` hooks failed. Their containers have stopped anyway.
+    #[error("`pre_stop` failed: {}", hooks.join("; "))]
+    PreStopFailed { hooks: Vec<String> },
     /// Audit records were changed or removed.
     #[error("the audit records of pool `{pool}` are incomplete: {}", faults.join("; "))]
     AuditBroken { pool: String, faults: Vec<String> },

@@ -79,6 +79,8 @@ pub enum HostProgress {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum ImageProgress {
+    /// `down --rmi` has removed the image.
+    Removed,
     /// One line of the builder's output.
     Building {
         line: String,
@@ -186,6 +188,8 @@ pub enum ServiceProgress {
     },
     /// The service was not changed because a step that it depends on failed.
     Skipped,
+    Stopping,
+    Stopped,
     Removing,
     Removed,
 }
@@ -218,7 +222,21 @@ pub enum ContainerProgress {
 
 /// A handle that passes events to a reader. Clones share the reader.
 #[derive(Clone)]
-pub struct Events(std::sync::Arc<dyn Fn(Event) + Send + Sync>);
+pub struct Events {
+    reader: Reader<Event>,
+    /// Output of hooks is no progress: it may be secret, so only an attached `up` shows it.
+    hook_reader: Option<Reader<HookLine>>,
+}
+
+type Reader<T> = std::sync::Arc<dyn Fn(T) + Send + Sync>;
+
+/// A line of output of a `post_start` or `pre_stop` hook.
+#[derive(Debug, Clone)]
+pub struct HookLine {
+    /// The id of the container.
+    pub container: String,
+    pub text: String,
+}
 
 impl Events {
     /// Returns a receiver for the warnings of providers and SSH connections.
@@ -229,7 +247,39 @@ impl Events {
 
     /// Creates a handle for this reader.
     pub fn new(reader: impl Fn(Event) + Send + Sync + 'static) -> Self {
-        Events(std::sync::Arc::new(reader))
+        Events {
+            reader: std::sync::Arc::new(reader),
+            hook_reader: None,
+        }
+    }
+
+    /// Returns a handle that also passes the output of hooks to a reader.
+    pub fn with_hook_reader(self, reader: impl Fn(HookLine) + Send + Sync + 'static) -> Self {
+        Events {
+            hook_reader: Some(std::sync::Arc::new(reader)),
+            ..self
+        }
+    }
+
+    /// Returns a handle that drops all progress.
+    pub fn only_warnings(&self) -> Self {
+        let all = self.clone();
+        Events::new(move |event| {
+            if matches!(event, Event::Warning { .. }) {
+                all.emit(event);
+            }
+        })
+    }
+
+    /// Reports the output of a hook in the container with this id.
+    pub fn hook_output(&self, container: &str, output: &[u8]) {
+        let Some(reader) = &self.hook_reader else { return };
+        for text in String::from_utf8_lossy(output).lines() {
+            reader(HookLine {
+                container: container.to_owned(),
+                text: text.to_owned(),
+            });
+        }
     }
 
     /// Reports the progress of a container.
@@ -243,7 +293,7 @@ impl Events {
 
     /// Passes an event to the reader.
     pub fn emit(&self, event: Event) {
-        (self.0)(event);
+        (self.reader)(event);
     }
 }
 

@@ -6,6 +6,7 @@
 mod affinity;
 pub mod comparison;
 mod containers;
+pub mod dependencies;
 pub mod digest;
 mod engine_types;
 pub mod error;

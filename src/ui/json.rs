@@ -111,6 +111,7 @@ fn image_fields(progress: &ImageProgress) -> Value {
         ImageProgress::Pulling { host, status } => json!({"state": "pulling", "host": host, "status": status}),
         ImageProgress::Sending { host, bytes } => json!({"state": "sending", "host": host, "bytes": bytes}),
         ImageProgress::Provided { host } => json!({"state": "provided", "host": host}),
+        ImageProgress::Removed => json!({"state": "removed"}),
         ImageProgress::Failed { reason } => json!({"state": "failed", "reason": reason}),
     }
 }
@@ -152,6 +153,8 @@ fn service_fields(progress: &ServiceProgress) -> Value {
         ServiceProgress::Cancelled => json!({"state": "cancelled"}),
         ServiceProgress::Failed { reason, log } => json!({"state": "failed", "reason": reason, "log": log}),
         ServiceProgress::Skipped => json!({"state": "skipped"}),
+        ServiceProgress::Stopping => json!({"state": "stopping"}),
+        ServiceProgress::Stopped => json!({"state": "stopped"}),
         ServiceProgress::Removing => json!({"state": "removing"}),
         ServiceProgress::Removed => json!({"state": "removed"}),
     }

@@ -301,6 +301,7 @@ fn image_line(image: &str, progress: &ImageProgress) -> Option<Line> {
             .amount(measure::size(*bytes))
             .on(host),
         ImageProgress::Provided { host } => line(format!("ready on {host}"), Tone::Good).on(host),
+        ImageProgress::Removed => line("removed".to_owned(), Tone::Good),
         ImageProgress::Failed { reason } => line("failed".to_owned(), Tone::Failed).detail(reason),
     })
 }
@@ -380,6 +381,8 @@ fn service_line(service: &str, progress: &ServiceProgress) -> Line {
         ServiceProgress::Cancelled => line("upgrade cancelled", Tone::Good),
         ServiceProgress::Failed { reason, .. } => line("failed", Tone::Failed).detail(reason),
         ServiceProgress::Skipped => line("skipped", Tone::Waiting),
+        ServiceProgress::Stopping => line("stopping", Tone::Active),
+        ServiceProgress::Stopped => line("stopped", Tone::Good),
         ServiceProgress::Removing => line("removing", Tone::Active),
         ServiceProgress::Removed => line("removed", Tone::Good),
     }

@@ -122,7 +122,11 @@ fn failed_post_start_hook_is_retried_by_next_up() {
     let project = project("failing-start", BROKEN);
     let failed = project.run(&["up"]);
     failed.exits(32);
-    for words in ["`post_start` `sh -c", "exited with code 3", "no such file"] {
+    for words in [
+        "`post_start` failed",
+        "hook exited with status 3: `sh -c",
+        "no such file",
+    ] {
         assert!(failed.stderr.contains(words), "{words}: {failed}");
     }
     let container = &project.local_containers("broken")[0];

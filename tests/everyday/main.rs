@@ -1,6 +1,8 @@
 //! Runs the commands that Hoist shares with Docker Compose, on one engine and on three hosts.
 
+mod attached;
 mod json;
+mod lifecycle;
 mod logs;
 mod monitor;
 mod observing;
@@ -48,7 +50,11 @@ fn other_program(project: &Project, program: &str, words: &[&str]) -> Command {
 }
 
 /// The tests that need hosts. They share one pool, because booting it takes longer than most of them.
-const ON_POOL: &[pool::Part] = &[("logs", logs::on_pool), ("observing", observing::on_pool)];
+const ON_POOL: &[pool::Part] = &[
+    ("lifecycle", lifecycle::on_pool),
+    ("logs", logs::on_pool),
+    ("observing", observing::on_pool),
+];
 
 #[test]
 fn commands_work_on_three_hosts() {

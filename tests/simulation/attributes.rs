@@ -263,6 +263,7 @@ pub const CASES: &[Case] = &[
 
 /// Attributes that are honoured, but are in no object of the engines, with the reason.
 pub const NOT_IN_OBJECTS: &[(&str, &str)] = &[
+    ("services.*.attach", "decides whose output `up` shows"),
     ("services.*.depends_on", "decides the order of the steps"),
     ("services.*.develop", "decides what `watch` does"),
     ("services.*.pull_policy", "decides whether an image is pulled"),

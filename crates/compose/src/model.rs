@@ -187,6 +187,8 @@ pub struct Service {
     pub tty: bool,
     /// Whether standard input stays open, even if nothing is attached to it.
     pub stdin_open: bool,
+    /// `attach: false`: an attached `up` hides the output of the service.
+    pub detached: bool,
     /// Whether the container has access to all devices and capabilities of the host.
     pub privileged: bool,
     /// Linux capabilities in addition to the default ones, such as `NET_ADMIN`.

@@ -1,9 +1,14 @@
 //! Runs `down`: removes services and networks and, on request, volumes and hosts.
 
+mod images;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::{history, up};
+pub use images::RemovedImages;
+
+use super::history;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
@@ -14,16 +19,18 @@ use crate::deploy::state::command_text;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
 use crate::deploy::state::revisions::Revisions;
-use crate::deploy::steps::mirror;
-use crate::plan;
+use crate::deploy::steps::{hooks, mirror, stop_timeout};
+use crate::plan::{self, Action, Note, Plan, Step};
 use hoist_compose::Project;
-use hoist_engine::observe;
+use hoist_engine::{Observation, labels, observe};
 
 /// Options of `down`.
 #[derive(Debug, Clone, Default)]
 pub struct DownOptions {
     /// The parts of the project to remove.
     pub what: plan::DownOptions,
+    /// The images to remove from the hosts.
+    pub images: Option<RemovedImages>,
     /// Remove the pool's hosts too.
     pub hosts: bool,
     /// Remove the hosts even if other projects run on them.
@@ -39,6 +46,8 @@ pub async fn down(project: Arc<Project>, operator: &Operator, options: DownOptio
     let flags = [
         ("--volumes", options.what.volumes),
         ("--remove-orphans", options.what.remove_orphans),
+        ("--rmi local", options.images == Some(RemovedImages::Local)),
+        ("--rmi all", options.images == Some(RemovedImages::All)),
         ("--hosts", options.hosts),
         ("--force", options.force),
     ];
@@ -57,30 +66,11 @@ async fn remove(
 ) -> Result<(), DeployError> {
     let started = Instant::now();
     let mut all_goes = true;
+    let mut hooks_outcome = Ok(());
     let mut changes = match lock.reach(project, operator).await {
         Ok(pool) => {
-            if options.hosts && !options.force {
-                // Check this before anything stops, so that a refused command changes nothing.
-                remove_hosts::check_unused(project, &pool.engines, Some(&project.name)).await?;
-            }
-            let observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
-            // Without a Compose file, the last revision defines the services and the order in which
-            // they stop.
-            let applied = match options.what.whole && project.services.is_empty() {
-                true => history::last_applied(project, operator, &pool).await,
-                false => None,
-            };
-            let applied = applied.as_ref().unwrap_or(project);
-            up::check_named(applied, &options.what.services)?;
-            let left = plan::left_running(applied, &observed, &options.what);
-            if options.hosts && !options.force && !left.is_empty() {
-                return Err(DeployError::ServicesLeft {
-                    project: project.name.clone(),
-                    services: left.into_iter().map(str::to_owned).collect(),
-                });
-            }
-            all_goes = left.is_empty();
-            let plan = plan::down(applied, &observed, &options.what);
+            let removal = prepare(project, operator, &pool, &options).await?;
+            all_goes = removal.is_complete;
             let deployment = Deployment::new(
                 Arc::clone(project),
                 operator,
@@ -88,13 +78,17 @@ async fn remove(
                 None,
                 Arc::new(Contents::default()),
             );
-            let changes = execute::execute(&plan, &deployment).await?;
+            let steps = execute::execute(&removal.plan, &deployment);
+            let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
+            replicas.retain(|replica| options.what.is_chosen(replica.service()));
+            let changes = stop_timeout::during(&deployment, replicas, options.what.timeout, steps).await?;
+            hooks_outcome = hooks::check_pre_stop(&deployment);
             if all_goes {
-                mirror::remove(&deployment, &observed).await?;
+                mirror::remove(&deployment, &removal.observed).await?;
                 // The revisions are of no use without the configs and secrets that they refer to.
                 Revisions::of(&project.name, operator, &pool.engines).forget().await?;
             }
-            changes
+            changes + images::remove(&removal.images, &pool.engines, operator).await?
         }
         // Without hosts, nothing runs.
         Err(DeployError::NoHosts { .. }) => 0,
@@ -122,5 +116,107 @@ async fn remove(
         changes,
         took: started.elapsed(),
     });
-    Ok(())
+    hooks_outcome
+}
+
+/// Plans `down` without changing anything.
+///
+/// # Errors
+///
+/// The pool does not answer, or [`down`] would refuse the command.
+pub async fn plan(project: &Project, operator: &Operator, options: &DownOptions) -> Result<Plan, DeployError> {
+    let pool = match pool::reached(project, operator).await {
+        Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
+        other => other?,
+    };
+    let Removal { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
+    plan.notes.extend(images.iter().map(|image| Note {
+        message: format!("image `{image}` is removed, unless it is still in use"),
+        path: None,
+        place: None,
+        differences: Vec::new(),
+    }));
+    plan.steps
+        .extend(pool.hosts.iter().filter(|_| options.hosts).map(|host| Step {
+            action: Action::RemoveHost {
+                host: host.name.clone(),
+            },
+            after: Vec::new(),
+            reason: "requested".into(),
+        }));
+    Ok(plan)
+}
+
+/// What `down` removes.
+struct Removal {
+    plan: Plan,
+    images: BTreeSet<String>,
+    observed: Observation,
+    /// No service of the project remains.
+    is_complete: bool,
+}
+
+async fn prepare(
+    project: &Project,
+    operator: &Operator,
+    pool: &pool::Pool,
+    options: &DownOptions,
+) -> Result<Removal, DeployError> {
+    if options.hosts && !options.force {
+        // Check this before anything stops, so that a refused command changes nothing.
+        remove_hosts::check_unused(project, &pool.engines, Some(&project.name)).await?;
+    }
+    let observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
+    // Without a Compose file, the last revision defines the services and the order in which
+    // they stop.
+    let applied = match options.what.whole && project.services.is_empty() {
+        true => history::last_applied(project, operator, pool).await,
+        false => None,
+    };
+    let applied = applied.as_ref().unwrap_or(project);
+    check_named(applied, &observed, &options.what)?;
+    let left = plan::left_running(applied, &observed, &options.what);
+    if options.hosts && !options.force && !left.is_empty() {
+        return Err(DeployError::ServicesLeft {
+            project: project.name.clone(),
+            services: left.into_iter().map(str::to_owned).collect(),
+        });
+    }
+    let is_complete = left.is_empty();
+    let images = options
+        .images
+        .map(|which| images::select(applied, &observed, &options.what, which));
+    Ok(Removal {
+        plan: plan::down(applied, &observed, &options.what),
+        images: images.unwrap_or_default(),
+        observed,
+        is_complete,
+    })
+}
+
+/// Fails if a named service is not in the file. Without a file, labels count too.
+fn check_named(project: &Project, observed: &Observation, what: &plan::DownOptions) -> Result<(), DeployError> {
+    let mut known: indexmap::IndexSet<&String> = project.services.keys().collect();
+    if what.whole {
+        known.extend(
+            observed
+                .services
+                .iter()
+                .filter_map(|found| found.labels.get(labels::SERVICE)),
+        );
+        known.extend(
+            observed
+                .containers
+                .iter()
+                .filter_map(|found| found.labels.get(labels::SERVICE)),
+        );
+    }
+    match what.services.iter().find(|service| !known.contains(service)) {
+        Some(service) => Err(DeployError::NoSuchService {
+            service: service.clone(),
+            project: project.name.clone(),
+            known: known.into_iter().cloned().collect(),
+        }),
+        None => Ok(()),
+    }
 }

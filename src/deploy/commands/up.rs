@@ -364,7 +364,7 @@ fn check_intent(project: &Project, intent: &Intent) -> Result<(), DeployError> {
 }
 
 /// Fails if the project lacks one of the named services.
-pub(in crate::deploy) fn check_named<'a>(
+pub(crate) fn check_named<'a>(
     project: &Project,
     services: impl IntoIterator<Item = &'a (impl AsRef<str> + ?Sized + 'a)>,
 ) -> Result<(), DeployError> {

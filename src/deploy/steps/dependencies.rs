@@ -1,4 +1,4 @@
-//! Waits for the conditions of `depends_on` on one engine.
+//! Waits for the conditions of `depends_on` between containers.
 
 use std::time::Instant;
 
@@ -19,8 +19,19 @@ pub(in crate::deploy) async fn wait(
     service: &str,
     dependency: Dependency,
 ) -> Result<(), StepError> {
-    let engine = deployment.manager()?;
-    for found in container_request::replicas(deployment, engine, service).await? {
+    let containers = container_request::replicas(deployment, deployment.manager()?, service).await?;
+    wait_for_containers(deployment, service, &dependency, containers).await
+}
+
+/// Does the same as [`wait`] for these containers, on any host.
+pub(in crate::deploy) async fn wait_for_containers(
+    deployment: &Deployment,
+    service: &str,
+    dependency: &Dependency,
+    containers: Vec<ObservedContainer>,
+) -> Result<(), StepError> {
+    for found in containers {
+        let engine = deployment.engine(&found.host)?;
         let tell = |progress| deployment.events.container(&found.name, &found.host, progress);
         tell(ContainerProgress::Waiting);
         let problem = match outcome(deployment, engine, &found, dependency.condition).await? {

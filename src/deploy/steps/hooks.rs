@@ -5,13 +5,15 @@
 
 pub(in crate::deploy) mod definitions;
 
+use std::sync::PoisonError;
+
 use crate::deploy::deployment::Deployment;
-use crate::deploy::error::StepError;
+use crate::deploy::error::{DeployError, StepError};
 use crate::deploy::event::Event;
 use crate::plan::hook_command;
 use hoist_compose::Service;
 use hoist_compose::model::Hook;
-use hoist_engine::{Engine, EngineError, models};
+use hoist_engine::{Engine, EngineError, labels, models};
 
 /// Number of output lines to show for a failed hook.
 const LINES: usize = 10;
@@ -57,7 +59,7 @@ pub(in crate::deploy) async fn post_start(
             Failure::Engine(error) => StepError::Engine(error),
             Failure::Ended { reason, output } => StepError::ServiceFailed {
                 service: service.to_owned(),
-                reason: format!("`post_start` {reason}"),
+                reason: format!("`post_start` failed: {service} {reason}"),
                 log: output,
             },
         });
@@ -87,6 +89,10 @@ pub(in crate::deploy) async fn pre_stop(deployment: &Deployment, engine: &Engine
             Err(Failure::Engine(error)) if error.is_not_found() || error.is_conflict() => return Ok(()),
             Err(Failure::Engine(error)) => return Err(error.into()),
             Err(Failure::Ended { reason, output }) => {
+                let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
+                let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
+                let mut failed = deployment.failed_hooks.lock().unwrap_or_else(PoisonError::into_inner);
+                failed.push(format!("{service} {reason}"));
                 let name = container.name.as_deref().unwrap_or(id).trim_start_matches('/');
                 deployment.events.emit(Event::Warning {
                     message: format!("container `{name}` stops anyway: `pre_stop` {reason}"),
@@ -96,6 +102,19 @@ pub(in crate::deploy) async fn pre_stop(deployment: &Deployment, engine: &Engine
         }
     }
     Ok(())
+}
+
+/// Fails if a `pre_stop` hook has failed. Commands whose purpose is the stop call this at their end.
+pub(in crate::deploy) fn check_pre_stop(deployment: &Deployment) -> Result<(), DeployError> {
+    let hooks = deployment
+        .failed_hooks
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone();
+    match hooks.is_empty() {
+        true => Ok(()),
+        false => Err(DeployError::PreStopFailed { hooks }),
+    }
 }
 
 async fn commands(
@@ -120,6 +139,7 @@ async fn run(
     let shown = command.cmd.clone().unwrap_or_default().join(" ");
     let mut output = Vec::new();
     let running = engine.exec(container, command.clone(), |written| {
+        deployment.events.hook_output(container, &written.bytes);
         output.extend_from_slice(&written.bytes)
     });
     let ended = tokio::select! {
@@ -128,9 +148,12 @@ async fn run(
     };
     let reason = match ended {
         Ok(Ok(0)) => return Ok(()),
-        Ok(Ok(code)) => format!("`{shown}` exited with code {code}"),
+        Ok(Ok(code)) => format!("hook exited with status {code}: `{shown}`"),
         Ok(Err(error)) => return Err(Failure::Engine(error)),
-        Err(_) => format!("`{shown}` did not finish within {} s", deployment.timeout.as_secs()),
+        Err(_) => format!(
+            "hook did not finish within {} s: `{shown}`",
+            deployment.timeout.as_secs()
+        ),
     };
     Err(Failure::Ended {
         reason,

@@ -20,3 +20,4 @@ pub(in crate::deploy) mod remove_resource;
 pub(in crate::deploy) mod replace_containers;
 pub(in crate::deploy) mod scale_running;
 pub(in crate::deploy) mod services;
+pub(in crate::deploy) mod stop_timeout;

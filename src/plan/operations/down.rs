@@ -4,13 +4,14 @@
 //! Other services keep running with everything that they use, unless `--remove-orphans` removes
 //! them. Volumes are kept by default.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::left_running::LeftRunning;
 use crate::plan::containers::container_changes;
+use crate::plan::dependencies::Dependencies;
 use crate::plan::resources::{anonymous_volumes, objects, volumes};
 use crate::plan::running_service::is_orphan;
-use crate::plan::{Action, Note, ObjectKind, Plan, Step, order};
+use crate::plan::{Action, Note, ObjectKind, Plan, Step};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::{Observation, labels};
 
@@ -25,10 +26,15 @@ pub struct DownOptions {
     pub remove_orphans: bool,
     /// Remove everything that has the project's name, because the operator gave no Compose file.
     pub whole: bool,
+    /// Replaces the `stop_grace_period` of the services.
+    pub timeout: Option<std::time::Duration>,
+    /// Remove only services and their ingress routes.
+    pub keep_resources: bool,
 }
 
 impl DownOptions {
-    fn is_chosen(&self, service: &str) -> bool {
+    /// Returns whether the command names this service, or none.
+    pub fn is_chosen(&self, service: &str) -> bool {
         self.services.is_empty() || self.services.iter().any(|chosen| chosen == service)
     }
 
@@ -36,12 +42,14 @@ impl DownOptions {
     fn takes(&self, project: &Project, own: &BTreeMap<String, String>) -> bool {
         if labels::is_one_off(own) {
             // A user may be working in a container of `docker compose run`.
-            return self.remove_orphans;
+            let chosen = own.get(labels::SERVICE).is_none_or(|name| self.is_chosen(name));
+            return self.remove_orphans && (chosen || !self.whole && is_orphan(project, own));
         }
         let name = own.get(labels::SERVICE);
         let of_file = name.is_some_and(|name| project.services.contains_key(name));
         let chosen = name.map_or(self.services.is_empty(), |name| self.is_chosen(name));
-        chosen && (self.whole || of_file) || self.remove_orphans && is_orphan(project, own)
+        // Without a file, no service is an orphan.
+        chosen && (self.whole || of_file) || self.remove_orphans && !self.whole && is_orphan(project, own)
     }
 
     /// Returns whether to remove a network or volume, by its name and labels. `named`: the names in
@@ -91,9 +99,13 @@ pub fn left_running<'a>(project: &Project, observed: &'a Observation, options: &
 pub fn down(project: &Project, observed: &Observation, options: &DownOptions) -> Plan {
     let left = LeftRunning::of(observed, |own| !options.takes(project, own));
     let mut plan = Plan::default();
-    note_left_running(&mut plan, project, &left);
     services(&mut plan, project, observed, options);
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
+    if options.keep_resources {
+        settle_ingress(&mut plan, observed, &workloads);
+        return plan;
+    }
+    note_left_running(&mut plan, project, &left);
     let named = options.networks(project);
     for network in &observed.networks {
         if !options.takes_resource(project, &network.name, &network.labels, &named) {
@@ -153,7 +165,7 @@ fn remove_unless_used(plan: &mut Plan, kind: &str, name: &str, user: Option<&str
 
 /// Adds the steps that remove services, each after those of its dependents.
 fn services(plan: &mut Plan, project: &Project, observed: &Observation, options: &DownOptions) {
-    let mut by_service: HashMap<String, Vec<usize>> = HashMap::new();
+    let mut by_service: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for service in observed
         .services
         .iter()
@@ -171,14 +183,17 @@ fn services(plan: &mut Plan, project: &Project, observed: &Observation, options:
     for container in found.filter(|found| options.takes(project, &found.labels)) {
         let name = container.labels.get(labels::SERVICE).cloned().unwrap_or_default();
         let service = project.services.get(&name);
-        let action = container_changes::removal(container, service.and_then(|service| service.stop_grace_period));
+        let grace = options
+            .timeout
+            .or(service.and_then(|service| service.stop_grace_period));
+        let action = container_changes::removal(container, grace);
         by_service.entry(name).or_default().push(push(plan, action, Vec::new()));
     }
-    for service in project.services.values() {
-        let dependents = by_service.get(&service.name).cloned().unwrap_or_default();
-        for dependency in order::dependencies(service) {
+    let dependencies = Dependencies::new(project, &observed.containers);
+    for (service, dependents) in &by_service {
+        for (dependency, _) in dependencies.of(service) {
             for index in by_service.get(dependency).into_iter().flatten() {
-                plan.steps[*index].after.extend(&dependents);
+                plan.steps[*index].after.extend(dependents);
             }
         }
     }

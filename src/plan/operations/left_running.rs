@@ -51,7 +51,11 @@ impl<'a> LeftRunning<'a> {
             let on_it = |found: &&&ObservedContainer| found.networks.contains_key(&network.name);
             let same_engine =
                 |found: &&&ObservedContainer| network.host.as_ref().is_none_or(|host| *host == found.host);
-            let mut containers = self.containers.iter();
+            // An ended container of `run` never starts again.
+            let mut containers = self
+                .containers
+                .iter()
+                .filter(|found| found.is_running() || !found.is_one_off());
             containers.find(|found| on_it(found) && same_engine(found))
         };
         match service {

@@ -88,10 +88,7 @@ fn runs(found: &ObservedContainer, service: &str) -> bool {
 
 /// Returns the actions that remove the anonymous volumes of containers, one per volume. Leaves out
 /// volumes that the file names.
-pub(in crate::plan) fn removals<'a>(
-    project: &Project,
-    containers: impl IntoIterator<Item = &'a ObservedContainer>,
-) -> Vec<Action> {
+pub fn removals<'a>(project: &Project, containers: impl IntoIterator<Item = &'a ObservedContainer>) -> Vec<Action> {
     let named = |name: &str| project.volumes.values().any(|volume| volume.name == name);
     let mut seen = BTreeSet::new();
     let mut actions = Vec::new();

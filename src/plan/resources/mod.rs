@@ -1,6 +1,6 @@
 //! Images, networks, volumes, configs and secrets that services need.
 
-pub(in crate::plan) mod anonymous_volumes;
+pub mod anonymous_volumes;
 pub mod encryption;
 pub mod host_data;
 pub mod host_paths;

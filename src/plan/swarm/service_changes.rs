@@ -6,7 +6,7 @@
 
 use super::replicas::{self, Replicas};
 use super::service_spec::{self, ServiceInputs, Specification};
-use super::{runtime, update_order};
+use super::{runtime, stopped, update_order};
 use crate::plan::operations::rebalance;
 use crate::plan::plan_builder::{PlanBuilder, readiness};
 use crate::plan::preflight::engine_versions;
@@ -224,11 +224,12 @@ pub(in crate::plan) fn plan(
 }
 
 /// Returns the intended number of replicas of a running service. Ignores the temporary numbers that
-/// an interrupted drain or volume move has set.
+/// `stop`, an interrupted drain or a volume move has set.
 pub(in crate::plan) fn replicas_wanted(running: &ObservedService) -> Option<u64> {
     let set_back = [labels::REPLICAS_BEFORE, labels::REPLICAS_MOVING];
     let before = set_back.iter().find_map(|label| running.labels.get(*label));
-    before.and_then(|before| before.parse().ok()).or(running.replicas)
+    let before = before.and_then(|before| before.parse().ok());
+    before.or(stopped::replicas_before(running)).or(running.replicas)
 }
 
 pub(in crate::plan) fn is_global(service: &Service) -> bool {
@@ -238,7 +239,8 @@ pub(in crate::plan) fn is_global(service: &Service) -> bool {
 /// Returns the running specification with another number of replicas. Does not use the Compose
 /// file, which may have changed since.
 fn scaled(running: &ObservedService, replicas: u64) -> Specification {
-    let mut spec = rebalance::without_exclusion(&running.spec).unwrap_or_else(|| running.spec.clone());
+    let spec = rebalance::without_exclusion(&running.spec).unwrap_or_else(|| running.spec.clone());
+    let mut spec = stopped::resume(spec);
     if let Some(own) = spec.labels.as_mut() {
         own.remove(labels::REPLICAS_BEFORE);
         own.remove(labels::REPLICAS_MOVING);
@@ -306,6 +308,10 @@ fn what_changed(
 ) -> Option<Reason> {
     if rebalance::excludes_node(&running.spec) {
         return Some("left by an interrupted run".into());
+    }
+    if stopped::is_stopped(running) {
+        let text = "stopped".to_owned();
+        return Some(Reason { text, differences });
     }
     if let (Some(from), Some(to)) = (running.replicas, planned.replicas)
         && from != to

@@ -19,9 +19,7 @@ pub const SERVICE: Object = object(SERVICE_KEYS);
 const SERVICE_KEYS: &[Key] = &[
     key("profiles", TEXTS).by(By::Loader),
     key("annotations", LIST_OR_MAP).containers("Swarm services have no annotations"),
-    key("attach", BOOLEAN)
-        .printed(Stated)
-        .approximated("has no effect: `up` does not show the output of services; use `hoist logs`"),
+    key("attach", BOOLEAN).printed(Stated),
     key("build", Either(&[TEXT, In(&build::BUILD)])).by(By::Builder),
     key("develop", Optional(&In(&DEVELOP))),
     key("blkio_config", In(&BLKIO)).by(By::Placed),

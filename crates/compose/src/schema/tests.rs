@@ -76,7 +76,6 @@ services:
 ";
     let expected = [
         "1:1 `version` is obsolete and has no effect [remove it]",
-        "5:5 `attach` has no effect: `up` does not show the output of services; use `hoist logs`",
         "7:15 `z` has no effect",
         "7:26 unknown mount option `what`: it has no effect",
         "8:18 `pull_policy: daily` works like `missing`: intervals are not supported yet",

@@ -109,10 +109,7 @@ fn approximated_attributes_cause_one_warning_each() {
     develop: {watch: [{path: ., action: rebuild}]}
   b: {image: x, build: {context: ., sbom: true, labels: {a: b}}}
 ";
-    let expected = [
-        "4:5 `attach` has no effect: `up` does not show the output of services; use `hoist logs`",
-        "6:37 `sbom` has no effect: the builder creates no SBOM",
-    ];
+    let expected = ["6:37 `sbom` has no effect: the builder creates no SBOM"];
     assert_eq!(warnings(text), expected);
 }
 

@@ -80,6 +80,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         read_only: flag(node, "read_only"),
         tty: flag(node, "tty"),
         stdin_open: flag(node, "stdin_open"),
+        detached: node.get("attach").is_some() && !flag(node, "attach"),
         privileged: flag(node, "privileged"),
         cap_add: texts(node, "cap_add"),
         cap_drop: texts(node, "cap_drop"),

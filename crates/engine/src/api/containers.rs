@@ -180,6 +180,14 @@ impl Engine {
             .map_err(self.failed(format!("update the restart policy of container `{container}`")))
     }
 
+    /// Freezes the processes of a container.
+    pub async fn pause_container(&self, container: &str) -> Result<(), EngineError> {
+        self.docker
+            .pause_container(container)
+            .await
+            .map_err(self.failed(format!("pause container `{container}`")))
+    }
+
     /// Continues the processes of a paused container.
     pub async fn unpause_container(&self, container: &str) -> Result<(), EngineError> {
         self.docker

@@ -85,6 +85,8 @@ pub const COPIED_FROM: &str = "dev.hoist.copied-from";
 pub const COPIED_FROM_CREATED: &str = "dev.hoist.copied-from.created";
 /// On a service while its volume moves: its usual number of replicas.
 pub const REPLICAS_MOVING: &str = "dev.hoist.replicas-moving";
+/// On a service after `hoist stop`: its number of replicas before, or `global`.
+pub const STOPPED: &str = "dev.hoist.stopped";
 /// On a container that is never started and only gives access to a volume: the volume.
 pub const HOLDS_VOLUME: &str = "dev.hoist.holds-volume";
 /// On the config that marks the copy of a volume as complete: the volume.

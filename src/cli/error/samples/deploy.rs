@@ -107,6 +107,12 @@ pub fn deployments() -> Vec<Sample> {
             service: "web".into(),
             index: Some(3)
         },
+        NotCreated { service: "web".into() },
+        NoContainers { project: "shop".into() },
+        PlacedBySwarm { service: "web".into() },
+        PreStopFailed {
+            hooks: vec!["web hook exited with status 1".into()]
+        },
         NoSuchService {
             service: "wbe".into(),
             project: "shop".into(),

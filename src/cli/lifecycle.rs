@@ -1,0 +1,39 @@
+//! Defines what `start`, `stop`, `restart`, `kill`, `pause`, `unpause` and `rm` share.
+
+use clap::Args;
+
+use super::error::CliError;
+use super::project;
+use super::settings::Settings;
+use crate::deploy::selection::Selection;
+use crate::ui::output::Output;
+
+/// The replicas that a command acts on.
+#[derive(Debug, Args)]
+pub struct ReplicaArguments {
+    /// Limit to these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Limit to the replicas on this host; repeat it for several
+    #[arg(long = "host", value_name = "NAME")]
+    hosts: Vec<String>,
+}
+
+impl ReplicaArguments {
+    /// Loads the project and returns the selection. Announces a dry run.
+    pub fn select(&self, settings: &Settings, output: &Output) -> Result<Selection, CliError> {
+        let selection = project::select(&self.services, &self.hosts, settings, output)?;
+        if settings.dry_run {
+            output.remark("dry run: the following changes are not made");
+        }
+        Ok(selection)
+    }
+}
+
+/// Ends a command with the exit code of a container.
+pub fn exit_with(code: i64) -> Result<(), CliError> {
+    match code {
+        0 => Ok(()),
+        code => Err(CliError::Exit(u8::try_from(code).unwrap_or(u8::MAX))),
+    }
+}

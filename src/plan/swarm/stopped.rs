@@ -1,0 +1,67 @@
+//! Defines how `hoist stop` stops a Swarm service, which has no such state of its own.
+//!
+//! A replicated service or job gets 0 replicas, and a global one gets a constraint that no host
+//! meets. The label [`labels::STOPPED`] marks both, and keeps the number of replicas.
+
+use hoist_engine::labels;
+use hoist_engine::models::ServiceSpec;
+use hoist_engine::observation::ObservedService;
+
+const NO_HOST: &str = "node.id == stopped";
+
+/// Returns whether the service is stopped. Scaling it with other tools ends that state.
+pub fn is_stopped(service: &ObservedService) -> bool {
+    service.labels.contains_key(labels::STOPPED) && service.replicas.unwrap_or(0) == 0
+}
+
+/// Returns the number of replicas that a stopped service had.
+pub fn replicas_before(service: &ObservedService) -> Option<u64> {
+    let before = service.labels.get(labels::STOPPED).filter(|_| is_stopped(service))?;
+    before.parse().ok()
+}
+
+/// Returns the definition that stops a service. `None` if it is stopped already.
+pub fn stop(service: &ObservedService) -> Option<ServiceSpec> {
+    if is_stopped(service) {
+        return None;
+    }
+    let mut spec = service.spec.clone();
+    let before = match replicas(&mut spec) {
+        Some(replicas) => replicas.replace(0).unwrap_or(1).to_string(),
+        None => {
+            constraints(&mut spec).push(NO_HOST.to_owned());
+            "global".to_owned()
+        }
+    };
+    spec.labels
+        .get_or_insert_default()
+        .insert(labels::STOPPED.to_owned(), before);
+    Some(spec)
+}
+
+/// Returns a definition without the changes of [`stop`].
+pub fn resume(mut spec: ServiceSpec) -> ServiceSpec {
+    if let Some(before) = spec.labels.as_mut().and_then(|own| own.remove(labels::STOPPED)) {
+        match replicas(&mut spec) {
+            Some(replicas) if replicas.unwrap_or(0) == 0 => *replicas = before.parse().ok(),
+            Some(_) => {}
+            None => constraints(&mut spec).retain(|constraint| constraint != NO_HOST),
+        }
+    }
+    spec
+}
+
+fn replicas(spec: &mut ServiceSpec) -> Option<&mut Option<i64>> {
+    let mode = spec.mode.as_mut()?;
+    let of_job = mode.replicated_job.as_mut().map(|job| &mut job.total_completions);
+    mode.replicated.as_mut().map(|own| &mut own.replicas).or(of_job)
+}
+
+fn constraints(spec: &mut ServiceSpec) -> &mut Vec<String> {
+    let placement = spec
+        .task_template
+        .get_or_insert_default()
+        .placement
+        .get_or_insert_default();
+    placement.constraints.get_or_insert_default()
+}
