@@ -33,12 +33,19 @@ pub struct ChangeOptions {
     /// Agree to the question about changed volumes, like `--recreate-volumes`; their data is lost
     #[arg(short, long)]
     yes: bool,
+    #[command(flatten)]
+    orphans: OrphanOptions,
+}
+
+/// The part of these options that `run` has too.
+#[derive(Debug, Args)]
+pub struct OrphanOptions {
     /// Remove services of this project that are not in the Compose files [env: COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
 }
 
-impl ChangeOptions {
+impl OrphanOptions {
     /// Returns these options, together with those from global arguments and variables.
     pub fn resolve(&self, settings: &Settings) -> Result<UpOptions, CliError> {
         let variables = discovery::find(settings)?.variables;
@@ -52,16 +59,25 @@ impl ChangeOptions {
             });
         }
         Ok(UpOptions {
-            images: self.images.options(),
-            scale: self.scale.iter().cloned().collect(),
-            force_recreate: self.force_recreate,
-            no_recreate: self.no_recreate,
-            recreate_volumes: self.recreate_volumes || self.yes,
             remove_orphans,
             ignore_orphans,
             all_resources: settings.all_resources,
             strict: settings.strict,
             ..UpOptions::default()
+        })
+    }
+}
+
+impl ChangeOptions {
+    /// Returns these options, together with those of [`OrphanOptions::resolve`].
+    pub fn resolve(&self, settings: &Settings) -> Result<UpOptions, CliError> {
+        Ok(UpOptions {
+            images: self.images.options(),
+            scale: self.scale.iter().cloned().collect(),
+            force_recreate: self.force_recreate,
+            no_recreate: self.no_recreate,
+            recreate_volumes: self.recreate_volumes || self.yes,
+            ..self.orphans.resolve(settings)?
         })
     }
 }

@@ -21,7 +21,7 @@ pub struct GlobalArguments {
     #[arg(short, long, value_name = "NAME")]
     pub project_name: Option<String>,
     /// Base folder for relative paths [default: folder of the first Compose file]
-    #[arg(long, global = true, value_name = "PATH", alias = "workdir")]
+    #[arg(long, value_name = "PATH", alias = "workdir")]
     pub project_directory: Option<PathBuf>,
     /// File with variables for the Compose file [default: `.env` in the project folder]
     #[arg(long = "env-file", value_name = "FILE")]

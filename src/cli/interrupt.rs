@@ -1,11 +1,20 @@
 //! Handles Ctrl-C and `SIGTERM`. The first signal asks the command to stop at a point where the
 //! next run can continue. The second one ends the process.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 /// Exit code of an interrupted command: 128 + SIGINT, as in shells.
 pub const EXIT_CODE: u8 = 130;
+
+static LEFT_TO_COMMAND: AtomicBool = AtomicBool::new(false);
+
+/// Ignores further signals here, because the command handles them itself.
+pub fn leave_to_command() {
+    LEFT_TO_COMMAND.store(true, Ordering::Relaxed);
+}
 
 /// Returns a token that is cancelled at the first signal.
 pub fn on_signals() -> CancellationToken {
@@ -26,6 +35,9 @@ pub fn on_each_signal<const N: usize>() -> [CancellationToken; N] {
             tokio::select! {
                 _ = interrupt.recv() => {}
                 _ = terminate.recv() => {}
+            }
+            if LEFT_TO_COMMAND.load(Ordering::Relaxed) {
+                return;
             }
             let Some(token) = cancelled.get::<usize>(seen) else {
                 #[expect(clippy::exit, reason = "the operator asked again: nothing is waited for any more")]

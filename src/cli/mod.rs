@@ -3,6 +3,7 @@
 //! [`settings`] resolves arguments, environment and files once. Commands do not read the
 //! environment.
 
+mod attach;
 mod audit;
 mod build;
 mod cancel;
@@ -10,16 +11,22 @@ mod change_options;
 mod command_line;
 #[cfg(test)]
 mod commands_page;
+mod commit;
 pub mod completion;
 mod config;
 mod confirm;
 mod context;
+mod cp;
 mod create;
+mod debug;
 mod diff;
 mod discovery;
 mod down;
 pub mod error;
 mod events;
+mod exec;
+mod export;
+mod foreground;
 mod format;
 mod global;
 mod history;
@@ -43,6 +50,7 @@ mod pki;
 mod plan;
 mod plugin;
 mod port;
+mod process_options;
 mod project;
 mod ps;
 mod pull;
@@ -50,10 +58,12 @@ mod push;
 mod rebalance;
 mod recover;
 pub mod refusals;
+mod replica_options;
 mod restart;
 mod resume;
 mod rm;
 mod rollback;
+mod run;
 mod scale;
 mod scope;
 pub mod settings;
@@ -144,6 +154,13 @@ enum Command {
     Logs(logs::LogsArguments),
     Create(create::CreateArguments),
     Scale(scale::ScaleArguments),
+    Exec(exec::ExecArguments),
+    Run(run::RunArguments),
+    Attach(attach::AttachArguments),
+    Debug(debug::DebugArguments),
+    Cp(cp::CpArguments),
+    Export(export::ExportArguments),
+    Commit(commit::CommitArguments),
     Upgrade(upgrade::UpgradeArguments),
     Rebalance(rebalance::RebalanceArguments),
     Confirm(confirm::ConfirmArguments),
@@ -246,6 +263,13 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Logs(arguments) => logs::logs(arguments, settings, output).await,
         Command::Create(arguments) => create::create(arguments, settings, output).await,
         Command::Scale(arguments) => scale::scale(arguments, settings, output).await,
+        Command::Exec(arguments) => Box::pin(exec::exec(arguments, settings, output)).await,
+        Command::Run(arguments) => Box::pin(run::run(arguments, settings, output)).await,
+        Command::Attach(arguments) => Box::pin(attach::attach(arguments, settings, output)).await,
+        Command::Debug(arguments) => Box::pin(debug::debug(arguments, settings, output)).await,
+        Command::Cp(arguments) => Box::pin(cp::cp(arguments, settings, output)).await,
+        Command::Export(arguments) => Box::pin(export::export(arguments, settings, output)).await,
+        Command::Commit(arguments) => Box::pin(commit::commit(arguments, settings, output)).await,
         Command::Upgrade(arguments) => upgrade::upgrade(arguments, settings, output).await,
         Command::Rebalance(arguments) => rebalance::rebalance(arguments, settings, output).await,
         Command::Confirm(arguments) => confirm::confirm(arguments, settings, output).await,

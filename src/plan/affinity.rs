@@ -72,8 +72,7 @@ fn hosts_with(builder: &PlanBuilder<'_>, cluster: &Cluster, who: &Who) -> BTreeS
         is(&container.name, &own).then(|| container.host.clone())
     });
     let running = observed
-        .containers
-        .iter()
+        .replica_containers()
         .filter(|found| is(&found.name, &found.labels));
     let tasks = observed.tasks.iter().filter(|task| {
         let alive = task.desired_state <= TaskState::Running && task.state <= TaskState::Running;

@@ -115,7 +115,8 @@ fn one_mount(project: &Project, mount: &Mount) -> models::Mount {
             };
             models::Mount {
                 typ: Some(models::MountType::VOLUME),
-                source: known.map(|(_, volume)| volume.name.clone()),
+                // `run --volume` can name a volume that the file does not define.
+                source: known.map(|(_, volume)| volume.name.clone()).or_else(|| volume.clone()),
                 volume_options: (options != Default::default()).then_some(options),
                 ..base
             }

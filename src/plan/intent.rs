@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::one_off::OneOff;
 use super::operations::in_service::InService;
 use super::order;
 use super::replacement::Replacement;
@@ -85,6 +86,8 @@ pub struct UpOptions {
     pub all_at_once: bool,
     /// Hosts that cannot return to the cluster leave it and join it again.
     pub rejoin: bool,
+    /// `run`: plan this container, and leave the replicas of its service as they are.
+    pub one_off: Option<Box<OneOff>>,
     /// Options of an upgrade in place, which the operator confirms or rolls back later.
     pub in_service: Option<InService>,
     /// `--strict`: an attribute that an engine ignores or alters is an error, not a warning.
@@ -120,8 +123,18 @@ impl Intent {
         }
     }
 
-    /// Returns whether a service is selected, by name or as a dependency.
+    /// Returns the container that `run` asks for.
+    pub fn one_off(&self) -> Option<&OneOff> {
+        self.up()?.one_off.as_deref()
+    }
+
+    /// Returns whether the replicas of a service are selected, by name or as a dependency.
     pub fn selects(&self, project: &Project, service: &Service) -> bool {
+        self.involves(project, service) && self.one_off().is_none_or(|one_off| one_off.service != service.name)
+    }
+
+    /// Returns whether a service is selected or gets a one-off container.
+    pub fn involves(&self, project: &Project, service: &Service) -> bool {
         let mut wanted = self.named();
         if wanted.is_empty() {
             return true;

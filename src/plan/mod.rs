@@ -12,6 +12,7 @@ mod engine_types;
 pub mod error;
 pub mod ingress;
 mod intent;
+mod one_off;
 pub mod operations;
 pub mod order;
 pub mod placement;
@@ -36,6 +37,7 @@ pub use containers::secret_folder;
 pub use engine_types::compose_labels;
 pub use error::PlanError;
 pub use intent::{Intent, UpOptions};
+pub use one_off::OneOff;
 pub use operations::down::{DownOptions, down, left_running};
 pub use operations::up::up;
 pub use plan_builder::Situation;
@@ -55,6 +57,8 @@ pub struct Plan {
     pub requirements: preflight::requirements::Requirements,
     /// Notes for the operator, such as a reason for a deviation from the Compose file.
     pub notes: Vec<Note>,
+    /// The container that `hoist run` creates after the steps.
+    pub one_off: Option<Box<ContainerPlan>>,
 }
 
 impl Plan {

@@ -37,7 +37,7 @@ impl<'a> RunningService<'a> {
     }
 
     pub(super) fn exists(&self) -> bool {
-        self.service.is_some() || !self.containers.is_empty()
+        self.service.is_some() || self.first_container().is_some()
     }
 
     /// Returns the number of replicas that the service is set to.
@@ -49,7 +49,7 @@ impl<'a> RunningService<'a> {
     }
 
     pub(super) fn labels(&self) -> Option<&'a BTreeMap<String, String>> {
-        let first = self.containers.first();
+        let first = self.containers.iter().find(|found| !found.is_one_off());
         self.service
             .map(|service| &service.labels)
             .or(first.map(|container| &container.labels))

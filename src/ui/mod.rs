@@ -27,6 +27,7 @@ mod style;
 pub mod support;
 pub mod tables;
 pub mod template;
+pub mod terminal;
 mod text;
 pub mod volume_move;
 mod words;

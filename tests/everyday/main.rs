@@ -1,12 +1,16 @@
 //! Runs the commands that Hoist shares with Docker Compose, on one engine and on three hosts.
 
 mod attached;
+mod cp;
+mod exec;
 mod json;
 mod lifecycle;
 mod logs;
 mod monitor;
 mod observing;
 mod pool;
+mod run;
+mod terminal;
 
 use std::process::Command;
 use std::sync::LazyLock;
@@ -54,6 +58,7 @@ const ON_POOL: &[pool::Part] = &[
     ("lifecycle", lifecycle::on_pool),
     ("logs", logs::on_pool),
     ("observing", observing::on_pool),
+    ("exec", exec::on_pool),
 ];
 
 #[test]

@@ -14,7 +14,10 @@ mod state;
 mod transport;
 pub mod wait;
 
-pub use api::{activity, cluster, containers, exec, images, listing, log_cursor, logs, nodes, objects, services};
+pub use api::{
+    activity, attach, cluster, containers, exec, file_system, images, listing, log_cursor, logs, nodes, objects,
+    services,
+};
 /// The data types of the Engine API.
 pub use bollard::models;
 pub use client_config::{context, context_store, credentials, logins};

@@ -147,7 +147,7 @@ fn choose(observed: &Observation, decision: Decision, named: &[String]) -> Resul
 
 fn runs(observed: &Observation, service: &str) -> bool {
     let services = observed.services.iter().map(|found| &found.labels);
-    let mut all = services.chain(observed.containers.iter().map(|found| &found.labels));
+    let mut all = services.chain(observed.replica_containers().map(|found| &found.labels));
     all.any(|found| found.get(labels::SERVICE).is_some_and(|found| found == service))
 }
 

@@ -1,7 +1,11 @@
 //! One module per command, with its steps in order.
 
+pub mod access;
+pub mod attach;
 pub mod audit;
 pub mod contexts;
+pub mod cp;
+pub mod debug;
 pub mod down;
 pub mod events;
 pub mod history;
@@ -12,6 +16,7 @@ pub mod logs;
 pub mod manage_hosts;
 pub mod monitor;
 pub mod move_volume;
+pub mod one_off;
 pub mod pki;
 pub mod projects;
 pub mod ps;
@@ -19,6 +24,7 @@ pub mod read_state;
 pub mod rebalance;
 pub mod recover;
 pub mod rolling_upgrade;
+pub mod run;
 pub mod runs;
 pub mod service_images;
 pub mod status;

@@ -227,8 +227,7 @@ impl RunningMove<'_> {
         });
         let own = |name: Option<&String>| name.is_some_and(|name| self.planned.services.contains(name));
         let mut containers = observed
-            .containers
-            .iter()
+            .replica_containers()
             .filter(|found| own(found.labels.get(labels::SERVICE)));
         services && containers.all(|found| found.host == self.planned.to && found.state == "running")
     }

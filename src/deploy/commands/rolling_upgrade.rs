@@ -321,8 +321,7 @@ impl Upgrade<'_> {
                 .any(|found| named(found.labels.get(labels::SERVICE)));
             services
                 || observed
-                    .containers
-                    .iter()
+                    .replica_containers()
                     .any(|found| named(found.labels.get(labels::SERVICE)))
         };
         let mut wanted = vec![self.request.upgrade.new.as_str()];

@@ -400,7 +400,7 @@ pub(in crate::deploy) async fn build(
     let selected = project
         .services
         .values()
-        .filter(|service| intent.selects(project, service));
+        .filter(|service| intent.involves(project, service));
     let selected: Vec<&str> = selected.map(|service| service.name.as_str()).collect();
     let needed = plan::order::reachable(project, &selected, &images::context_services);
     services.retain(|service| {

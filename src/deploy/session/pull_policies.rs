@@ -18,7 +18,7 @@ impl DeploymentSession<'_> {
         let project = self.project;
         for service in project.services.values() {
             let is_built = images::source(project, service).build.is_some() && !options.images.no_build;
-            if is_built || !intent.selects(project, service) {
+            if is_built || !intent.involves(project, service) {
                 continue;
             }
             let image = images::name(project, service);

@@ -13,11 +13,13 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
 use self::chain::Chain;
+use super::digest_key;
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
 use crate::plan::digest;
+use hoist_compose::Project;
 use hoist_engine::Engines;
 use hoist_engine::error::cause_chain;
 
@@ -123,6 +125,23 @@ pub(super) async fn recorded_if_changing<T>(
         command.write(operator, result).await;
     }
     outcome
+}
+
+/// Writes the only record of a command that accesses containers, such as `exec`. A second record with
+/// its result would delay its end.
+pub(in crate::deploy) async fn record_access(project: &Project, operator: &Operator, engines: &Engines, text: String) {
+    let pool = project.pool.name.as_str();
+    let can_sign = || digest_key::of(&operator.state, Some(pool)).is_ok_and(|key| !key.is_empty());
+    let manager = engines.manager.clone().filter(|_| can_sign());
+    let mut command = Command {
+        project: project.name.clone(),
+        text,
+        changes: true,
+        started: false,
+        chain: manager.map(|manager| Chain::new(manager, &operator.state, pool)),
+        tunnels: Vec::new(),
+    };
+    command.write_start(operator).await;
 }
 
 /// Records the start of the command, as soon as a manager answers.

@@ -112,7 +112,7 @@ pub(in crate::deploy) async fn remove_with_secrets(
 }
 
 /// Deletes the secrets of these mounts if no container uses them, except the one that is `leaving`.
-pub(super) async fn delete_unused_secrets(
+pub(in crate::deploy) async fn delete_unused_secrets(
     engine: &Engine,
     mounts: &[models::Mount],
     leaving: Option<&str>,

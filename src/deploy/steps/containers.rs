@@ -228,7 +228,7 @@ async fn stop_and_remove(
 
 /// Creates a container and returns its id. `old` is a container on the same engine whose anonymous
 /// volumes the new one takes over.
-async fn make(
+pub(in crate::deploy) async fn make(
     deployment: &Deployment,
     engine: &Engine,
     planned: &ContainerPlan,

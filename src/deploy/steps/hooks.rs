@@ -67,6 +67,38 @@ pub(in crate::deploy) async fn post_start(
     Ok(())
 }
 
+/// Runs the `post_start` hooks of the current file in a one-off container. Its command may end first,
+/// which is no failure.
+pub(in crate::deploy) async fn post_start_one_off(
+    deployment: &Deployment,
+    engine: &Engine,
+    service: &str,
+    id: &str,
+) -> Result<(), StepError> {
+    let defined = deployment.project.services.get(service);
+    for hook in defined.into_iter().flat_map(|service| &service.post_start) {
+        let Err(failure) = run(deployment, engine, id, &hook_command(hook)).await else {
+            continue;
+        };
+        // The engine reports the end of a container later than that of its hook.
+        let ending = engine.wait_exit(id, hoist_engine::containers::ExitCondition::NotRunning);
+        let has_ended = tokio::time::timeout(std::time::Duration::from_secs(2), ending)
+            .await
+            .is_ok();
+        return match failure {
+            Failure::Interrupted => Err(StepError::Interrupted),
+            _ if has_ended => Ok(()),
+            Failure::Engine(error) => Err(error.into()),
+            Failure::Ended { reason, output } => Err(StepError::ServiceFailed {
+                service: service.to_owned(),
+                reason: format!("`post_start` failed: {service} {reason}"),
+                log: output,
+            }),
+        };
+    }
+    Ok(())
+}
+
 /// Runs the `pre_stop` hooks of a running container. A failing hook is only a warning. Otherwise, a
 /// broken hook would keep the container running forever.
 ///

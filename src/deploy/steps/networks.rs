@@ -85,7 +85,11 @@ async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> 
 
 /// Starts a container. Tries again if its host removes the copy of a network at the same time, as
 /// after the removal of the container that it replaces.
-pub(super) async fn start_container(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), EngineError> {
+pub(in crate::deploy) async fn start_container(
+    deployment: &Deployment,
+    engine: &Engine,
+    id: &str,
+) -> Result<(), EngineError> {
     let in_cluster = deployment.engines.manager.is_some();
     let lacks_network = |error: &EngineError| {
         let is_gone = says(error, "network ") && says(error, " not found");

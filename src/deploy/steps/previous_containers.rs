@@ -80,7 +80,7 @@ pub(in crate::deploy) fn restored_replicas(observed: &Observation, service: &str
     if let Some(found) = observed.services.iter().find(|found| own(&found.labels)) {
         return RestoredReplicas::of_service(found, &observed.tasks);
     }
-    let containers = || observed.containers.iter().filter(|found| own(&found.labels));
+    let containers = || observed.replica_containers().filter(|found| own(&found.labels));
     let up =
         |found: &&ObservedContainer| found.state == "running" && found.health.is_none_or(|now| now == Health::Healthy);
     RestoredReplicas {
@@ -105,7 +105,7 @@ pub(in crate::deploy) async fn roll_back(
     deployment.tell(service, ServiceProgress::RollingBack);
     let now = || {
         let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
-        observed.containers.iter().filter(own)
+        observed.replica_containers().filter(own)
     };
     let changes = kept.iter().map(|before| {
         let after = now().filter(|found| number(found) == number(before)).collect();

@@ -34,9 +34,8 @@ pub(in crate::deploy) async fn down(
         deployment.wait_for_tasks(service, at_most(&found.id, replicas)).await?;
     }
     let mut surplus: Vec<&ObservedContainer> = observed
-        .containers
-        .iter()
-        .filter(|found| own(found.labels.get(labels::SERVICE)) && !found.is_one_off())
+        .replica_containers()
+        .filter(|found| own(found.labels.get(labels::SERVICE)))
         .collect();
     surplus.sort_by_key(|found| number(found));
     for found in surplus
@@ -88,8 +87,7 @@ pub(in crate::deploy) async fn remove(
         services::remove(deployment, service, &found.id).await?;
     }
     for found in observed
-        .containers
-        .iter()
+        .replica_containers()
         .filter(|found| own(found.labels.get(labels::SERVICE)))
     {
         containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;

@@ -118,8 +118,7 @@ pub(in crate::deploy) fn reached_at<'a>(hosts: &'a [Host], name: &str, otherwise
 fn of_containers(observed: &Observation, service: &str, hosts: &[Host]) -> Vec<Address> {
     let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
     let containers = observed
-        .containers
-        .iter()
+        .replica_containers()
         .filter(own)
         .filter(|found| found.state == "running");
     let ports = containers.flat_map(|container| container.ports.iter().map(move |port| (container, port)));

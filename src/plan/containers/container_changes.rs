@@ -5,6 +5,7 @@
 mod dependencies;
 mod from_compose;
 mod numbers;
+pub(in crate::plan) mod one_off;
 mod provisions;
 mod replica;
 

@@ -113,10 +113,10 @@ pub fn draining(
     let placed = containers.into_iter().filter(|container| container.state == "running");
     draining.stays.extend(placed.map(|container| Stay {
         what: format!("container {}", container.name),
-        why: format!(
+why: match container.is_one_off() { true => "it is a one-off container".to_owned(), false => format!(
             "the cluster does not move containers; the next `hoist up` of its project recreates it on another host{}",
             without_data(container)
-        ),
+        ) },
         stops: false,
     }));
     draining

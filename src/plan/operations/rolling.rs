@@ -227,7 +227,7 @@ fn refuse_modes(mode: DeployMode, service: &str) -> Result<(), UpgradeError> {
 
 fn running_services(observed: &Observation) -> Vec<String> {
     let services = observed.services.iter().map(|found| &found.labels);
-    let containers = observed.containers.iter().map(|found| &found.labels);
+    let containers = observed.replica_containers().map(|found| &found.labels);
     let mut names: Vec<String> = services
         .chain(containers)
         .filter_map(|labels| labels.get(labels::SERVICE).cloned())

@@ -98,7 +98,12 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     recreated::recreate_volumes(&mut builder, &chosen);
     recreated::note_renamed_volumes(&mut builder);
     handovers.stop_first(&mut builder);
-    match networks::steps(&mut builder, &chosen, scope, &removed) {
+    let involved: Vec<&Service> = project
+        .services
+        .values()
+        .filter(|service| intent.involves(project, service))
+        .collect();
+    match networks::steps(&mut builder, &involved, scope, &removed) {
         Ok(made) => builder.networks = made,
         Err(error) => errors.push(error),
     }
@@ -156,6 +161,12 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         if let Err(error) = planned {
             errors.push(error);
         }
+    }
+    if let Some(one_off) = intent.one_off()
+        && let Some(service) = project.services.get(&one_off.service)
+    {
+        planned_services.push(service);
+        errors.extend(crate::plan::containers::container_changes::one_off::plan(&mut builder, service, one_off).err());
     }
     if let Some(cluster) = cluster
         && let Err(clashes) = ingress::check(&builder, cluster)
@@ -229,7 +240,7 @@ fn is_scaled_job(builder: &PlanBuilder<'_>, service: &Service) -> bool {
     let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(&service.name);
     let begun = || {
         let mut services = observed.services.iter().map(|found| &found.labels);
-        services.any(own) || observed.containers.iter().any(|found| own(&found.labels))
+        services.any(own) || observed.replica_containers().any(|found| own(&found.labels))
     };
     let scaled = matches!(builder.intent, Intent::Scale { replicas, .. } if replicas.contains_key(&service.name));
     scaled && service.deploy.mode.is_job() && begun()

@@ -6,16 +6,16 @@ use std::time::Duration;
 use bollard::query_parameters::{
     CreateContainerOptions, KillContainerOptions, ListContainersOptions, RemoveContainerOptions,
     RenameContainerOptions, StartContainerOptions, StopContainerOptions, UploadToContainerOptions,
-    WaitContainerOptions,
 };
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 
 use super::host_paths::with_folders_made;
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::observation::{Health, MountedVolume, ObservedContainer, PublishedPort};
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, filters};
+use crate::transport::request::{Target, empty_body, filters};
 
 /// Time limit for a removal of a container that someone else has begun.
 const OTHER_REMOVAL: Duration = Duration::from_secs(60);
@@ -206,25 +206,36 @@ impl Engine {
 
     /// Waits until the condition holds, without a time limit, and returns the exit code.
     pub async fn wait_exit(&self, container: &str, condition: ExitCondition) -> Result<i64, EngineError> {
+        self.begin_wait(container, condition).await?.await
+    }
+
+    /// Returns as soon as the engine waits for the condition. The result then yields the exit code,
+    /// also if the container starts, ends and is removed in the meantime.
+    pub async fn begin_wait(
+        &self,
+        container: &str,
+        condition: ExitCondition,
+    ) -> Result<BoxFuture<'static, Result<i64, EngineError>>, EngineError> {
         let action = format!("wait for container `{container}`");
-        let options = WaitContainerOptions {
-            condition: match condition {
-                ExitCondition::NotRunning => "not-running",
-                ExitCondition::NextExit => "next-exit",
-                ExitCondition::Removed => "removed",
-            }
-            .to_owned(),
+        let condition = match condition {
+            ExitCondition::NotRunning => "not-running",
+            ExitCondition::NextExit => "next-exit",
+            ExitCondition::Removed => "removed",
         };
-        match self.docker.wait_container(container, Some(options)).next().await {
-            Some(Ok(answer)) => Ok(answer.status_code),
-            // bollard returns an error for every exit code except 0.
-            Some(Err(bollard::errors::Error::DockerContainerWaitError { error, code })) if error.is_empty() => Ok(code),
-            Some(Err(bollard::errors::Error::DockerContainerWaitError { error, .. })) => {
-                Err(self.refused(&action, None, &error))
+        let target = Target::new(format!("/containers/{container}/wait")).with("condition", condition);
+        let response = self
+            .request(&action, http::Method::POST, target, &[], empty_body(), None)
+            .await?;
+        let engine = self.clone();
+        Ok(Box::pin(async move {
+            let answer: models::ContainerWaitResponse = engine.read_json(&action, response).await?;
+            match answer.error.and_then(|error| error.message) {
+                Some(message) if !message.is_empty() && answer.status_code != 0 => {
+                    Err(engine.refused(&action, None, &message))
+                }
+                _ => Ok(answer.status_code),
             }
-            Some(Err(error)) => Err(self.failed(action)(error)),
-            None => Err(self.refused(&action, None, "the engine returned no exit code")),
-        }
+        }))
     }
 
     /// Lists containers in any state that have all these labels, each `key` or `key=value`. Labels

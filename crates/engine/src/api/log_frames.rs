@@ -33,8 +33,8 @@ pub(super) struct LineReader {
 
 /// Output without line breaks is split after about this many bytes, so that it cannot fill the memory.
 const LONGEST_LINE: usize = 4 << 20;
-const HEAD: usize = 8;
-const STDERR: u8 = 2;
+pub(super) const HEAD: usize = 8;
+pub(super) const STDERR: u8 = 2;
 const ENGINE: u8 = 3;
 
 impl LineReader {

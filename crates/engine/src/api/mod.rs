@@ -3,10 +3,12 @@
 //! Most files add methods to [`Engine`](crate::Engine), grouped by the objects of the Engine API.
 
 pub mod activity;
+pub mod attach;
 pub mod cluster;
 pub(crate) mod container_definitions;
 pub mod containers;
 pub mod exec;
+pub mod file_system;
 pub(crate) mod host_paths;
 pub(crate) mod image_name;
 pub mod images;

@@ -17,6 +17,8 @@ pub const CONFIG_HASH: &str = "com.docker.compose.config-hash";
 pub const IMAGE: &str = "com.docker.compose.image";
 /// `True` on the containers of `docker compose run`.
 pub const ONE_OFF: &str = "com.docker.compose.oneoff";
+/// The unique digits of a one-off container. Its name ends with the first twelve.
+pub const SLUG: &str = "com.docker.compose.slug";
 /// On a container: its dependencies as `SERVICE:CONDITION:RESTART`, separated by commas.
 pub const DEPENDS_ON: &str = "com.docker.compose.depends_on";
 /// On a container that replaced another one: its name without the project.

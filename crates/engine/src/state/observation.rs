@@ -61,6 +61,13 @@ pub struct Observation {
     pub unreachable: Vec<(String, String)>,
 }
 
+impl Observation {
+    /// Returns [`Self::containers`] without one-off containers, which are not replicas.
+    pub fn replica_containers(&self) -> impl Iterator<Item = &ObservedContainer> {
+        self.containers.iter().filter(|found| !found.is_one_off())
+    }
+}
+
 /// The ingress of a cluster, for all projects.
 #[derive(Debug, Clone, Default)]
 pub struct ObservedIngress {

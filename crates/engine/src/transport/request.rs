@@ -99,7 +99,7 @@ impl Engine {
         self.read_json(action, response).await
     }
 
-    async fn read_json<T: DeserializeOwned>(
+    pub(crate) async fn read_json<T: DeserializeOwned>(
         &self,
         action: &str,
         response: Response<Incoming>,

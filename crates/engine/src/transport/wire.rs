@@ -56,6 +56,8 @@ pub(super) struct Wire {
     client: Client<Dialer, Body>,
     /// For requests with a streamed body.
     streams: Client<Dialer, Body>,
+    /// For the standard streams of a process, which may leave its input unread for any time.
+    attachments: Client<Dialer, Body>,
     /// Hoist's name for the engine's host, for the log.
     host: Arc<str>,
 }
@@ -67,15 +69,18 @@ impl Wire {
     }
 
     fn with_limits(host: &str, endpoint: &Endpoint, answer: Duration, stream: Duration) -> Result<Wire, String> {
+        let dialer = Dialer::new(endpoint)?;
         let client = |limit| {
-            let dialer = Dialer::new(endpoint, limit)?;
             let mut builder = Client::builder(TokioExecutor::new());
             builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
-            Ok::<_, String>(builder.pool_max_idle_per_host(IDLE_CONNECTIONS).build(dialer))
+            builder
+                .pool_max_idle_per_host(IDLE_CONNECTIONS)
+                .build(dialer.clone().with_limit(limit))
         };
         Ok(Wire {
-            client: client(answer)?,
-            streams: client(stream)?,
+            client: client(Some(answer)),
+            streams: client(Some(stream)),
+            attachments: client(None),
             host: host.into(),
         })
     }
@@ -93,6 +98,7 @@ impl Wire {
         let started = Instant::now();
         let took = move || format!("{:.0?}", started.elapsed());
         let sent = match request.body() {
+            _ if request.headers().contains_key(http::header::UPGRADE) => self.attachments.request(request),
             Either::Left(_) => self.client.request(request),
             Either::Right(_) => self.streams.request(request),
         };
@@ -211,12 +217,19 @@ impl std::fmt::Debug for Dialer {
 }
 
 impl Dialer {
-    /// Creates a dialer. `limit` is the time that sent data may stay unacknowledged.
-    fn new(endpoint: &Endpoint, limit: Duration) -> Result<Dialer, String> {
+    /// Sets the time that sent data may stay unacknowledged.
+    fn with_limit(mut self, limit: Option<Duration>) -> Dialer {
+        if let Dialer::Tcp { connector, .. } | Dialer::Tls { connector, .. } = &mut self {
+            *connector = tcp_connector(limit);
+        }
+        self
+    }
+
+    fn new(endpoint: &Endpoint) -> Result<Dialer, String> {
         Ok(match endpoint {
             Endpoint::Unix { socket } => Dialer::Unix(socket.clone()),
             Endpoint::Tcp { address, port } => Dialer::Tcp {
-                connector: tcp_connector(limit),
+                connector: tcp_connector(None),
                 uri: tcp_uri(address, *port)?,
             },
             Endpoint::Tls {
@@ -224,7 +237,7 @@ impl Dialer {
                 port,
                 identity,
             } => Dialer::Tls {
-                connector: tcp_connector(limit),
+                connector: tcp_connector(None),
                 uri: tcp_uri(address, *port)?,
                 server: ServerName::try_from(address.clone())
                     .map_err(|_| format!("`{address}` is neither an IP address nor a host name"))?,
@@ -279,7 +292,7 @@ impl Service<Uri> for Dialer {
 /// Creates a connector that detects an unreachable host within half a minute instead of hours, with
 /// keepalive and the user timeout. The user timeout also closes a connection if the other end is
 /// alive but reads nothing for that long (tcp(7)).
-fn tcp_connector(limit: Duration) -> HttpConnector {
+fn tcp_connector(limit: Option<Duration>) -> HttpConnector {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
@@ -288,7 +301,7 @@ fn tcp_connector(limit: Duration) -> HttpConnector {
     connector.set_keepalive_interval(Some(Duration::from_secs(5)));
     connector.set_keepalive_retries(Some(3));
     #[cfg(target_os = "linux")]
-    connector.set_tcp_user_timeout(Some(limit));
+    connector.set_tcp_user_timeout(limit);
     connector
 }
 

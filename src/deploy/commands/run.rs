@@ -1,0 +1,106 @@
+//! Prepares `run`: deploys what a service depends on, and creates one more container of it.
+
+use std::sync::Arc;
+
+use super::one_off::OneOffContainer;
+use super::up;
+use crate::deploy::error::DeployError;
+use crate::deploy::execute;
+use crate::deploy::operator::Operator;
+use crate::deploy::selection::Selection;
+use crate::deploy::session::DeploymentSession;
+use crate::deploy::state::contents::Contents;
+use crate::deploy::state::lock::{self, Lock};
+use crate::deploy::state::{audit, command_text, known_projects};
+use crate::deploy::steps::containers;
+use crate::plan::operations::rolling;
+use crate::plan::{ContainerPlan, Intent, UpOptions};
+use hoist_compose::{Project, Service};
+
+/// Creates the container of [`UpOptions::one_off`] without starting it.
+///
+/// Takes the project's lock only if something else must change first. It then waits for the lock,
+/// because scripts start several such commands at once.
+///
+/// # Errors
+///
+/// The same as [`up::up`]. Missing hosts are an error too.
+pub async fn create(
+    project: &Arc<Project>,
+    operator: &Operator,
+    options: &UpOptions,
+) -> Result<OneOffContainer, DeployError> {
+    up::check_named(project, &options.services)?;
+    let flags = [
+        ("--no-deps", options.no_deps),
+        ("--remove-orphans", options.remove_orphans),
+    ];
+    let words = command_text::of("run", &flags, &options.services);
+    let selection = Selection {
+        project: Arc::clone(project),
+        by_labels: false,
+        services: options.services.clone(),
+        hosts: options
+            .one_off
+            .iter()
+            .flat_map(|one_off| one_off.hosts.clone())
+            .collect(),
+        index: None,
+        one_offs: true,
+    };
+    let operator = Operator {
+        wait_for_lock: true,
+        ..operator.with_image_progress(options.images)
+    };
+    lock::while_holding(&project.name, &operator, &words, async |lock, operator| {
+        let contents = Contents::read(project)?.with_sources(project, true)?;
+        let pool = selection.connect(operator).await?;
+        let builder = operator.builder().await;
+        let intent = Intent::from(options);
+        up::build(project, operator, builder.as_ref(), &intent).await?;
+        known_projects::remember(&operator.state, project)?;
+        audit::begin(operator).await;
+        let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
+            .with_pull_policies(&intent)
+            .await?;
+        let planned = Box::pin(prepare(&session, &intent, lock, &words)).await?;
+        let planned = planned.ok_or_else(|| selection.not_running())?;
+        let deployment = session.deployment();
+        let engine = deployment.engine(&planned.host)?.clone();
+        let made = containers::make(&deployment, &engine, &planned, &planned.name, None).await;
+        let id = made.map_err(|error| error.of_service(&planned.service))?;
+        Ok(OneOffContainer {
+            details: engine.inspect_container(&id).await?,
+            deployment,
+            engine,
+            service: planned.service,
+            has_hooks: true,
+            _tunnels: pool.tunnels.clone(),
+        })
+    })
+    .await
+}
+
+/// Carries out the steps that the container needs, and returns its plan.
+async fn prepare(
+    session: &DeploymentSession<'_>,
+    intent: &Intent,
+    lock: &Lock,
+    words: &str,
+) -> Result<Option<ContainerPlan>, DeployError> {
+    let mut observed = session.observe().await?;
+    if !session.plan(&observed, intent)?.is_empty() {
+        lock.take(session.pool).await?;
+        observed = session.observe().await?;
+    }
+    let plan = session.checked_plan(&observed, intent).await?;
+    let changes = execute::execute(&plan, &session.deployment()).await?;
+    let project = session.project;
+    let taken = |service: &Service| {
+        intent.selects(project, service) && rolling::replaced_by(project, &observed, intent, &service.name).is_none()
+    };
+    if changes > 0 && (intent.removes_orphans() || project.services.values().any(taken)) {
+        session.keep_revision(words, &session.observe().await?, &taken).await;
+    }
+    Ok(plan.one_off.map(|planned| *planned))
+}
