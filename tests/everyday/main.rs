@@ -11,6 +11,7 @@ mod observing;
 mod pool;
 mod run;
 mod terminal;
+mod up;
 
 use std::process::Command;
 use std::sync::LazyLock;
@@ -55,6 +56,7 @@ fn other_program(project: &Project, program: &str, words: &[&str]) -> Command {
 
 /// The tests that need hosts. They share one pool, because booting it takes longer than most of them.
 const ON_POOL: &[pool::Part] = &[
+    ("up", up::on_pool),
     ("lifecycle", lifecycle::on_pool),
     ("logs", logs::on_pool),
     ("observing", observing::on_pool),

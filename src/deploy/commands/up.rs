@@ -25,7 +25,7 @@ use crate::plan::resources::images;
 use crate::plan::{self, Action, Intent, Plan, Step, UpOptions};
 use hoist_compose::model::{GroupProvider, HostGroup};
 use hoist_compose::{Project, Service};
-use hoist_engine::{Engine, ImageName, Observation};
+use hoist_engine::{Engine, ImageName, Observation, labels};
 
 /// Deploys a project: creates missing hosts, builds and distributes images, and changes services
 /// that differ.
@@ -237,8 +237,18 @@ async fn services(
         true => session.read_back(&observed, intent),
         false => Ok(()),
     };
+    // `create` does not change running Swarm services.
+    let is_left = |service: &Service| {
+        let mut running = observed
+            .services
+            .iter()
+            .filter(|found| !plan::swarm::stopped::is_stopped(found));
+        intent.has(|options| options.no_start)
+            && running.any(|found| found.labels.get(labels::SERVICE) == Some(&service.name))
+    };
     let taken = |service: &Service| {
         !intent.keeps_definitions()
+            && !is_left(service)
             && intent.selects(session.project, service)
             && rolling::replaced_by(session.project, &observed, intent, &service.name).is_none()
     };

@@ -128,6 +128,10 @@ pub(in crate::deploy) async fn converge(
     old: &BTreeSet<String>,
 ) -> Result<(), StepError> {
     let service = planned.service.as_str();
+    if planned.must_be == Readiness::Created {
+        deployment.tell(service, ServiceProgress::Created);
+        return Ok(());
+    }
     let started = Instant::now();
     // Replicas that ended earlier say nothing about this change, also if they exited with code 0: an
     // engine that restarts stops all replicas of its host.

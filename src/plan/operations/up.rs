@@ -15,6 +15,7 @@ use crate::plan::preflight::PreflightError;
 use crate::plan::resources::objects::{self, Objects};
 use crate::plan::resources::volumes::Pins;
 use crate::plan::resources::{encryption, host_paths, images, networks, recreated};
+use crate::plan::running_service::RunningService;
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::swarm::service_changes::is_global;
 use crate::plan::{Action, Intent, Plan, PlanError, order, preflight};
@@ -194,6 +195,16 @@ fn on_cluster(
     runtime: Runtime,
     objects: &Objects,
 ) -> Result<(), PlanError> {
+    let running = RunningService::of(builder.situation.observed, &service.name);
+    let changes_runtime = match runtime {
+        Runtime::Service => running.service.is_none() && running.first_container().is_some(),
+        Runtime::Container { .. } => running.service.is_some(),
+    };
+    if changes_runtime && builder.intent.has(|options| options.no_recreate || options.no_start) {
+        let message = format!("service `{}` keeps its runtime; `hoist up` changes it", service.name);
+        builder.note(message, Some(format!("services.{}", service.name)));
+        return Ok(());
+    }
     let former = former_runtime::find(builder, service, &runtime);
     let user = shared_host::users(builder.project, service).next();
     let user = user.filter(|_| service.runtime.is_none()).map(|user| user.name.clone());

@@ -152,7 +152,7 @@ pub(in crate::plan) fn of_revisions(observed: &Observation) -> BTreeSet<&str> {
 pub(in crate::plan) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Objects) {
     let intent = builder.intent;
     // A rollback may need any of them.
-    let keeps = intent.in_service().is_some() || intent.keeps_definitions();
+    let keeps = intent.in_service().is_some() || intent.keeps_definitions() || intent.has(|options| options.no_start);
     if builder.situation.observed.cluster.is_none() || keeps {
         return;
     }

@@ -36,6 +36,9 @@ pub(in crate::plan) fn plan(
         .services
         .iter()
         .find(|found| found.labels.get(labels::SERVICE) == Some(&service.name));
+    let no_start = builder.intent.has(|options| options.no_start);
+    let resumed = running.filter(|_| no_start).and_then(stopped::resumed);
+    let running = resumed.as_ref().or(running);
     let ipvs = placement::every_kernel_has(&cluster.nodes, labels::IPVS);
     let pinned_to = volumes::pinned_host(project, service, observed, running, &cluster.nodes, &mut builder.pins)?;
     builder.say_kept_replicas(service, running.and_then(replicas_wanted));
@@ -81,7 +84,7 @@ pub(in crate::plan) fn plan(
         Replicas::of(&running.spec, own).have_ended()
     });
     let again = running
-        .filter(|_| !builder.intent.keeps_definitions())
+        .filter(|_| !no_start && !builder.intent.keeps_definitions())
         .and_then(|running| {
             let wanted = if is_global(service) {
                 fitting.len() as u64
@@ -127,7 +130,7 @@ pub(in crate::plan) fn plan(
         .or_else(|| images::local_image_id(observed, builder.situation.builder, service, &image))
         .filter(|_| !keeps_image);
     builder.claims.insert(service.name.clone(), claim);
-    let planned = ServicePlan {
+    let mut planned = ServicePlan {
         service: service.name.clone(),
         image: image.clone(),
         replicas: (!is_global(service)).then_some(replicas),
@@ -148,6 +151,18 @@ pub(in crate::plan) fn plan(
         Some(running) => differences(builder, running, &planned, &definition, local_image_id.as_deref()),
         None => Vec::new(),
     };
+    if let Some(running) = running.filter(|_| no_start && resumed.is_none() && !is_removed) {
+        if force || !differences.is_empty() || running.replicas != planned.replicas {
+            let message = format!(
+                "service `{}` runs and stays as it is; `hoist up` changes it",
+                service.name
+            );
+            builder.note_differences(message, format!("services.{}", service.name), differences);
+        }
+        builder.definitions.remove(&service.name);
+        builder.claims.remove(&service.name);
+        return Ok(());
+    }
     if running.is_some() && (planned.force || comparison::replaces_replicas(&differences)) {
         builder.replaced.insert(service.name.clone());
         anonymous_volumes::note_deleted_data(builder, service);
@@ -188,6 +203,10 @@ pub(in crate::plan) fn plan(
         let changes = change.is_some();
         host_paths::add(builder, service, &hosts, |may_be_made| may_be_made || changes);
     }
+    if no_start {
+        planned.spec = stopped::without_replicas(planned.spec);
+        planned.must_be = Readiness::Created;
+    }
     let after = builder.prerequisites(service);
     let settled =
         || running.is_some_and(|running| replicas::is_settled(running, &observed.tasks, &planned, fitting.len()));
@@ -207,7 +226,7 @@ pub(in crate::plan) fn plan(
             };
             builder.push(action, after, reason)
         }
-        (Some(running), None) if !settled() => {
+        (Some(running), None) if !no_start && !settled() => {
             let action = Action::AwaitService {
                 service: Box::new(planned),
                 id: running.id.clone(),

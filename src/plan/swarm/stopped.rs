@@ -22,10 +22,20 @@ pub fn replicas_before(service: &ObservedService) -> Option<u64> {
 
 /// Returns the definition that stops a service. `None` if it is stopped already.
 pub fn stop(service: &ObservedService) -> Option<ServiceSpec> {
-    if is_stopped(service) {
-        return None;
-    }
-    let mut spec = service.spec.clone();
+    (!is_stopped(service)).then(|| without_replicas(service.spec.clone()))
+}
+
+/// Returns a stopped service as it would be after a start. `None` if it is not stopped.
+pub(super) fn resumed(service: &ObservedService) -> Option<ObservedService> {
+    let mut resumed = is_stopped(service).then(|| service.clone())?;
+    resumed.spec = resume(resumed.spec);
+    resumed.replicas = service.replicas.and(replicas_before(service));
+    resumed.labels.remove(labels::STOPPED);
+    Some(resumed)
+}
+
+/// Returns a definition in its stopped form.
+pub(super) fn without_replicas(mut spec: ServiceSpec) -> ServiceSpec {
     let before = match replicas(&mut spec) {
         Some(replicas) => replicas.replace(0).unwrap_or(1).to_string(),
         None => {
@@ -36,7 +46,7 @@ pub fn stop(service: &ObservedService) -> Option<ServiceSpec> {
     spec.labels
         .get_or_insert_default()
         .insert(labels::STOPPED.to_owned(), before);
-    Some(spec)
+    spec
 }
 
 /// Returns a definition without the changes of [`stop`].

@@ -24,7 +24,7 @@ pub const DEPENDS_ON: &str = "com.docker.compose.depends_on";
 /// On a container that replaced another one: its name without the project.
 pub const REPLACED_CONTAINER: &str = "com.docker.compose.replace";
 /// The value of [`COMPOSE_VERSION`] on objects that Hoist creates.
-pub const COMPATIBLE_VERSION: &str = "2.40.1";
+pub const COMPATIBLE_VERSION: &str = "2.40.3";
 /// The version of Docker Compose whose labels an object has.
 pub const COMPOSE_VERSION: &str = "com.docker.compose.version";
 /// A network's key in the Compose file.
