@@ -17,6 +17,17 @@ pub enum TableFormat {
 }
 
 impl TableFormat {
+    /// Refuses a format that would have no effect. clap cannot, because `--dry-run` is also global.
+    pub fn only_with_dry_run(&self, dry_run: bool) -> Result<(), CliError> {
+        match dry_run || matches!(self, TableFormat::Table) {
+            true => Ok(()),
+            false => Err(CliError::Usage {
+                message: "`--format` needs `--dry-run`".to_owned(),
+                hint: Some("use `--progress json` to get the progress as JSON".to_owned()),
+            }),
+        }
+    }
+
     /// Returns the text to print. A template is applied to each object of `json`.
     pub fn choose(&self, table: String, json: String) -> Result<String, CliError> {
         match self {

@@ -24,7 +24,7 @@ pub struct RebalanceArguments {
     #[arg(long)]
     dry_run: bool,
     /// Output format of `--dry-run`; can also be a Go template
-    #[arg(long, requires = "dry_run", default_value = "table", value_name = "FORMAT")]
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
     #[command(flatten)]
     waiting: WaitOptions,
@@ -32,6 +32,7 @@ pub struct RebalanceArguments {
 
 /// Loads the project and spreads its replicas evenly.
 pub async fn rebalance(arguments: RebalanceArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    arguments.format.only_with_dry_run(arguments.dry_run)?;
     let project = project::load_to_deploy(settings, output)?;
     if arguments.dry_run {
         let moves =

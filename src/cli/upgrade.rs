@@ -57,7 +57,7 @@ pub struct UpgradeArguments {
     #[arg(long)]
     dry_run: bool,
     /// Output format of `--dry-run`; can also be a Go template
-    #[arg(long, requires = "dry_run", default_value = "table", value_name = "FORMAT")]
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
     #[command(flatten)]
     lock: LockArguments,
@@ -65,6 +65,7 @@ pub struct UpgradeArguments {
 
 /// Loads the project and replaces one service with another.
 pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    arguments.format.only_with_dry_run(arguments.dry_run)?;
     let project = project::load_to_deploy(settings, output)?;
     let upgrade = UpgradeRequest {
         old: arguments.old,

@@ -78,7 +78,7 @@ fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
     let first = replicas - 2;
     let project = pool.project(
         "follow",
-        &format!("services:\n  web: {{{counts}, scale: {first}}}\n  late: {{{counts}, privileged: true, scale: 2}}\n"),
+        &format!("services:\n  web: {{{counts}, scale: {first}}}\n  late: {{{counts}, devices: ['/dev/null:/dev/extra'], scale: 2}}\n"),
     );
     project.hoist(&["up", "web"]);
     let mut follower = Running::reading_stdout(&mut project.command(&["logs", "-f", "-t"]));

@@ -102,7 +102,7 @@ pub fn on_pool(pool: &Pool) {
     let compose = |constraint: &str| {
         format!(
             "volumes: {{data: }}\nservices:\n  web: {{{SLEEPS}, ports: ['18431:80'], deploy: {{mode: global}}}}\n  \
-             store: {{{SLEEPS}, privileged: true, volumes: ['data:/data']}}\n  \
+             store: {{{SLEEPS}, devices: ['/dev/null:/dev/extra'], volumes: ['data:/data']}}\n  \
              blue: {{{SLEEPS}, deploy: {{replicas: 2, placement: {{constraints: [{constraint}]}}}}}}\n  \
              green: {{{SLEEPS}}}\n"
         )
