@@ -44,7 +44,7 @@ fn long_logs_are_merged_and_selected() {
     let logs = |words: &[&str]| run(project.command(&["logs"]).args(words)).succeeds().stdout.clone();
     let all = logs(&["-t"]);
     assert_eq!(counted(&all), [("web-1", 6000), ("web-2", 6000)].into());
-    assert_eq!(logs(&["-f"]).lines().count(), 12_000);
+    assert_eq!(counted(&logs(&["-ft"])), counted(&all));
     assert_eq!(logs(&["--index", "2", "-n", "1", "web"]), "web-2  | 6000\n");
     let line = all.lines().nth(7000).unwrap();
     let time = line.split_whitespace().nth(2).unwrap();
@@ -68,7 +68,7 @@ fn following_ends_at_until() {
 }
 
 /// Follows replicas of both runtimes that write four lines per second. Two start later. Returns the
-/// peak of the resident memory in kB.
+/// peak of the resident memory in kB, without the much larger code of a debug build.
 #[expect(clippy::print_stdout, reason = "the test prints its measurements")]
 fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
     let lines = 4 * seconds;
@@ -89,20 +89,23 @@ fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
         assert!(follower.read_until(|line| line.ends_with(&end)));
     }
     let status = std::fs::read_to_string(format!("/proc/{}/status", follower.id())).unwrap();
-    let peak = status
-        .split_once("VmHWM:")
-        .unwrap()
-        .1
-        .split_whitespace()
-        .next()
-        .unwrap();
+    let kilobytes = |field: &str| -> u64 {
+        status
+            .split_once(field)
+            .unwrap()
+            .1
+            .split_whitespace()
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap()
+    };
+    let (peak, code) = (kilobytes("VmHWM:"), kilobytes("RssFile:"));
     follower.signal("-INT");
     let stored = run(&mut project.command(&["logs", "-t"]));
-    let memory: Vec<&str> = status.lines().filter(|line| line.starts_with("Rss")).collect();
     println!(
-        "{replicas} replicas, {} lines, at most {peak} kB\n{}",
-        replicas * lines,
-        memory.join("\n")
+        "{replicas} replicas, {} lines, at most {peak} kB, of which {code} kB are code",
+        replicas * lines
     );
     for result in [follower.wait(), stored] {
         let last: Vec<usize> = counted(&result.succeeds().stdout).into_values().collect();
@@ -111,7 +114,7 @@ fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
     let host = project.ps(&["web"])[0]["Host"].as_str().unwrap().to_owned();
     let on_host = project.hoist(&["logs", "-n", "1", "--host", &host]);
     assert_eq!(on_host.lines().count(), project.ps(&["--host", &host]).len());
-    peak.parse().unwrap()
+    if cfg!(debug_assertions) { peak - code } else { peak }
 }
 
 pub fn on_pool(pool: &Pool) {

@@ -92,8 +92,8 @@ struct Source {
 }
 
 enum Said {
-    /// A line from before `--follow` started. It is not shown.
-    Earlier(LogLine),
+    /// The last line from before `--follow` started.
+    Earlier(Option<LogLine>),
     Line(Admitted),
     Failed(EngineError),
     Ended,
@@ -159,7 +159,7 @@ impl<'a> Logs<'a> {
         };
         logs.tell_silent(&mut found);
         for replica in found.replicas {
-            logs.begin(replica, logs.options.tail);
+            logs.begin(replica, true);
         }
         if options.follow {
             logs.look_again(false);
@@ -311,7 +311,7 @@ impl<'a> Logs<'a> {
     fn read_on(&mut self, replica: Replica) -> bool {
         let id = replica.container.id.clone();
         let Some(source) = self.sources.get_mut(&id) else {
-            self.begin(replica, None);
+            self.begin(replica, false);
             return true;
         };
         let has_run = source.run != replica.run;
@@ -330,7 +330,7 @@ impl<'a> Logs<'a> {
         has_run
     }
 
-    fn begin(&mut self, replica: Replica, tail: Option<u64>) {
+    fn begin(&mut self, replica: Replica, is_initial: bool) {
         let id = replica.container.id.clone();
         let source = Source {
             name: log_name(&replica.container),
@@ -342,15 +342,13 @@ impl<'a> Logs<'a> {
         };
         self.sources.insert(id.clone(), source);
         let options = LogOptions {
-            tail,
+            tail: self.options.tail.filter(|_| is_initial),
             ..self.options.clone()
         };
-        // Even if no earlier lines are shown, the last one is needed to continue after a restart.
-        let last_is_earlier = options.follow && tail == Some(0);
-        self.read(&id, options, last_is_earlier);
+        self.read(&id, options, is_initial && self.options.follow);
     }
 
-    fn read(&mut self, id: &str, options: LogOptions, last_is_earlier: bool) {
+    fn read(&mut self, id: &str, options: LogOptions, has_backlog: bool) {
         let Some(source) = self.sources.get_mut(id) else {
             return;
         };
@@ -374,7 +372,7 @@ impl<'a> Logs<'a> {
             }
         };
         let mut said = engine.container_logs(&source.container, &options).then(said).boxed();
-        if last_is_earlier {
+        if has_backlog {
             let last = LogOptions {
                 follow: false,
                 tail: Some(1),
@@ -382,8 +380,9 @@ impl<'a> Logs<'a> {
             };
             let earlier = engine.container_logs(&source.container, &last);
             // Ignore errors here, because the next request reports them.
-            let earlier = earlier.filter_map(|line| async { line.ok().map(Said::Earlier) });
-            said = earlier.chain(said).boxed();
+            let earlier = earlier.fold(None, |last: Option<LogLine>, line| async move { line.ok().or(last) });
+            said = once(earlier.map(Said::Earlier)).chain(said).boxed();
+            self.merge.expect_backlog(id, Some(jiff::Timestamp::MAX));
         }
         let id = id.to_owned();
         let signed = said
@@ -396,9 +395,12 @@ impl<'a> Logs<'a> {
     fn hear(&mut self, id: &str, said: Said) {
         let Some(source) = self.sources.get_mut(id) else { return };
         match said {
-            Said::Earlier(line) => {
+            // Even if no earlier lines are shown, the last one is needed to continue after a restart.
+            Said::Earlier(Some(line)) if self.options.tail == Some(0) => {
                 source.cursor.pass(&line);
+                self.merge.expect_backlog(id, None);
             }
+            Said::Earlier(line) => self.merge.expect_backlog(id, line.and_then(|line| line.timestamp)),
             Said::Line(mut admitted) => {
                 admitted.line.source.clone_from(&source.name);
                 if source.cursor.pass(&admitted.line) {

@@ -1,6 +1,7 @@
 //! Takes over the terminal for `hoist monitor`, and restores it.
 
 use std::io;
+use std::mem::ManuallyDrop;
 use std::time::Duration;
 
 use ratatui::backend::CrosstermBackend;
@@ -17,7 +18,8 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// The alternate screen in raw mode. The terminal is restored on drop and on a panic.
 pub struct Screen {
-    terminal: DefaultTerminal,
+    /// Its `drop` only shows the cursor, and panics if the terminal is lost.
+    terminal: ManuallyDrop<DefaultTerminal>,
     colour: bool,
     /// Keys and changes of the size. Ends if the terminal is lost.
     pub input: UnboundedReceiver<Event>,
@@ -37,7 +39,7 @@ impl Screen {
         }));
         let (sender, input) = unbounded_channel();
         let screen = Screen {
-            terminal: Terminal::new(CrosstermBackend::new(io::stdout()))?,
+            terminal: ManuallyDrop::new(Terminal::new(CrosstermBackend::new(io::stdout()))?),
             colour,
             input,
         };

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
@@ -17,7 +18,8 @@ use hoist_engine::logs::LogLine;
 const CAPACITY: usize = 128 * 1024;
 /// Bytes that a line needs in addition to its text.
 const OVERHEAD: usize = 256;
-/// No followed line waits longer, even if a host does not answer or its clock is wrong.
+/// After the backlog, no followed line waits longer, even if a host does not answer or its clock is
+/// wrong.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// The free space of a queue.
@@ -47,6 +49,8 @@ pub(super) struct Merge {
     /// How long to wait for a silent log. `None` if all logs end by themselves.
     delay: Option<Duration>,
     clock: Duration,
+    /// When the last line of a backlog arrived.
+    backlog_read: Duration,
     /// The logs of all containers that started before this time are known.
     listed: Instant,
 }
@@ -56,6 +60,8 @@ struct Queue {
     space: Space,
     /// When the log counts as silent. `None` if it has ended.
     awaited_until: Option<Duration>,
+    /// The time of the last line from before following began, until that line arrives.
+    backlog_end: Option<Timestamp>,
     /// A line has waited too long, so the whole queue is passed on.
     is_overdue: bool,
 }
@@ -72,6 +78,7 @@ impl Merge {
             queues: BTreeMap::new(),
             delay,
             clock: Duration::ZERO,
+            backlog_read: Duration::ZERO,
             listed: Instant::now(),
         }
     }
@@ -82,6 +89,7 @@ impl Merge {
             lines: VecDeque::new(),
             space: Space(Arc::new(Semaphore::new(CAPACITY))),
             awaited_until: None,
+            backlog_end: None,
             is_overdue: false,
         });
         // The first line takes longer, because it needs a connection.
@@ -89,10 +97,19 @@ impl Merge {
         queue.space.clone()
     }
 
+    /// Expects a followed log to have lines up to this time already. `None` if it is empty.
+    pub fn expect_backlog(&mut self, id: &str, end: Option<Timestamp>) {
+        if let (Some(queue), Some(delay)) = (self.queues.get_mut(id), self.delay) {
+            queue.backlog_end = end;
+            queue.awaited_until = Some(self.clock + end.map_or(delay, |_| LONGEST_WAIT));
+            self.backlog_read = self.clock;
+        }
+    }
+
     /// Expects no more lines of a log.
     pub fn close(&mut self, id: &str) {
         if let Some(queue) = self.queues.get_mut(id) {
-            queue.awaited_until = None;
+            (queue.awaited_until, queue.backlog_end) = (None, None);
         }
         self.queues
             .retain(|_, queue| queue.awaited_until.is_some() || !queue.lines.is_empty());
@@ -101,6 +118,13 @@ impl Merge {
     pub fn push(&mut self, id: &str, admitted: Admitted) {
         if let Some(queue) = self.queues.get_mut(id) {
             queue.awaited_until = Some(self.delay.map_or(Duration::MAX, |delay| self.clock + delay));
+            queue
+                .backlog_end
+                .take_if(|end| admitted.line.timestamp.is_none_or(|at| at >= *end));
+            if queue.backlog_end.is_some() {
+                queue.awaited_until = Some(self.clock + LONGEST_WAIT);
+                self.backlog_read = self.clock;
+            }
             queue.lines.push_back(Queued {
                 admitted,
                 arrived: Instant::now(),
@@ -116,7 +140,7 @@ impl Merge {
             queue.is_overdue |= queue
                 .lines
                 .front()
-                .is_some_and(|first| self.clock - first.clock >= LONGEST_WAIT);
+                .is_some_and(|first| self.clock - first.clock.max(self.backlog_read) >= LONGEST_WAIT);
         }
     }
 
@@ -171,7 +195,7 @@ mod tests {
             source: id.to_owned(),
             host: String::new(),
             stderr: false,
-            timestamp: jiff::Timestamp::from_second(second).ok(),
+            timestamp: Timestamp::from_second(second).ok(),
             text: second.to_string(),
         };
         let Some(admitted) = merge.open(id).admit(line).now_or_never() else {
@@ -209,6 +233,20 @@ mod tests {
         merge.listed(Instant::now());
         merge.waited(DELAY);
         assert_eq!(ready(&mut merge), "12");
+    }
+
+    #[test]
+    fn slow_backlog_comes_before_newer_lines() {
+        let mut merge = Merge::new(Some(DELAY));
+        write(&mut merge, "short", 9);
+        merge.open("long");
+        merge.expect_backlog("long", Timestamp::from_second(3).ok());
+        for (second, expected) in [(1, "1"), (2, "2"), (3, "39")] {
+            write(&mut merge, "long", second);
+            merge.listed(Instant::now());
+            merge.waited(LONGEST_WAIT - DELAY);
+            assert_eq!(ready(&mut merge), expected);
+        }
     }
 
     #[test]
