@@ -12,6 +12,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::error::CliError;
 use super::scope::Scope;
 use super::settings::Settings;
+use crate::deploy::commands::lifecycle::{self, RestartOptions};
 use crate::deploy::commands::logs::Logs;
 use crate::deploy::commands::monitor::Sampler;
 use crate::deploy::event::{Event, Events};
@@ -154,8 +155,7 @@ async fn restart(selection: Selection, reader: &Operator) -> Result<(), DeployEr
         audit: Default::default(),
         ..reader.clone()
     };
-    selection.connect(&operator).await?;
-    Err(selection.not_running())
+    lifecycle::restart(&selection, &operator, &RestartOptions::default()).await
 }
 
 fn result(outcome: Result<(), DeployError>, success: &str) -> String {

@@ -6,6 +6,8 @@ use hoist_engine::observation::Health;
 use ratatui::backend::TestBackend;
 use ratatui::crossterm::event::KeyCode;
 
+use crate::terminal::Terminal;
+
 /// Returns services with one replica on each of two hosts.
 fn snapshot(services: &[&str]) -> Snapshot {
     let replica = |service: &str, number: u8, health| Measured {
@@ -96,4 +98,26 @@ fn log_is_escaped_and_stays_in_place_when_scrolled() {
     assert_eq!(screen(&mut view, 8), before);
     view.press(KeyCode::End.into());
     assert!(screen(&mut view, 8).contains(r"line 1999 \u001b[2J"));
+}
+
+#[test]
+fn monitor_follows_logs_restarts_and_restores_the_terminal() {
+    const MAIN_SCREEN: &str = "\x1b[?1049l";
+    let mut project = crate::project(
+        "monitor",
+        "services:\n  web: {image: busybox, init: true, network_mode: none, command: [sh, -c, 'echo zzz; sleep 600']}\n",
+    );
+    project.set("TERM", "xterm");
+    project.hoist(&["up", "-d"]);
+    project.run(&["monitor"]).fails(2, &["needs a terminal"]);
+    let started = || project.local_containers("web")[0]["State"]["StartedAt"].clone();
+    let before = started();
+    let mut terminal = Terminal::start(project.command(&["monitor"]));
+    terminal.shows("running").press("l").shows("zzz");
+    terminal.press("lryq").shows(MAIN_SCREEN).exits(0);
+    assert_ne!(started(), before);
+    for signal in ["-TERM", "-HUP"] {
+        let mut terminal = Terminal::start(project.command(&["top", "--live"]));
+        terminal.shows("quit").signal(signal).shows(MAIN_SCREEN).exits(0);
+    }
 }
