@@ -119,7 +119,7 @@ pub enum ResourceKind {
     Config,
     Secret,
     /// The source of a bind mount.
-    Files,
+    Path,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

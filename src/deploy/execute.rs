@@ -201,11 +201,11 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
         Action::CopyFiles { source, hosts, is_new } => {
             let name = project_files::shown(&source);
             if is_new {
-                resource(ResourceKind::Files, &name, ResourceProgress::Creating);
+                resource(ResourceKind::Path, &name, ResourceProgress::Creating);
             }
             mirror::update(deployment, &source, &hosts).await?;
             resource(
-                ResourceKind::Files,
+                ResourceKind::Path,
                 &name,
                 if is_new {
                     ResourceProgress::Created
@@ -398,7 +398,7 @@ fn tell_failure(action: &Action, error: &StepError, deployment: &Deployment) {
         Action::CreateNetwork { network } => fail_resource(deployment, ResourceKind::Network, &network.name, reason),
         Action::RemoveNetwork { name, .. } => fail_resource(deployment, ResourceKind::Network, name, reason),
         Action::CopyFiles { source, .. } => {
-            fail_resource(deployment, ResourceKind::Files, &project_files::shown(source), reason)
+            fail_resource(deployment, ResourceKind::Path, &project_files::shown(source), reason)
         }
         Action::CreateVolume { volume } => fail_resource(deployment, ResourceKind::Volume, &volume.name, reason),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
@@ -444,7 +444,7 @@ pub(super) fn subject(action: &Action) -> String {
         Action::CreateNetwork { network } => format!("network `{}`", network.name),
         Action::SettleIngress { .. } => "the ingress".to_owned(),
         Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
-        Action::CopyFiles { source, .. } => format!("files `{}`", project_files::shown(source)),
+        Action::CopyFiles { source, .. } => format!("path `{}`", project_files::shown(source)),
         Action::CreateVolume { volume } => format!("volume `{}`", volume.name),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
             format!("volume `{name}`")

@@ -301,7 +301,7 @@ fn lines(step: &Step) -> Vec<Line> {
             let effect = if *is_new { Effect::Create } else { Effect::Change };
             Line {
                 hosts: hosts.clone(),
-                ..resource(effect, "copy_files", "files", &project_files::shown(source))
+                ..resource(effect, "copy_files", "path", &project_files::shown(source))
             }
         }
         Action::CreateObject { object } => {

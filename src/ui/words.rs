@@ -323,7 +323,7 @@ pub fn resource_kind(kind: ResourceKind) -> &'static str {
         ResourceKind::Volume => "volume",
         ResourceKind::Config => "config",
         ResourceKind::Secret => "secret",
-        ResourceKind::Files => "files",
+        ResourceKind::Path => "path",
     }
 }
 

@@ -24,9 +24,14 @@ use crate::state::labels;
 use crate::state::observation::ObservedService;
 use crate::transport::connection::Engine;
 
-/// Labels of services without a MAC. Jobs have the last two, and Swarm runs a job again if it gets a
-/// new label. They only repeat a constraint of the service and digests of its dependencies.
-const NOT_SIGNED: [&str; 3] = [labels::MAC, labels::PINNED_TO, labels::RESTARTS_WITH];
+/// Labels of services without a MAC. Jobs have the last three, and Swarm runs a job again if it gets a
+/// new label. They only repeat a constraint of the service and digests of its inputs.
+const NOT_SIGNED: [&str; 4] = [
+    labels::MAC,
+    labels::PINNED_TO,
+    labels::RESTARTS_WITH,
+    labels::MOUNTED_FILES,
+];
 
 /// The key of a pool, and the receiver of reports about objects without a valid MAC.
 pub struct Signer {
