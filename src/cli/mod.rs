@@ -79,6 +79,7 @@ mod version;
 mod volumes;
 mod wait;
 mod wait_options;
+mod watch;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use tracing::Instrument;
@@ -170,6 +171,7 @@ enum Command {
     Build(build::BuildArguments),
     Pull(pull::PullArguments),
     Push(push::PushArguments),
+    Watch(watch::WatchArguments),
     Hosts(hosts::HostsArguments),
     Context(context::ContextArguments),
     Pki(pki::PkiArguments),
@@ -279,6 +281,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Build(arguments) => build::build(arguments, settings, output).await,
         Command::Pull(arguments) => pull::pull(arguments, settings, output).await,
         Command::Push(arguments) => push::push(arguments, settings, output).await,
+        Command::Watch(arguments) => watch::watch(arguments, settings, output).await,
         Command::Hosts(arguments) => hosts::hosts(arguments, settings, output).await,
         Command::Context(arguments) => context::context(arguments, settings, output).await,
         Command::Pki(arguments) => pki::pki(arguments, settings, output).await,

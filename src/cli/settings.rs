@@ -179,6 +179,16 @@ impl Settings {
         ProgressDisplay::start(self.progress, self.progress_stream, output)
     }
 
+    /// Like [`Self::progress`], but never redraws: for commands that run until Ctrl-C.
+    pub fn progress_in_lines(&self, output: &Output) -> ProgressDisplay {
+        match self.progress {
+            ProgressMode::Auto | ProgressMode::Live if !output.is_quiet() => {
+                ProgressDisplay::start(ProgressMode::Plain, self.progress_stream, output)
+            }
+            _ => self.progress(output),
+        }
+    }
+
     /// Like [`Self::progress`]. With `quiet`, it shows only warnings.
     pub fn progress_unless(&self, quiet: bool, output: &Output) -> ProgressDisplay {
         match quiet {

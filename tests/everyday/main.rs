@@ -1,6 +1,7 @@
 //! Runs the commands that Hoist shares with Docker Compose, on one engine and on three hosts.
 
 mod attached;
+mod builds;
 mod cp;
 mod exec;
 mod json;
@@ -9,9 +10,11 @@ mod logs;
 mod monitor;
 mod observing;
 mod pool;
+mod project_files;
 mod run;
 mod terminal;
 mod up;
+mod watch;
 
 use std::process::Command;
 use std::sync::LazyLock;
@@ -57,6 +60,8 @@ fn other_program(project: &Project, program: &str, words: &[&str]) -> Command {
 /// The tests that need hosts. They share one pool, because booting it takes longer than most of them.
 const ON_POOL: &[pool::Part] = &[
     ("up", up::on_pool),
+    ("project_files", project_files::on_pool),
+    ("watch", watch::on_pool),
     ("lifecycle", lifecycle::on_pool),
     ("logs", logs::on_pool),
     ("observing", observing::on_pool),

@@ -13,10 +13,11 @@ use crate::cli::error::CliError;
 use crate::cli::lifecycle::exit_with;
 use crate::cli::settings::Settings;
 use crate::cli::wait_options::WaitOptions;
-use crate::cli::{interrupt, logs};
+use crate::cli::{interrupt, logs, watch};
 use crate::deploy::commands::lifecycle::{self, StopOptions};
 use crate::deploy::commands::runs::{Phases, Report, Runs};
 use crate::deploy::commands::up;
+use crate::deploy::commands::watch::Watch;
 use crate::deploy::event::{Events, HookLine};
 use crate::deploy::selection::Selection;
 use crate::deploy::{DeployError, Operator};
@@ -50,6 +51,9 @@ pub struct AttachArguments {
     /// Like `--abort-on-container-exit`, but exit with the code of this service
     #[arg(long, value_name = "SERVICE", conflicts_with_all = DETACHED)]
     exit_code_from: Option<String>,
+    /// Also update replicas whenever files change, like `hoist watch`
+    #[arg(short, long, conflicts_with_all = DETACHED, conflicts_with_all = ["no_build", "abort_on_container_exit", "abort_on_container_failure", "exit_code_from"])]
+    watch: bool,
     /// When attached, do not colour replica names
     #[arg(long)]
     no_color: bool,
@@ -74,7 +78,7 @@ fn parse_menu(text: &str) -> Result<bool, &'static str> {
 impl AttachArguments {
     /// Returns whether an option asks for an attached `up`, where that is not the default.
     pub fn is_requested(&self) -> bool {
-        !self.attach.is_empty() || self.attach_dependencies || self.aborts()
+        !self.attach.is_empty() || self.attach_dependencies || self.aborts() || self.watch
     }
 
     /// Returns whether the exit of a container may stop the services.
@@ -153,6 +157,7 @@ pub async fn up(
     output: &Output,
 ) -> Result<(), CliError> {
     let [shown, awaited] = arguments.services(&project, options)?;
+    let watch = arguments.watch.then(|| watch::open(&project, options)).transpose()?;
     let [interrupted, killing] = interrupt::on_each_signal();
     let (hooks, hook_lines) = mpsc::unbounded_channel();
     let attached = Attached {
@@ -185,7 +190,9 @@ pub async fn up(
     // The hosts of a pool may not exist before `up`.
     let on_pool = !attached.selection.project.hosts.is_empty();
     let mut applied = if on_pool { attached.apply().await } else { Ok(()) };
-    if on_pool && !(arguments.aborts() && matches!(applied, Ok(()) | Err(DeployError::Steps { .. }))) {
+    if on_pool
+        && !((arguments.aborts() || arguments.watch) && matches!(applied, Ok(()) | Err(DeployError::Steps { .. })))
+    {
         applied?;
         if shown.is_empty() {
             return Ok(());
@@ -223,6 +230,9 @@ pub async fn up(
             applied = attached.apply().await;
         }
         attached.phases.started.cancel();
+        if let Some(watch) = watch.filter(|_| applied.is_ok()) {
+            applied = Box::pin(attached.watch(watch, &ended)).await;
+        }
         if applied.is_err() && !attached.stopping.is_cancelled() {
             attached.phases.leaving.cancel();
         }
@@ -258,6 +268,23 @@ impl Attached<'_> {
                 unfinished: vec!["`up`".to_owned()],
             })
         })
+    }
+
+    /// Applies changes of files until the first signal, or until following has `ended`.
+    async fn watch(&self, watch: Watch, ended: &CancellationToken) -> Result<(), DeployError> {
+        let progress = self.settings.progress_in_lines(self.output);
+        let operator = self.operator(progress.events(), &self.stopping.child_token());
+        let show = |error| CliError::Deploy(error).show(self.output);
+        self.phases.watching.set(true);
+        let mut watching = Box::pin(watch.run(true, &operator, &show));
+        let outcome = ended.run_until_cancelled(&mut watching).await;
+        self.phases.watching.set(false);
+        // A running action still has to release its lock.
+        operator.interrupt.cancel();
+        match outcome {
+            Some(outcome) => outcome,
+            None => watching.await,
+        }
     }
 
     /// Prints the names of the expected replicas, and returns a printer that aligns them.

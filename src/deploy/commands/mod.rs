@@ -29,3 +29,4 @@ pub mod runs;
 pub mod service_images;
 pub mod status;
 pub mod up;
+pub mod watch;

@@ -3,6 +3,7 @@
 //! Events of the engines drive it. The periodic lists of `logs --follow` would miss the exit code of
 //! a container that restarts at once, and the order of two exits.
 
+use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::task::Poll;
 use std::time::Duration;
@@ -46,6 +47,8 @@ pub struct Phases {
     pub started: CancellationToken,
     /// The command ends although containers still run.
     pub leaving: CancellationToken,
+    /// A changed file may start containers again, so following goes on even if none runs.
+    pub watching: Cell<bool>,
 }
 
 /// The runs of the containers of some services.
@@ -141,7 +144,7 @@ impl Runs {
                 }
                 () = phases.leaving.cancelled(), if !is_leaving => is_leaving = true,
                 () = sleep_until(next_check), if is_complete => {
-                    if is_leaving || self.has_ended().await? {
+                    if is_leaving || !phases.watching.get() && self.has_ended().await? {
                         return Ok(());
                     }
                     next_check = Instant::now() + IDLE;

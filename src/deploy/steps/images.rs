@@ -256,3 +256,15 @@ fn remember(deployment: &Deployment, image: &ImageName, reference: ImageName) {
         .unwrap_or_else(std::sync::PoisonError::into_inner);
     references.insert(image.clone(), reference);
 }
+
+/// Removes an image that has lost its last name. It stays if a running container uses it.
+pub(in crate::deploy) async fn remove_if_unnamed(engine: &Engine, id: &str) {
+    if engine
+        .inspect_image(id)
+        .await
+        .is_ok_and(|image| image.repo_tags.unwrap_or_default().is_empty())
+    {
+        // Swarm keeps the containers of ended tasks, which would prevent the removal.
+        let _in_use = engine.remove_image(id, true).await;
+    }
+}

@@ -1,0 +1,88 @@
+//! Tests `build`, `pull`, `push` and pull policies.
+
+use std::net::TcpListener;
+use std::time::Duration;
+
+use hoist_test_support::{docker, get, inside, try_docker, wait_for};
+
+#[test]
+fn images_are_built_after_their_contexts() {
+    let project = crate::project(
+        "build",
+        r#"services:
+  app: {build: {context: ., additional_contexts: {first: "service:base"}}}
+  base: {build: {dockerfile_inline: "FROM busybox\nARG WORD\nENV WORD=$$WORD"}}
+  broken: {build: {dockerfile_inline: "FROM busybox\nCOPY absent /"}}
+"#,
+    );
+    project.write("Dockerfile", "FROM first\n");
+    let image = format!("{}-app", project.name);
+    project.cleanup.image(&image).image(&format!("{}-base", project.name));
+    assert_eq!(project.hoist(&["build", "--dry-run", "app"]).lines().count(), 2);
+    try_docker(&["image", "inspect", &image]).exits(1);
+    let built = project.run_with(&[("WORD", "plum")], &["build", "--build-arg", "WORD", "app"]);
+    assert!(built.succeeds().stdout.contains("ARG WORD"), "{built}");
+    assert!(docker(&["image", "inspect", &image]).contains("WORD=plum"));
+    assert_eq!(
+        project
+            .run(&["build", "--quiet", "broken"])
+            .fails(1, &["absent"])
+            .stdout,
+        ""
+    );
+    project
+        .run(&["up", "-d", "--no-build", "--pull", "never", "broken"])
+        .fails(1, &["`never`"]);
+}
+
+#[test]
+fn pull_policies_follow_the_registry() {
+    let address = TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .to_string();
+    let image = format!("{address}/app");
+    let project = crate::project(
+        "registry",
+        &format!("services: {{app: {{image: '{image}', init: true, command: sleep 600, network_mode: none}}}}"),
+    );
+    project.write(
+        "build.yaml",
+        &format!("services: {{app: {{image: '{image}', build: .}}}}"),
+    );
+    project.write("Dockerfile", "FROM busybox\nENV VERSION=2\n");
+    project.cleanup.container(&project.name).image(&image);
+    docker(&["tag", "busybox", &image]);
+    project
+        .run(&["up", "-d", "--pull", "always"])
+        .fails(1, &["cannot be pulled"]);
+    project.run(&["pull"]).fails(1, &["cannot be pulled"]);
+    project.hoist(&["pull", "--ignore-pull-failures"]);
+    project.hoist(&["pull", "--policy", "missing"]);
+    project.hoist(&["up", "-d", "--pull", "app"]);
+
+    let listen = format!("REGISTRY_HTTP_ADDR={address}");
+    docker(&[
+        "run",
+        "-d",
+        "--network=host",
+        "--name",
+        &project.name,
+        "-e",
+        &listen,
+        "registry:2",
+    ]);
+    wait_for("the registry", Duration::from_secs(30), || get(&address, "/v2/"));
+    project.hoist(&["-f", "build.yaml", "build", "--push"]);
+    docker(&["tag", "busybox", &image]);
+    let id = || project.local_containers("app")[0]["Id"].as_str().unwrap().to_owned();
+    project.hoist(&["up", "-d", "--pull", "always"]);
+    let updated = id();
+    inside(&updated, "test $VERSION = 2");
+    project.hoist(&["up", "-d", "--pull=always"]);
+    assert_eq!(id(), updated);
+    docker(&["tag", "busybox", &image]);
+    project.hoist(&["pull"]);
+    assert!(docker(&["image", "inspect", &image]).contains("VERSION=2"));
+}
