@@ -60,7 +60,7 @@ fn files_are_copied_exported_and_committed() {
         ("web:/new/link planted", "symbolic link"),
         ("web:/a web:/b", "one on this machine"),
     ] {
-        attempt(&format!("cp {paths}")).fails(1, &[reason]);
+        attempt(&format!("cp --index 1 {paths}")).fails(1, &[reason]);
     }
 
     // A link from the first copy must not lead the second one outside.

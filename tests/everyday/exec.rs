@@ -103,7 +103,7 @@ fn processes_get_streams_terminals_and_options() {
         .exits(0);
     Terminal::start(project.command(&["exec", "-it", "web", "cat"]))
         .press("a")
-        .signal("TERM")
+        .signal("-TERM")
         .exits(143);
 
     project.write(".env", "C=3\n");
@@ -166,7 +166,7 @@ pub fn on_pool(pool: &Pool) {
     assert_eq!(project.hoist(&["exec", "db", "cat", "/run/secrets/key"]), "swordfish ");
     project
         .run(&["run", "--host", "lab-1", "db", "true"])
-        .fails(1, &["lab-3"]);
+        .fails(1, &["does not name it"]);
 
     project.hoist(&["cp", "note", "web:/"]);
     for index in ["1", "2"] {

@@ -18,11 +18,11 @@ fn one_off_has_streams_and_signals() {
     let mut running = Running::start(&mut project.command(&["run", "--rm", "job", "sh", "-c", script]));
     for word in ["ready", "caught", "caught"] {
         assert!(running.read_until(|line| line.trim() == word));
-        running.signal("INT");
+        running.signal("-INT");
     }
     running.wait().exits(137);
     project.run(&["run", "--rm", "job", "missing"]).fails(1, &["not found"]);
-    project.run(&["run", "other"]).fails(1, &["other"]);
+    project.run(&["run", "other"]).fails(1, &["no such service"]);
     project.hoist(&["--dry-run", "run", "job"]);
     assert!(project.local_containers("job").is_empty());
 }

@@ -71,7 +71,7 @@ impl Terminal {
     pub fn resize(&mut self, rows: u16, columns: u16) -> &mut Terminal {
         set_size(&self.keyboard, rows, columns);
         // The kernel sends this only for a controlling terminal.
-        self.signal("WINCH")
+        self.signal("-WINCH")
     }
 
     pub fn signal(&mut self, name: &str) -> &mut Terminal {

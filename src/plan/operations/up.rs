@@ -125,7 +125,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     } else {
         Objects::default()
     };
-    host_paths::copy_project_files(&mut builder, &chosen);
+    host_paths::copy_project_files(&mut builder, &involved);
     orphans::remove_blocking_orphans(&mut builder, &chosen);
     let mut planned_services = Vec::new();
     for service in chosen {
