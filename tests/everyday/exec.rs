@@ -166,7 +166,7 @@ pub fn on_pool(pool: &Pool) {
     assert_eq!(project.hoist(&["exec", "db", "cat", "/run/secrets/key"]), "swordfish ");
     project
         .run(&["run", "--host", "lab-1", "db", "true"])
-        .fails(1, &["does not name it"]);
+        .fails(1, &["`--host`"]);
 
     project.hoist(&["cp", "note", "web:/"]);
     for index in ["1", "2"] {
