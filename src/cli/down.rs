@@ -6,9 +6,10 @@ use std::time::Duration;
 use clap::Args;
 
 use super::error::CliError;
+use super::lifecycle::includes_orphans;
+use super::project;
 use super::settings::Settings;
 use super::wait_options::WaitOptions;
-use super::{discovery, global, project};
 use crate::deploy;
 use crate::deploy::commands::down::{DownOptions, RemovedImages};
 use crate::plan;
@@ -28,8 +29,8 @@ pub struct DownArguments {
     #[arg(short, long)]
     volumes: bool,
     /// Also remove containers of `run`, and services that are not in the Compose files, but not their volumes [env: COMPOSE_REMOVE_ORPHANS]
-    #[arg(long)]
-    remove_orphans: bool,
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    remove_orphans: Option<bool>,
     /// Also remove the hosts of the pool
     #[arg(long, conflicts_with = "services")]
     hosts: bool,
@@ -53,8 +54,7 @@ pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output
         what: plan::DownOptions {
             services: arguments.services,
             volumes: arguments.volumes,
-            remove_orphans: arguments.remove_orphans
-                || global::flag(&discovery::own_variables(settings), "COMPOSE_REMOVE_ORPHANS")?,
+            remove_orphans: includes_orphans(arguments.remove_orphans, settings)?,
             whole,
             timeout: arguments.timeout.map(Duration::from_secs),
             keep_resources: false,

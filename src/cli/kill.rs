@@ -3,9 +3,8 @@
 use clap::Args;
 
 use super::error::CliError;
-use super::lifecycle::ReplicaArguments;
+use super::lifecycle::{ReplicaArguments, includes_orphans};
 use super::settings::Settings;
-use super::{discovery, global};
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
 
@@ -20,16 +19,15 @@ pub struct KillArguments {
     #[arg(short, long, default_value = "SIGKILL")]
     signal: String,
     /// Include services of the project that are not in the Compose files [env: COMPOSE_REMOVE_ORPHANS]
-    #[arg(long)]
-    remove_orphans: bool,
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    remove_orphans: Option<bool>,
 }
 
 /// Loads the project and sends the signal.
 pub async fn kill(arguments: KillArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let mut selection = arguments.replicas.select(settings, output)?;
     selection.one_offs = true;
-    selection.by_labels |=
-        arguments.remove_orphans || global::flag(&discovery::own_variables(settings), "COMPOSE_REMOVE_ORPHANS")?;
+    selection.by_labels |= includes_orphans(arguments.remove_orphans, settings)?;
     let progress = settings.progress(output);
     let operator = settings.operator(progress.events(), None);
     if lifecycle::kill(&selection, &operator, &arguments.signal, settings.dry_run).await? == 0 {

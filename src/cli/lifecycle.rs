@@ -3,8 +3,8 @@
 use clap::Args;
 
 use super::error::CliError;
-use super::project;
 use super::settings::Settings;
+use super::{discovery, global, project};
 use crate::deploy::selection::Selection;
 use crate::ui::output::Output;
 
@@ -28,6 +28,14 @@ impl ReplicaArguments {
         }
         Ok(selection)
     }
+}
+
+/// Returns the value of `--remove-orphans`, or else of its variable.
+pub fn includes_orphans(option: Option<bool>, settings: &Settings) -> Result<bool, CliError> {
+    option.map_or_else(
+        || global::flag(&discovery::own_variables(settings), "COMPOSE_REMOVE_ORPHANS"),
+        Ok,
+    )
 }
 
 /// Ends a command with the exit code of a container.

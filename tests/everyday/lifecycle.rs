@@ -138,12 +138,53 @@ fn down_removes_only_what_it_is_asked_for() {
     assert_eq!(state(&project, "b"), "");
 }
 
+#[test]
+fn start_restores_secrets_after_a_reboot() {
+    let compose = format!("services: {{a: {{{IDLE}, secrets: [key]}}}}\nsecrets: {{key: {{file: key}}}}");
+    let project = crate::project("start-secrets", &compose);
+    project.write("key", "word");
+    project.hoist(&["up", "-d"]);
+    let container = project.local_containers("a").remove(0);
+    project.hoist(&["stop"]);
+    let (folder, file) = container["Mounts"][0]["Source"]
+        .as_str()
+        .unwrap()
+        .rsplit_once('/')
+        .unwrap();
+    docker(&[
+        "run",
+        "--rm",
+        "--net=none",
+        "-w/s",
+        &format!("-v{folder}:/s"),
+        "busybox",
+        "rm",
+        file,
+    ]);
+    project.hoist(&["start"]);
+    assert_eq!(project.hoist(&["exec", "a", "cat", "/run/secrets/key"]), "word");
+}
+
+#[test]
+fn containers_of_run_stay_until_orphans_are_removed() {
+    let project = crate::project("down-run", "services: {a: {image: busybox}}");
+    let filter = format!("label=com.docker.compose.project={}", project.name);
+    let count = |kind, flags| docker(&[kind, "ls", flags, "-f", &filter]).lines().count();
+    project.hoist(&["run", "a", "true"]);
+    project
+        .run_with(&[("COMPOSE_REMOVE_ORPHANS", "1")], &["down", "--remove-orphans=false"])
+        .succeeds();
+    assert_eq!([count("container", "-aq"), count("network", "-q")], [1, 0]);
+    project.hoist(&["down", "--remove-orphans"]);
+    assert_eq!(count("container", "-aq"), 0);
+}
+
 const ON_POOL: &str = "
 x-idle: &idle {image: busybox, init: true, command: sleep 600}
 services:
   # Only `--timeout` ends these replicas in time.
   web: {image: busybox, command: sleep 600, stop_grace_period: 2m}
-  agent: {<<: *idle, deploy: {mode: global, restart_policy: {delay: 100ms}}}
+  agent: {<<: *idle, deploy: {mode: global, update_config: {parallelism: 0}, restart_policy: {delay: 100ms}}}
   placed: {<<: *idle, x-runtime: container, network_mode: none}
   seed: {image: busybox, command: 'true', deploy: {mode: replicated-job}}
 ";
@@ -160,6 +201,7 @@ pub fn on_pool(pool: &Pool) {
     assert_eq!([web.len(), agents.len(), seed.len()], [2, 3, 1]);
     hoist("restart -t0 --wait-timeout 100 web placed");
     assert_eq!(ids(&["web"]).difference(&web).count(), 2);
+    assert!(hoist("up").contains("nothing to change"));
     hoist("restart --host lab-2 agent");
     assert_eq!(ids(&["agent"]).difference(&agents).count(), 1);
     project

@@ -22,6 +22,7 @@ use crate::deploy::steps::hooks;
 use crate::plan::dependencies::Dependencies;
 use hoist_compose::Project;
 use hoist_engine::labels;
+use hoist_engine::logs::replica_name;
 use hoist_engine::observation::ObservedService;
 
 /// The order in which services change.
@@ -257,7 +258,7 @@ impl Targets {
         let container = &replica.container;
         self.deployment
             .events
-            .container(&container.name, &container.host, progress);
+            .container(&replica_name(container), &container.host, progress);
     }
 
     /// Changes one container and reports its states. A dry run only reports them.
