@@ -4,10 +4,10 @@ use std::io::IsTerminal;
 
 use clap::Args;
 
-use super::discovery;
 use super::error::CliError;
 use super::image_options::ImageArguments;
 use super::settings::{Settings, is_true};
+use super::{discovery, global};
 use crate::deploy;
 use crate::plan::{Consequence, UpOptions};
 use crate::ui::output::Output;
@@ -48,10 +48,10 @@ pub struct OrphanOptions {
 impl OrphanOptions {
     /// Returns these options, together with those from global arguments and variables.
     pub fn resolve(&self, settings: &Settings) -> Result<UpOptions, CliError> {
-        let variables = discovery::find(settings)?.variables;
-        let is_on = |name: &str| variables.get(name).is_some_and(|value| is_true(value));
-        let remove_orphans = self.remove_orphans.unwrap_or_else(|| is_on("COMPOSE_REMOVE_ORPHANS"));
-        let ignore_orphans = is_on("COMPOSE_IGNORE_ORPHANS");
+        let variables = discovery::own_variables(settings);
+        let is_on = |name: &str| global::flag(&variables, name);
+        let remove_orphans = self.remove_orphans.unwrap_or(is_on("COMPOSE_REMOVE_ORPHANS")?);
+        let ignore_orphans = is_on("COMPOSE_IGNORE_ORPHANS")?;
         if remove_orphans && ignore_orphans {
             return Err(CliError::Usage {
                 message: "orphans cannot be both removed and ignored".to_owned(),

@@ -75,9 +75,17 @@ pub(super) fn volume_labels(project: &Project, key: &str, volume: &Volume) -> Ha
 }
 
 /// Returns the request that creates a named volume.
-pub(super) fn volume_request(project: &Project, key: &str, volume: &Volume) -> models::VolumeCreateRequest {
+pub(super) fn volume_request(
+    project: &Project,
+    key: &str,
+    volume: &Volume,
+    in_cluster: bool,
+) -> models::VolumeCreateRequest {
     let mut all = volume_labels(project, key, volume);
-    all.extend(compose_labels(service_hash::of_volume(project, key)));
+    // A volume that Swarm creates has only the labels of its mount.
+    if !in_cluster {
+        all.extend(compose_labels(service_hash::of_volume(project, key)));
+    }
     models::VolumeCreateRequest {
         name: Some(volume.name.clone()),
         driver: volume.driver.clone(),

@@ -163,6 +163,7 @@ fn without_history(mut objects: Value) -> Value {
         let containers = objects["containers"].as_object_mut().unwrap();
         containers.retain(|_, container| container["State"]["Status"] != "exited");
         for (_, container) in containers {
+            remove(&mut container["Config"]["Labels"], &["com.docker.compose.replace"]);
             for (_, network) in container["NetworkSettings"]["Networks"]
                 .as_object_mut()
                 .into_iter()

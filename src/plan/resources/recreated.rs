@@ -201,7 +201,7 @@ pub(in crate::plan) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &
                 builder.objects.push(removed);
                 continue;
             }
-            let request = engine_types::volume_request(project, key, volume);
+            let request = engine_types::volume_request(project, key, volume, observed.cluster.is_some());
             let volume = Box::new(VolumePlan {
                 name: found.name.clone(),
                 host: found.host.clone(),

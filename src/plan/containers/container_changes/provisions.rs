@@ -96,7 +96,7 @@ pub(in crate::plan) fn provide_volume(builder: &mut PlanBuilder<'_>, key: &str, 
     if there || planned {
         return Ok(());
     }
-    let request = engine_types::volume_request(builder.project, key, volume);
+    let request = engine_types::volume_request(builder.project, key, volume, observed.cluster.is_some());
     let plan = VolumePlan {
         name: volume.name.clone(),
         host: host.to_owned(),
