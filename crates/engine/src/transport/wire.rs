@@ -49,6 +49,8 @@ const STREAM_LIMIT: Duration = Duration::from_secs(150);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Enough for one observation, which sends all its requests at the same time.
 const IDLE_CONNECTIONS: usize = 16;
+/// Bytes that one connection reads ahead. `logs` has a connection for each replica.
+const LARGEST_BUFFER: usize = 64 * 1024;
 
 /// The pooled connections to one endpoint. Clones share them.
 #[derive(Clone, Debug)]
@@ -72,6 +74,7 @@ impl Wire {
         let dialer = Dialer::new(endpoint)?;
         let client = |limit| {
             let mut builder = Client::builder(TokioExecutor::new());
+            builder.http1_max_buf_size(LARGEST_BUFFER);
             builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_TIMEOUT);
             builder
                 .pool_max_idle_per_host(IDLE_CONNECTIONS)

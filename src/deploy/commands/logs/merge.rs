@@ -33,6 +33,10 @@ pub(super) struct Admitted {
 }
 
 impl Space {
+    fn is_scarce(&self) -> bool {
+        self.0.available_permits() < CAPACITY / 2
+    }
+
     /// Waits until the line fits.
     pub async fn admit(self, line: LogLine) -> Admitted {
         let size = (line.text.len() + OVERHEAD).min(CAPACITY) as u32;
@@ -163,7 +167,7 @@ impl Merge {
             let oldest = first.min_by_key(|first| first.admitted.line.timestamp);
             oldest.is_some_and(|oldest| oldest.clock + delay <= self.clock && oldest.arrived <= self.listed)
                 // A delay would limit the throughput of a fast log.
-                || queues().any(|queue| queue.space.0.available_permits() < CAPACITY / 2)
+                || queues().any(|queue| queue.space.is_scarce())
         };
         let is_next =
             queues().any(|queue| queue.is_overdue) || (!queues().any(is_awaited) && self.delay.is_none_or(is_due));
@@ -174,6 +178,11 @@ impl Merge {
     pub fn pop_oldest(&mut self) -> Option<LogLine> {
         let filled = self.queues.values_mut().filter(|queue| !queue.lines.is_empty());
         let queue = filled.min_by_key(|queue| queue.lines[0].admitted.line.timestamp)?;
+        // A log that had to wait for space was not silent.
+        if let Some(delay) = self.delay.filter(|_| queue.space.is_scarce()) {
+            let until = self.clock + queue.backlog_end.map_or(delay, |_| LONGEST_WAIT);
+            queue.awaited_until = queue.awaited_until.map(|_| until);
+        }
         let first = queue.lines.pop_front()?;
         queue.is_overdue &= !queue.lines.is_empty();
         Some(first.admitted.line)
@@ -256,6 +265,16 @@ mod tests {
         merge.waited(LONGEST_WAIT);
         write(&mut merge, "behind", 1);
         assert_eq!(ready(&mut merge), "19");
+    }
+
+    #[test]
+    fn log_with_a_full_queue_does_not_count_as_silent() {
+        let mut merge = Merge::new(Some(DELAY));
+        while write(&mut merge, "full", 1) {}
+        write(&mut merge, "other", 9);
+        merge.listed(Instant::now());
+        merge.waited(3 * DELAY);
+        assert!(ready(&mut merge).ends_with('1'));
     }
 
     #[test]
