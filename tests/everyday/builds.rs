@@ -26,7 +26,7 @@ fn images_are_built_after_their_contexts() {
     assert_eq!(
         project
             .run(&["build", "--quiet", "broken"])
-            .fails(1, &["absent"])
+            .fails(1, &["COPY failed"])
             .stdout,
         ""
     );

@@ -78,9 +78,9 @@ pub fn on_pool(pool: &Pool) {
         test $(stat -c %a /site/index) = 750; test -L /site/link; test ! -e /site/draft
         test $A$B = "a'b'"
         test $(cat /file /variable /etc/text /run/secrets/file /run/secrets/renamed) = abcab
-        test $(stat -c %u:%g:%a /etc/text) = 7:8:440; test $(stat -c %u:%a /run/secrets/renamed) = 7:400
-        echo written > /data/sub/rows; echo written > /data/seed"#,
+        test $(stat -c %u:%g:%a /etc/text) = 7:8:440; test $(stat -c %u:%a /run/secrets/renamed) = 7:400"#,
     );
+    in_both("echo written > /data/sub/rows; echo written > /data/seed");
     assert_eq!(
         host.docker(&["ps", "-q", "--filter", "label=tier=files"])
             .lines()

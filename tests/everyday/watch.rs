@@ -133,7 +133,7 @@ pub fn on_pool(pool: &Pool) {
     }
     times.sort();
     println!(
-        "watch: a saved file is on three hosts after {:.0?} (median), {:.0?} (slowest)",
+        "watch: a saved file is on three hosts after {:.2?} (median), {:.2?} (slowest)",
         times[3], times[6]
     );
     holds(3, "grep 7 /src/main", execs);

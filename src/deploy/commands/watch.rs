@@ -202,10 +202,13 @@ impl Watched {
                 tracing::debug!(service = self.service.name, "batch complete");
             }
             let rebuilds = self.is_due(WatchAction::Rebuild, before);
-            if rebuilds || self.mounted.iter().any(|tree| tree.changed_since(before)) {
+            let deploys = rebuilds || self.mounted.iter().any(|tree| tree.changed_since(before));
+            if deploys {
                 context.in_turn(Box::pin(self.deploy(context, rebuilds))).await;
             }
-            let started_too_early = self.sync(context).await;
+            // `up` takes a Swarm service back to the image without synced files.
+            let lost_layer = deploys && self.base_image.is_some() && self.is_due(WatchAction::SyncRestart, 0);
+            let started_too_early = self.sync(context).await || lost_layer;
             if started_too_early
                 || self.is_due(WatchAction::Restart, before)
                 || self.is_due(WatchAction::SyncRestart, before)
