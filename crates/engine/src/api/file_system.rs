@@ -42,16 +42,31 @@ pub struct Commit {
     pub pause: bool,
 }
 
+/// What an engine reports about a file.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Status {
+    /// Go's `fs.FileMode`, whose highest bit marks a directory.
+    pub mode: u32,
+    pub size: u64,
+    pub mtime: String,
+    link_target: String,
+}
+
 impl Engine {
     /// Returns the type of a file in a container; `None` if it does not exist.
     pub async fn path_kind(&self, container: &str, path: &str) -> Result<Option<PathKind>, EngineError> {
-        #[derive(Deserialize)]
-        #[serde(rename_all = "camelCase")]
-        struct Status {
-            /// Go's `fs.FileMode`, whose highest bit marks a directory.
-            mode: u32,
-            link_target: String,
-        }
+        let status = self.path_status(container, path).await?;
+        Ok(
+            status.map(|status| match (status.link_target.is_empty(), status.mode >> 31) {
+                (false, _) => PathKind::Link(status.link_target),
+                (true, 1) => PathKind::Folder,
+                (true, _) => PathKind::File,
+            }),
+        )
+    }
+
+    pub(crate) async fn path_status(&self, container: &str, path: &str) -> Result<Option<Status>, EngineError> {
         let action = format!("examine `{path}` in container `{container}`");
         let target = Target::new(format!("/containers/{container}/archive")).with("path", path);
         let response = match self
@@ -65,11 +80,7 @@ impl Engine {
             .and_then(|header| base64::engine::general_purpose::STANDARD.decode(header.as_bytes()).ok())
             .and_then(|json| serde_json::from_slice(&json).ok())
             .ok_or_else(|| self.refused(&action, None, "the answer cannot be read"))?;
-        Ok(Some(match (status.link_target.is_empty(), status.mode >> 31) {
-            (false, _) => PathKind::Link(status.link_target),
-            (true, 1) => PathKind::Folder,
-            (true, _) => PathKind::File,
-        }))
+        Ok(Some(status))
     }
 
     /// Unpacks a tar archive in a folder like `docker cp`: a file never replaces a folder, nor a

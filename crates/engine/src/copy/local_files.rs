@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bollard::query_parameters::{ContainerArchiveInfoOptions, UploadToContainerOptions};
+use bollard::query_parameters::UploadToContainerOptions;
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 
@@ -189,30 +189,17 @@ impl Engine {
         // The bits of Go's `fs.FileMode`.
         const FOLDER: u32 = 1 << 31;
         const LINK: u32 = 1 << 27;
-        let options = ContainerArchiveInfoOptions {
-            path: path.display().to_string(),
+        let Some(found) = self.path_status(container, &path.to_string_lossy()).await? else {
+            return Ok(None);
         };
-        let found = self.docker.get_container_archive_info(container, Some(options)).await;
-        let found = match found.map_err(self.failed(format!("inspect `{}`", path.display()))) {
-            Err(error) if error.is_not_found() => return Ok(None),
-            other => other?,
-        };
-        let kind = match found.file_mode & (FOLDER | LINK) {
+        let kind = match found.mode & (FOLDER | LINK) {
             FOLDER => FileKind::Folder,
             LINK => FileKind::Link,
             _ => FileKind::File,
         };
-        let time: jiff::Timestamp = found
-            .modification_time
-            .and_then(|time| time.parse().ok())
-            .unwrap_or_default();
+        let time: jiff::Timestamp = found.mtime.parse().unwrap_or_default();
         let modified = (time.as_second(), time.subsec_nanosecond().into());
-        Ok(Some(FileState::new(
-            kind,
-            found.file_mode,
-            found.size.unsigned_abs(),
-            modified,
-        )))
+        Ok(Some(FileState::new(kind, found.mode, found.size, modified)))
     }
 
     /// Deletes a file of a container, or a folder with its content. It need not exist.
