@@ -40,8 +40,9 @@ const WITH_DEPENDENCY: &str = "services:
     ports: ['80']
     secrets: [key]
     depends_on: {db: {condition: service_healthy}}
+  other: {image: busybox, secrets: [unset]}
 volumes: {data: {}, spare: {}}
-secrets: {key: {file: key}}
+secrets: {key: {file: key}, unset: {environment: UNSET}}
 ";
 
 #[test]

@@ -53,10 +53,10 @@ pub async fn create(
         ..operator.with_image_progress(options.images)
     };
     lock::while_holding(&project.name, &operator, &words, async |lock, operator| {
-        let contents = Contents::read(project)?.with_sources(project, true)?;
+        let intent = Intent::from(options);
+        let contents = read_contents(project, &intent)?.with_sources(project, true)?;
         let pool = selection.connect(operator).await?;
         let builder = operator.builder().await;
-        let intent = Intent::from(options);
         up::build(project, operator, builder.as_ref(), &intent).await?;
         known_projects::remember(&operator.state, project)?;
         audit::begin(operator).await;
@@ -79,6 +79,15 @@ pub async fn create(
         })
     })
     .await
+}
+
+/// Reads the configs and secrets. Those of services that the command does not involve may be missing.
+fn read_contents(project: &Project, intent: &Intent) -> Result<Contents, DeployError> {
+    Contents::read(project).or_else(|_| {
+        let mut involved = project.clone();
+        involved.services.retain(|_, service| intent.involves(project, service));
+        Contents::read(&involved)
+    })
 }
 
 /// Carries out the steps that the container needs, and returns its plan.
