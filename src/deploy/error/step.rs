@@ -174,6 +174,7 @@ impl StepError {
             StepError::NotCompleted { reason, .. } => format!("did not complete: {reason}"),
             StepError::PortTaken { host, .. } => format!("a published port is already in use{}", on(host.as_deref())),
             StepError::NoAddress { .. } => "no address left".to_owned(),
+            StepError::FileConflict { host, .. } => format!("a file was changed on {host}"),
             StepError::NoHost { .. } => "no suitable host".to_owned(),
             StepError::ImageMissing { .. } | StepError::Engine(EngineError::Image { .. }) => {
                 "the image cannot be pulled".to_owned()
@@ -190,7 +191,6 @@ impl StepError {
             | StepError::NetworkNotAllocated { .. }
             | StepError::DependencyFailed { .. }
             | StepError::Ingress(_)
-            | StepError::FileConflict { .. }
             | StepError::Interrupted => self.to_string(),
         }
     }
