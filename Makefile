@@ -88,6 +88,10 @@ dist: ## build the files of a release in target/dist
 docs: ## update the files that are generated from the code
 	HOIST_WRITE_DOCS=1 cargo test --locked --lib -- is_up_to_date
 
+.PHONY: parity-table
+parity-table: setup ## compare the options with those of docker compose and update docs/compose-parity.md
+	HOIST_WRITE_DOCS=1 cargo test --locked --test everyday parity::
+
 lint: ## check format, clippy, shell scripts and dependencies
 	@setup/packages fuzz
 	@setup/lint

@@ -3,7 +3,7 @@
 //! While you work on a test, `PARTS=exec,logs` runs only these parts, and `KEEP_POOL=FOLDER` keeps
 //! the pool `kept` for the next run, with its state in that folder.
 
-use std::ops::Deref;
+use std::ops::{Deref, DerefMut};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::Instant;
@@ -80,6 +80,10 @@ impl Deref for PoolProject {
     fn deref(&self) -> &Project {
         &self.0
     }
+}
+
+impl DerefMut for PoolProject {
+ fn deref_mut(&mut self) -> &mut Project { &mut self.0 }
 }
 
 impl Drop for PoolProject {

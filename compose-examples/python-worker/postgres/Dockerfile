@@ -1,0 +1,11 @@
+FROM debian:bookworm-slim
+RUN apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends postgresql-15 \
+    && rm -rf /var/lib/apt/lists/* /var/lib/postgresql/*
+ENV PATH=/usr/lib/postgresql/15/bin:$PATH PGDATA=/var/lib/postgresql/data
+COPY start /usr/local/bin/
+USER postgres
+EXPOSE 5432
+# On TERM, PostgreSQL waits for all clients to leave.
+STOPSIGNAL SIGINT
+CMD ["start"]

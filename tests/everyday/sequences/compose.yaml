@@ -1,0 +1,39 @@
+x-idle: &idle
+  image: busybox
+  init: true
+  command: [sh, -c, "echo started; exec sleep 900"]
+  restart: unless-stopped
+
+services:
+  db:
+    <<: *idle
+    volumes: [data:/data]
+    networks: [back]
+    env_file: db.env
+    healthcheck: {test: [CMD, "true"], interval: 1s}
+  web:
+    <<: *idle
+    environment:
+      VERSION: ${VERSION:-1}
+    labels: {tier: front}
+    volumes: [./site:/site:ro]
+    networks:
+      default:
+      back: {aliases: [site]}
+    depends_on:
+      db: {condition: service_healthy}
+    deploy: {replicas: 2}
+  # Swarm has no privileged services, so this one runs as a container on a pool too.
+  agent:
+    <<: *idle
+    privileged: true
+    ports: [18416:80]
+    volumes: [/scratch]
+  tool:
+    <<: *idle
+    profiles: [tools]
+
+networks:
+  back:
+volumes:
+  data:
