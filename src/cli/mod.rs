@@ -81,7 +81,7 @@ mod wait;
 mod wait_options;
 mod watch;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use tracing::Instrument;
 
 pub use error::CliError;
@@ -113,8 +113,10 @@ impl Arguments {
             plugin::split(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
         let root = Self::command();
         let words = command_line::with_globals_first(&root, words);
-        let parsed =
-            Self::try_parse_from(&words).unwrap_or_else(|error| refusals::explain(&root, &words, error).exit());
+        let matches = root.clone().try_get_matches_from(&words);
+        let matches = matches.unwrap_or_else(|error| refusals::explain(&root, &words, error).exit());
+        let parsed = refusals::check_dry_run(&matches).and_then(|()| Self::from_arg_matches(&matches));
+        let parsed = parsed.unwrap_or_else(|error| error.exit());
         Arguments {
             docker_variables,
             ..parsed
@@ -128,6 +130,7 @@ Examples:
   hoist plan                        show what `up` would change
   hoist -f shop.yaml -p test up     use another file and project name
   hoist ps                          list replicas and their hosts
+  hoist exec web sh                 open a shell in a replica, on whichever host it runs
   hoist down                        remove services, keep data and hosts
   hoist down --volumes --hosts      remove everything";
 

@@ -25,7 +25,11 @@ fn plugin_follows_the_options_and_signals_of_docker() {
     }
     docker(&project, &["hoist", "up", "-d"]).succeeds();
     docker(&project, &["hoist", "exec", "web", "sh", "-c", "exit 7"]).exits(7);
-    docker(&project, &["context", "create", "hoist", "--docker", "host=unix:///nowhere"]).succeeds();
+    docker(
+        &project,
+        &["context", "create", "hoist", "--docker", "host=unix:///nowhere"],
+    )
+    .succeeds();
     for options in [["-H", "unix:///nowhere"], ["--context", "hoist"]] {
         let failed = docker(&project, &[&options[..], &["hoist", "stop"]].concat());
         assert!(failed.exits(1).stderr.contains("unix:///nowhere"), "{failed}");
@@ -33,7 +37,11 @@ fn plugin_follows_the_options_and_signals_of_docker() {
 
     // Only newer versions of `docker` have this socket, so the test takes their place.
     let listener = std::os::unix::net::UnixListener::bind(project.path("socket")).unwrap();
-    let mut follow = other_program(&project, plugins.join("docker-hoist").to_str().unwrap(), &["hoist", "logs", "-f"]);
+    let mut follow = other_program(
+        &project,
+        plugins.join("docker-hoist").to_str().unwrap(),
+        &["hoist", "logs", "-f"],
+    );
     follow.env("DOCKER_CLI_PLUGIN_ORIGINAL_CLI_COMMAND", "docker");
     let following = Running::start(follow.env("DOCKER_CLI_PLUGIN_SOCKET", project.path("socket")));
     drop(listener.accept().unwrap());
@@ -47,16 +55,24 @@ pub fn contexts(pool: &Pool) {
     let create = |name: &str| docker(&project, &["context", "create", name, "--docker", "host=unix:///other"]);
     create("other").succeeds();
     create(&name("lab-2")).succeeds();
-    project.run(&["context", "export"]).fails(2, &["does not belong to this pool"]);
+    project
+        .run(&["context", "export"])
+        .fails(2, &["does not belong to this pool"]);
     docker(&project, &["context", "rm", &name("lab-2")]).succeeds();
 
     for _ in 0..2 {
         assert_eq!(project.hoist(&["context", "export"]).lines().count(), 3);
     }
     for host in project.hosts() {
-        let said = docker(&project, &["--context", &name(&host.name), "info", "--format", "{{.Name}}"]);
+        let said = docker(
+            &project,
+            &["--context", &name(&host.name), "info", "--format", "{{.Name}}"],
+        );
         assert_eq!(said.succeeds().stdout.trim(), host.name);
     }
     project.hoist(&["context", "rm"]);
-    assert_eq!(docker(&project, &["context", "ls", "--quiet"]).stdout, "default\nother\n");
+    assert_eq!(
+        docker(&project, &["context", "ls", "--quiet"]).stdout,
+        "default\nother\n"
+    );
 }

@@ -35,23 +35,43 @@ fn variables_of_compose_apply_also_from_the_env_file() {
     let events = printed.lines().map(json).filter(|event| event["kind"] == "container");
     let starts = events.filter(|event| event["state"] == "creating" || event["state"] == "started");
     let names: Vec<_> = starts.map(|event| event["name"].clone()).collect();
-    assert_eq!(names, ["one", "one", "two", "two"].map(|service| format!("{}_{service}_1", project.name)));
-    project.run_with(&[("COMPOSE_ANSI", "often")], &["ps"]).fails(2, &["COMPOSE_ANSI", "often"]);
+    assert_eq!(
+        names,
+        ["one", "one", "two", "two"].map(|service| format!("{}_{service}_1", project.name))
+    );
+    project
+        .run_with(&[("COMPOSE_ANSI", "often")], &["ps"])
+        .fails(2, &["COMPOSE_ANSI", "often"]);
 }
 
 #[test]
 fn dry_run_changes_nothing() {
     let project = crate::project("dry-run", TWO);
     project.hoist(&["up", "-d"]);
+    project.compose(&TWO.replace("600", "601"));
+    project.hoist(&["up", "-d"]);
     let state = || ["one", "two"].map(|service| project.local_containers(service));
     let before = state();
-    for line in ["up --force-recreate", "create --force-recreate", "down", "stop", "restart", "kill", "pause", "rm -sf", "scale one=2", "run one true", "exec one kill 1"] {
+    for line in [
+        "up --force-recreate",
+        "create --force-recreate",
+        "down",
+        "stop",
+        "restart",
+        "kill",
+        "pause",
+        "rm -sf",
+        "scale one=2",
+        "rollback --to 1",
+        "run one true",
+        "exec one kill 1",
+    ] {
         let words: Vec<&str> = ["--dry-run"].into_iter().chain(line.split(' ')).collect();
         project.hoist(&words);
         assert_eq!(state(), before, "{line}");
     }
-    for line in ["rollback --to 1", "hosts down", "pki rotate", "unlock", "up --rollback"] {
-        let words: Vec<&str> = line.split(' ').chain(["--dry-run"]).collect();
+    for line in ["rollback", "hosts down", "pki rotate", "unlock", "up --rollback"] {
+        let words: Vec<&str> = ["--dry-run"].into_iter().chain(line.split(' ')).collect();
         assert!(project.stderr_of(2, &words).contains("--dry-run"));
     }
 }

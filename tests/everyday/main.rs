@@ -3,15 +3,20 @@
 mod attached;
 mod builds;
 mod cp;
+mod docker_client;
+mod examples;
 mod exec;
+mod global_options;
 mod json;
 mod lifecycle;
 mod logs;
 mod monitor;
 mod observing;
+mod parity;
 mod pool;
 mod project_files;
 mod run;
+mod sequences;
 mod terminal;
 mod up;
 mod watch;
@@ -66,6 +71,11 @@ const ON_POOL: &[pool::Part] = &[
     ("logs", logs::on_pool),
     ("observing", observing::on_pool),
     ("exec", exec::on_pool),
+    ("contexts", docker_client::contexts),
+    ("sequence", sequences::on_pool),
+    ("wordpress", examples::wordpress),
+    ("python-worker", examples::python_worker),
+    ("monitoring", examples::monitoring),
 ];
 
 #[test]

@@ -17,7 +17,10 @@ struct Flag {
 
 fn help(project: &Project, command: Option<&str>) -> String {
     let words: Vec<&str> = command.into_iter().chain(["--help"]).collect();
-    run(&mut crate::docker_compose(project, &words)).succeeds().stdout.clone()
+    run(&mut crate::docker_compose(project, &words))
+        .succeeds()
+        .stdout
+        .clone()
 }
 
 /// Reads lines such as `  -t, --timeout int   Text`.
@@ -35,7 +38,11 @@ fn flags(help: &str) -> Vec<Flag> {
 
 fn has(command: &Command, flag: &Flag) -> bool {
     command.get_arguments().any(|own| {
-        let mut names = own.get_all_aliases().unwrap_or_default().into_iter().chain(own.get_long());
+        let mut names = own
+            .get_all_aliases()
+            .unwrap_or_default()
+            .into_iter()
+            .chain(own.get_long());
         names.any(|name| name == flag.long)
             && flag.short.is_none_or(|short| own.get_short() == Some(short))
             && flag.takes_value == (own.get_action().takes_values() && !own.is_require_equals_set())
@@ -58,7 +65,9 @@ fn every_command_and_option_is_present_or_refused() {
     root.build();
     let overview = help(&project, None);
     let listed = overview.split_once("Commands:\n").unwrap().1.lines();
-    let commands: Vec<&str> = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+    let commands: Vec<&str> = listed
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
+        .collect();
     assert_eq!(commands.len(), 35, "{overview}");
 
     let (mut table, mut missing) = (HEAD.to_owned(), Vec::new());
@@ -80,7 +89,10 @@ fn every_command_and_option_is_present_or_refused() {
                 None => missing.push(format!("{name} {long}")),
             }
         }
-        let refused: Vec<String> = refused.iter().map(|(reason, flags)| format!("{flags}: {reason}")).collect();
+        let refused: Vec<String> = refused
+            .iter()
+            .map(|(reason, flags)| format!("{flags}: {reason}"))
+            .collect();
         table += &format!("| `{name}` | {} |{} |\n", present.join(" "), refused.join(";"));
     }
     assert!(missing.is_empty(), "neither present nor refused: {missing:#?}");
@@ -89,6 +101,9 @@ fn every_command_and_option_is_present_or_refused() {
     let fresh = page.split(HEAD).next().unwrap().to_owned() + &table;
     match std::env::var_os("HOIST_WRITE_DOCS") {
         Some(_) => std::fs::write(PAGE, fresh).unwrap(),
-        None => assert!(page == fresh, "docs/compose-parity.md is out of date: run `make parity-table`"),
+        None => assert!(
+            page == fresh,
+            "docs/compose-parity.md is out of date: run `make parity-table`"
+        ),
     }
 }

@@ -83,7 +83,9 @@ impl Deref for PoolProject {
 }
 
 impl DerefMut for PoolProject {
- fn deref_mut(&mut self) -> &mut Project { &mut self.0 }
+    fn deref_mut(&mut self) -> &mut Project {
+        &mut self.0
+    }
 }
 
 impl Drop for PoolProject {

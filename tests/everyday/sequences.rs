@@ -52,9 +52,19 @@ fn engine_facts(project: &Project, seen: &mut HashSet<Value>) -> Facts {
         let id = object.get("Id").unwrap_or(&object["CreatedAt"]);
         note("is new", seen.insert(id.clone()).to_string());
         if let Some(started) = object.pointer("/State/StartedAt") {
-            note("was started", (object["State"]["Running"] == true && seen.insert(started.clone())).to_string());
+            note(
+                "was started",
+                (object["State"]["Running"] == true && seen.insert(started.clone())).to_string(),
+            );
         }
-        for path in ["/Driver", "/State/Status", "/State/ExitCode", "/Config/Cmd", "/Config/Image", "/HostConfig/Privileged"] {
+        for path in [
+            "/Driver",
+            "/State/Status",
+            "/State/ExitCode",
+            "/Config/Cmd",
+            "/Config/Image",
+            "/HostConfig/Privileged",
+        ] {
             note(path, format!("{:?}", object.pointer(path)));
         }
         note("environment", sorted(items(&object["Config"]["Env"])));
@@ -73,12 +83,18 @@ fn engine_facts(project: &Project, seen: &mut HashSet<Value>) -> Facts {
                 true => format!("new: {}", seen.insert(mount["Name"].clone())),
                 false => mount["Source"].to_string(),
             };
-            note(&mount["Destination"].to_string(), format!("{} {source} {}", mount["Type"], mount["RW"]));
+            note(
+                &mount["Destination"].to_string(),
+                format!("{} {source} {}", mount["Type"], mount["RW"]),
+            );
         }
         for (network, endpoint) in fields(&object["NetworkSettings"]["Networks"]) {
             // Older engines add the short id.
             let is_name = |alias: &Value| !id.as_str().unwrap().starts_with(alias.as_str().unwrap());
-            note(&network, sorted(items(&endpoint["Aliases"]).into_iter().filter(is_name)));
+            note(
+                &network,
+                sorted(items(&endpoint["Aliases"]).into_iter().filter(is_name)),
+            );
         }
     }
     facts
@@ -97,7 +113,10 @@ fn sixty_steps_have_the_results_of_docker_compose() {
             let mut facts = engine_facts(&project, &mut seen);
             facts.insert("exit code".to_owned(), format!("{:?}", result.code));
             // Docker Compose prints services and logs in any order.
-            facts.insert("stdout".to_owned(), sorted(result.stdout.lines().map(|line| format!("{line:?}"))));
+            facts.insert(
+                "stdout".to_owned(),
+                sorted(result.stdout.lines().map(|line| format!("{line:?}"))),
+            );
             // The first prints a random id, and the second Hoist's plan.
             if line.starts_with("run -d") || line.starts_with("--dry-run") {
                 facts.remove("stdout");
@@ -119,7 +138,10 @@ fn sixty_steps_have_the_results_of_docker_compose() {
             }
         }
     }
-    let report: Vec<String> = differences.iter().map(|(what, line)| format!("`{line}`: {what}")).collect();
+    let report: Vec<String> = differences
+        .iter()
+        .map(|(what, line)| format!("`{line}`: {what}"))
+        .collect();
     assert!(report.is_empty(), "{}", report.join("\n"));
 }
 
@@ -129,7 +151,15 @@ pub fn on_pool(pool: &Pool) {
     project.compose(include_str!("sequences/compose.yaml"));
     let (hosts, label) = (project.hosts(), label(&project));
     let format = "{{.Label \"com.docker.compose.service\"}} {{.ID}}";
-    let list = ["ps", "--filter", &label, "--filter", "status=running", "--format", format];
+    let list = [
+        "ps",
+        "--filter",
+        &label,
+        "--filter",
+        "status=running",
+        "--format",
+        format,
+    ];
     let lines: Vec<&str> = include_str!("sequences/three-hosts.txt").lines().skip(1).collect();
     assert_eq!(lines.len(), 60);
     let mut before = String::new();
@@ -148,7 +178,11 @@ pub fn on_pool(pool: &Pool) {
         let running = sorted(listed.iter().flat_map(|text| text.lines()));
         match replicas {
             "=" => assert_eq!(running, before, "{result}"),
-            _ => assert_eq!(sorted(running.split(' ').step_by(2)), replicas.trim_matches('-'), "{result}"),
+            _ => assert_eq!(
+                sorted(running.split(' ').step_by(2)),
+                replicas.trim_matches('-'),
+                "{result}"
+            ),
         }
         before = running;
     }
