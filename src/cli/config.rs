@@ -13,6 +13,7 @@ use crate::ui::{diagnostics, support};
 use hoist_compose::load::LoadedModel;
 use hoist_compose::{Loaded, Stages, service_hash, variables};
 
+mod digests;
 mod lists;
 
 /// Print the merged Compose files in canonical form.
@@ -79,6 +80,12 @@ pub struct ConfigArguments {
     /// Do not check references between services and to other resources
     #[arg(long)]
     no_consistency: bool,
+    /// Add the digests that their registries have now to the images that are not built
+    #[arg(long, conflicts_with = "no_interpolate")]
+    resolve_image_digests: bool,
+    /// Print only these images, as an override file
+    #[arg(long, conflicts_with = "no_interpolate")]
+    lock_image_digests: bool,
     /// Only validate the files
     #[arg(short, long)]
     quiet: bool,
@@ -88,13 +95,25 @@ pub struct ConfigArguments {
 }
 
 /// Loads the project and prints it, or the requested part.
-pub fn config(arguments: ConfigArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let command = Command {
+pub async fn config(arguments: ConfigArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let mut command = Command {
         files: Files::read(settings, output)?,
         arguments: &arguments,
         all_resources: settings.all_resources,
         output,
     };
+    if arguments.resolve_image_digests || arguments.lock_image_digests {
+        let project = command.files.load(&arguments.services_asked, command.stages())?.project;
+        let pinned = digests::override_file(&project, &settings.read_only_operator(output)).await?;
+        if arguments.lock_image_digests {
+            return command.write(&match arguments.format.as_str() {
+                "" | "yaml" => digests::yaml(&pinned),
+                "json" => format!("{pinned:#}\n"),
+                other => return Err(unknown_format(other, "`yaml` or `json`")),
+            });
+        }
+        command.files.add("image digests", pinned.to_string());
+    }
     match command.list()? {
         Some(text) => output.data(&text),
         None => command.whole()?,
@@ -181,6 +200,11 @@ impl Command<'_> {
                 Format::Json => json(&loaded)?,
             }
         };
+        self.write(&text)
+    }
+
+    fn write(&self, text: &str) -> Result<(), CliError> {
+        let asked = self.arguments;
         if asked.quiet {
             return Ok(());
         }
@@ -190,7 +214,7 @@ impl Command<'_> {
                 source,
             }),
             None => {
-                self.output.exact(&text);
+                self.output.exact(text);
                 Ok(())
             }
         }

@@ -113,8 +113,8 @@ pub fn flag(variables: &BTreeMap<String, String>, name: &str) -> Result<bool, Cl
     let mut value = None;
     fill(&mut value, variables, name, "`true` or `false`", |said| {
         match said.to_lowercase().as_str() {
-            "1" | "t" | "true" => Some(true),
-            "0" | "f" | "false" => Some(false),
+            "1" | "t" | "true" | "y" => Some(true),
+            "0" | "f" | "false" | "n" => Some(false),
             _ => None,
         }
     })?;

@@ -295,7 +295,7 @@ async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Re
         Command::Unlock(arguments) => unlock::unlock(arguments, settings, output).await,
         Command::Recover(arguments) => recover::recover(arguments, settings, output).await,
         Command::Plan(arguments) => plan::plan(arguments, settings, output).await,
-        Command::Config(arguments) => config::config(arguments, settings, output),
+        Command::Config(arguments) => config::config(arguments, settings, output).await,
         Command::Import(arguments) => import::import(arguments, settings, output),
         Command::Completion(arguments) => completion::completion(arguments, output),
         Command::DockerCliPluginMetadata => plugin::metadata(output),

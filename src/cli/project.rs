@@ -226,6 +226,11 @@ impl Files {
         })
     }
 
+    /// Adds a text that overrides the files. Messages call it `name`.
+    pub fn add(&mut self, name: &str, text: String) {
+        self.texts.push((name.into(), text));
+    }
+
     /// Returns the variables for interpolation.
     pub fn variables(&self) -> &BTreeMap<String, String> {
         &self.found.variables

@@ -23,6 +23,12 @@ pub const REFUSALS: &[Refusal] = &[
         hint: "run `docker compose bridge` on the same files",
     },
     Refusal {
+        command: "build",
+        options: &["--builder", "--check", "--print", "--provenance", "--sbom", "--ssh"],
+        reason: "it needs BuildKit, and Hoist uses the classic builder",
+        hint: "build with `docker compose build`; `hoist up` then deploys these images",
+    },
+    Refusal {
         command: "publish",
         options: &[],
         reason: "Hoist reads Compose files from this machine, not from registries",

@@ -262,8 +262,13 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             host,
             id,
             must_be,
-            ..
+            name,
+            restart,
         } => {
+            if restart {
+                let tell = |progress| deployment.events.container(&name, &host, progress);
+                containers::stop(deployment, deployment.engine(&host)?, &id, None, tell).await?;
+            }
             containers::start(
                 deployment,
                 &containers::ExistingContainer {

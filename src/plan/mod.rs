@@ -210,6 +210,8 @@ pub enum Action {
         name: String,
         id: String,
         must_be: Readiness,
+        /// Stop the container first.
+        restart: bool,
     },
     RemoveContainer {
         service: String,

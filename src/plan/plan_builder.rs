@@ -13,6 +13,7 @@ use super::resources::volumes::Pins;
 use super::resources::{images, project_files};
 use super::{Action, Difference, Note, Plan, Readiness, Reason, Step, order};
 use hoist_compose::model::{DependencyCondition, DeployMode, Project, Service};
+use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{ImageName, Observation, labels};
 
 /// The observed state and the digests that the plan is computed from.
@@ -152,6 +153,9 @@ impl PlanBuilder<'_> {
         {
             return Some("a mounted file changed".to_owned());
         }
+        if self.restarts_in_place(service) {
+            return None;
+        }
         let before = running.get(labels::RESTARTS_WITH);
         let before = before.map(|before| before.split(',').collect::<BTreeSet<_>>());
         let with = restarts_with(service).find(|name| {
@@ -162,6 +166,32 @@ impl PlanBuilder<'_> {
                 .is_some_and(|(before, now)| !before.contains(now.as_str()));
             self.replaced.contains(*name) || (other && !self.intent.keeps_definitions())
         })?;
+        Some(format!("restarts with `{with}`"))
+    }
+
+    /// Returns whether `depends_on.*.restart` keeps the containers of a service, as in Docker Compose.
+    /// Rolling updates and rollbacks need new ones.
+    fn restarts_in_place(&self, service: &Service) -> bool {
+        self.situation.observed.cluster.is_none()
+            && service.deploy.update.is_none()
+            && self.intent.in_service().is_none()
+    }
+
+    /// Returns why a container must restart: a dependency was replaced after its start, in this plan
+    /// or by a run that was interrupted.
+    pub(super) fn why_restart(&self, service: &Service, container: &ObservedContainer) -> Option<String> {
+        let started = container.definition.as_ref().and_then(|definition| definition.started);
+        let is_newer = |other: &ObservedContainer| {
+            other.labels.contains_key(labels::REPLACED_CONTAINER)
+                && started.is_some_and(|started| started < other.created)
+        };
+        let with = restarts_with(service)
+            .filter(|_| self.restarts_in_place(service))
+            .find(|name| {
+                let mut all = self.situation.observed.containers.iter();
+                let missed = all.any(|other| other.service() == *name && is_newer(other));
+                self.replaced.contains(*name) || (missed && !self.intent.keeps_definitions())
+            })?;
         Some(format!("restarts with `{with}`"))
     }
 

@@ -85,4 +85,19 @@ fn pull_policies_follow_the_registry() {
     docker(&["tag", "busybox", &image]);
     project.hoist(&["pull"]);
     assert!(docker(&["image", "inspect", &image]).contains("VERSION=2"));
+
+    let pinned = format!(
+        "@{}",
+        docker(&["image", "inspect", "--format", "{{index .RepoDigests 0}}", &image])
+            .split_once('@')
+            .unwrap()
+            .1
+    );
+    let expected = format!("{image}{pinned}\n");
+    assert_eq!(
+        project.hoist(&["config", "--resolve-image-digests", "--images"]),
+        expected
+    );
+    project.hoist(&["config", "--lock-image-digests", "-o", "compose.override.yaml"]);
+    assert_eq!(project.hoist(&["config", "--images"]), expected);
 }

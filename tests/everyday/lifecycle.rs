@@ -234,3 +234,31 @@ pub fn on_pool(pool: &Pool) {
         .fails(1, &["has no container to start"]);
     hoist("down -t0 --wait-timeout 100");
 }
+
+#[test]
+fn dependent_restarts_once_and_keeps_its_container() {
+    let compose = "
+services:
+  db: {image: busybox, init: true, command: [sleep, '600']}
+  web:
+    image: busybox
+    init: true
+    command: [sleep, '900']
+    depends_on: {db: {condition: service_started, restart: true}}";
+    let project = crate::project("dependent", compose);
+    let after = |words: &[&str]| {
+        project.hoist(words);
+        let web = &project.local_containers("web")[0];
+        (web["Id"].clone(), web["State"]["StartedAt"].clone())
+    };
+    let first = after(&["up", "-d"]);
+    project.compose(&compose.replace("600", "601"));
+    let second = after(&["up", "-d"]);
+    assert!(first.0 == second.0 && first.1 != second.1);
+    // Engines list the creation of containers in whole seconds.
+    std::thread::sleep(std::time::Duration::from_secs(1));
+    assert_eq!(after(&["up", "-d", "--force-recreate", "db"]), second);
+    let third = after(&["up", "-d"]);
+    assert!(first.0 == third.0 && second.1 != third.1);
+    assert_eq!(after(&["up", "-d"]), third);
+}

@@ -45,7 +45,10 @@ fn has(command: &Command, flag: &Flag) -> bool {
             .chain(own.get_long());
         names.any(|name| name == flag.long)
             && flag.short.is_none_or(|short| own.get_short() == Some(short))
-            && flag.takes_value == (own.get_action().takes_values() && !own.is_require_equals_set())
+            && match flag.takes_value {
+                true => own.get_action().takes_values(),
+                false => !own.get_action().takes_values() || own.is_require_equals_set(),
+            }
     })
 }
 

@@ -63,7 +63,7 @@ fn engine_facts(project: &Project, seen: &mut HashSet<Value>) -> Facts {
             "/State/ExitCode",
             "/Config/Cmd",
             "/Config/Image",
-            "/HostConfig/Privileged",
+            "/HostConfig/Devices/0/PathInContainer",
         ] {
             note(path, format!("{:?}", object.pointer(path)));
         }
@@ -74,6 +74,12 @@ fn engine_facts(project: &Project, seen: &mut HashSet<Value>) -> Facts {
                 key if key.starts_with("dev.hoist.") => None,
                 // These differ between two runs or two builds of Docker Compose too.
                 "com.docker.compose.slug" | "com.docker.compose.version" => note(&key, "set".to_owned()),
+                // Nothing reads the hash of a container of `run`.
+                "com.docker.compose.config-hash"
+                    if object["Config"]["Labels"]["com.docker.compose.oneoff"] == "True" =>
+                {
+                    None
+                }
                 _ => note(&key, value.to_string()),
             };
         }
@@ -128,6 +134,13 @@ fn sixty_steps_have_the_results_of_docker_compose() {
         steps
     };
     let (expected, found) = (record(crate::docker_compose), record(Project::command));
+
+    let failed = lines
+        .iter()
+        .zip(&expected)
+        .filter(|(_, facts)| facts["exit code"] != "Some(0)");
+    let failed: Vec<_> = failed.map(|(line, _)| line).collect();
+    assert_eq!(failed.len(), 5, "only five steps are meant to fail: {failed:#?}");
 
     let mut differences = indexmap::IndexMap::new();
     for ((line, expected), found) in lines.iter().zip(&expected).zip(&found) {

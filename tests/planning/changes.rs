@@ -84,7 +84,9 @@ fn service_restarts_with_its_dependency_if_configured() {
         let restarted: Vec<usize> = (0..plan.steps.len())
             .filter(|step| lines(&plan)[*step].contains("web") && plan.steps[*step].reason.text == "restarts with `db`")
             .collect();
-        assert_eq!(restarted.len(), 1, "{:?}", lines(&plan));
+        // One engine restarts each container in a step of its own.
+        let containers = observed.containers.iter().filter(|found| found.service() == "web");
+        assert_eq!(restarted.len(), containers.count().max(1), "{:?}", lines(&plan));
         let of_db = lines(&plan)
             .iter()
             .position(|line| line.contains("db") && !line.contains("provide"))

@@ -300,6 +300,7 @@ fn definition_of(container: &plan::ContainerPlan) -> ContainerDefinition {
         host_config: body.host_config.unwrap_or_default(),
         networks: networks.collect(),
         image: Some(Arc::default()),
+        started: None,
     }
 }
 

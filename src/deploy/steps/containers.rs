@@ -203,7 +203,8 @@ pub(in crate::deploy) async fn remove(
     stop_and_remove(deployment, engine, id, grace, tell).await
 }
 
-async fn stop_and_remove(
+/// Runs the `pre_stop` hooks and stops a container, if it still exists.
+pub(in crate::deploy) async fn stop(
     deployment: &Deployment,
     engine: &Engine,
     id: &str,
@@ -217,6 +218,17 @@ async fn stop_and_remove(
         other => other?,
     }
     tell(ContainerProgress::Stopped);
+    Ok(())
+}
+
+async fn stop_and_remove(
+    deployment: &Deployment,
+    engine: &Engine,
+    id: &str,
+    grace: Option<Duration>,
+    tell: impl Fn(ContainerProgress),
+) -> Result<(), StepError> {
+    stop(deployment, engine, id, grace, &tell).await?;
     tell(ContainerProgress::Removing);
     match container_files::remove_with_secrets(deployment, engine, id).await {
         Err(error) if error.is_not_found() || error.is_conflict() => {}

@@ -162,6 +162,7 @@ fn every_step() -> Plan {
                 name: "shop-gpu-3".to_owned(),
                 id: id(),
                 must_be: Readiness::Running,
+                restart: false,
             },
             "stopped",
         ),

@@ -23,10 +23,10 @@ services:
     depends_on:
       db: {condition: service_healthy}
     deploy: {replicas: 2}
-  # Swarm has no privileged services, so this one runs as a container on a pool too.
+  # Swarm services have no devices, so this one runs as a container on a pool too.
   agent:
     <<: *idle
-    privileged: true
+    devices: [/dev/null:/dev/other]
     ports: [18416:80]
     volumes: [/scratch]
   tool:

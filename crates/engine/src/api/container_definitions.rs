@@ -38,11 +38,15 @@ impl Engine {
                     Err(error) => return Err(error),
                 };
                 let networks = found.network_settings.and_then(|settings| settings.networks);
+                let started = found
+                    .state
+                    .and_then(|state| state.started_at?.parse::<jiff::Timestamp>().ok());
                 container.definition = Some(Arc::new(ContainerDefinition {
                     config: found.config.unwrap_or_default(),
                     host_config: found.host_config.unwrap_or_default(),
                     networks: networks.unwrap_or_default().into_iter().collect(),
                     image,
+                    started: started.map(|started| started.as_second()),
                 }));
                 Ok(container)
             }

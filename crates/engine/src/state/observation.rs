@@ -330,6 +330,8 @@ pub struct ContainerDefinition {
     pub networks: BTreeMap<String, models::EndpointSettings>,
     /// The settings of the container's image. `None` if the image no longer exists.
     pub image: Option<Arc<models::ImageConfig>>,
+    /// Time of the last start in seconds since the epoch.
+    pub started: Option<i64>,
 }
 
 /// A volume that is mounted in a container.

@@ -9,11 +9,10 @@ use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::ContainerProgress::{Restarting, Started, Starting, Stopped, Stopping};
 use crate::deploy::selection::Replica;
+use crate::deploy::steps::batches;
 use crate::deploy::steps::containers::{self, ExistingContainer, StartedContainer};
-use crate::deploy::steps::{batches, hooks};
 use crate::plan::swarm::update_pace::OnFailure;
 use crate::plan::{Readiness, UpdatePace};
-use hoist_engine::error::unless_missing;
 
 pub(super) fn is_stopped(replica: &Replica) -> bool {
     !replica.container.is_running()
@@ -74,8 +73,7 @@ async fn restart(targets: &Targets, replica: &Replica, timeout: Option<Duration>
 
 async fn halt(targets: &Targets, replica: &Replica, timeout: Option<Duration>) -> Result<(), StepError> {
     let Replica { container, engine } = replica;
-    hooks::pre_stop(&targets.deployment, engine, &container.id).await?;
-    Ok(unless_missing(engine.stop_container(&container.id, timeout).await)?)
+    containers::stop(&targets.deployment, engine, &container.id, timeout, drop).await
 }
 
 async fn launch(targets: &Targets, Replica { container, .. }: &Replica) -> Result<(), StepError> {

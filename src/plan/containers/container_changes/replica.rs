@@ -16,7 +16,7 @@ use hoist_engine::{ImageName, labels};
 /// The change that one replica needs.
 pub(super) enum ReplicaChange {
     /// Starts an existing container, or waits until it is ready.
-    Start { action: Action, reason: &'static str },
+    Start { action: Action, reason: String },
     /// Replaces the container with a new one.
     Replace(ContainerReplacement),
     /// Creates a container, because there is none.
@@ -91,21 +91,27 @@ pub(super) fn change(
             current.state == "running" && current.health.is_none_or(|health| health == Health::Healthy)
         }
     };
-    if current.state == "running" {
+    let restart = builder
+        .why_restart(service, current)
+        .filter(|_| planned.must_be != Readiness::Created);
+    if restart.is_some() {
+        builder.replaced.insert(service.name.clone());
+    } else if current.state == "running" {
         builder.plan.running.push((current.name.clone(), current.host.clone()));
     }
-    (!is_done).then(|| ReplicaChange::Start {
+    (!is_done || restart.is_some()).then(|| ReplicaChange::Start {
         action: Action::StartContainer {
             service: service.name.clone(),
             host: current.host.clone(),
             name: current.name.clone(),
             id: current.id.clone(),
             must_be: planned.must_be,
+            restart: restart.is_some(),
         },
-        reason: match current.state == "running" {
-            true => "not healthy yet",
-            false => "not running",
-        },
+        reason: restart.unwrap_or_else(|| match current.state == "running" {
+            true => "not healthy yet".to_owned(),
+            false => "not running".to_owned(),
+        }),
     })
 }
 
