@@ -27,7 +27,7 @@ secrets:
 ";
 
 /// Commands that change nothing.
-const READING: [&str; 12] = [
+const READING: &[&str] = &[
     "plan",
     "plan --format json",
     "up --dry-run --force-recreate",
@@ -40,6 +40,10 @@ const READING: [&str; 12] = [
     "diff",
     "diff 1",
     "volumes ls",
+    "top",
+    "images",
+    "ls",
+    "stats --no-stream",
 ];
 
 /// The secrets of one project.
@@ -185,6 +189,12 @@ fn secrets_appear_nowhere_with_one_engine() {
         "confirm placed",
         "rollback --to 1",
         "unlock",
+        "exec -e TOKEN placed true",
+        "run --rm -e TOKEN placed true",
+        "debug placed true",
+        "stop -t 0",
+        "start",
+        "restart -t 0 placed",
     ] {
         markers.run(&project, &[], command).succeeds();
     }

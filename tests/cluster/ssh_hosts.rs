@@ -102,6 +102,11 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     assert!(again.iter().all(|ids| ids.lines().count() == 1), "{again:?}");
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
     assert_eq!(project.ps(&[]).len(), 2);
+    // The output comes only after the end of the input has passed the tunnel.
+    project.write("input", "abc");
+    let input = std::fs::File::open(project.path("input")).unwrap();
+    let counted = hoist_test_support::run(project.command(&["exec", "SVC", "wc", "-c"]).stdin(input));
+    assert_eq!(counted.succeeds().stdout, "3\n");
     let logs = project.hoist(&["logs"]);
     assert!(
         logs.lines().filter(|line| line.contains("here is")).count() >= 2,

@@ -10,7 +10,6 @@ pub use self::container::{ContainerDefinition, Health, ObservedContainer, SetAsi
 pub use super::bind_source::ObservedSource;
 use super::labels;
 use crate::api::image_name::ImageName;
-use crate::api::listing::ContainerDetails;
 use crate::models;
 use crate::transport::connection::EngineVersion;
 
@@ -381,21 +380,4 @@ pub struct ObservedImage {
     pub id: String,
     /// `name@sha256:…`; `None` if the image did not come from a registry.
     pub digest: Option<String>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::SetAside;
-
-    #[test]
-    fn container_name_encodes_that_it_was_set_aside() {
-        for always in [false, true] {
-            let name = "shop-web-1".to_owned();
-            let aside = SetAside { name, always };
-            assert_eq!(SetAside::read(&aside.kept_name()), Some(aside));
-        }
-        for other in ["shop-web-1", "web.hoist-beforehand", "web.hoist-before.1"] {
-            assert_eq!(SetAside::read(other), None, "{other}");
-        }
-    }
 }

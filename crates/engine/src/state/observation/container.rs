@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{MountedVolume, PublishedPort};
+use crate::api::listing::ContainerDetails;
 use crate::models;
 use crate::state::labels;
 
@@ -144,5 +145,22 @@ impl SetAside {
             name: name.to_owned(),
             always,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SetAside;
+
+    #[test]
+    fn container_name_encodes_that_it_was_set_aside() {
+        for always in [false, true] {
+            let name = "shop-web-1".to_owned();
+            let aside = SetAside { name, always };
+            assert_eq!(SetAside::read(&aside.kept_name()), Some(aside));
+        }
+        for other in ["shop-web-1", "web.hoist-beforehand", "web.hoist-before.1"] {
+            assert_eq!(SetAside::read(other), None, "{other}");
+        }
     }
 }
