@@ -76,7 +76,8 @@ pub async fn ps(arguments: PsArguments, settings: &Settings, output: &Output) ->
     output.data(&if arguments.quiet {
         tables::distinct(rows.iter().map(|row| row.container.id.as_str()))
     } else if arguments.only_services {
-        tables::distinct(rows.iter().map(|row| row.service.as_str()))
+        let services: std::collections::BTreeSet<&str> = rows.iter().map(|row| row.service.as_str()).collect();
+        tables::distinct(services.into_iter())
     } else {
         let table = shown::table(&rows, !project.hosts.is_empty(), whole);
         arguments

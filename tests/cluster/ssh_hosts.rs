@@ -105,7 +105,7 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     // The output comes only after the end of the input has passed the tunnel.
     project.write("input", "abc");
     let input = std::fs::File::open(project.path("input")).unwrap();
-    let counted = hoist_test_support::run(project.command(&["exec", "SVC", "wc", "-c"]).stdin(input));
+    let counted = hoist_test_support::run(project.command(&["exec", "tiny", "wc", "-c"]).stdin(input));
     assert_eq!(counted.succeeds().stdout, "3\n");
     let logs = project.hoist(&["logs"]);
     assert!(

@@ -29,7 +29,7 @@ fn deployed(pool: &Pool, example: &str) -> (PoolProject, String) {
         project.cleanup.image(image);
     }
     let said = project.stderr_of(0, &["up"]);
-    let (_, addresses) = said.split_once(" answers on ").expect("`up` prints an address");
+    let (_, addresses) = said.split_once(" answers on http://").expect("`up` prints an address");
     let address = addresses.split([',', '\n']).next().unwrap().to_owned();
     (project, address)
 }

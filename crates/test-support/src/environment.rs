@@ -86,6 +86,7 @@ mod tests {
         names.sort_unstable();
         let expected = [
             "COLUMNS",
+            "HOIST_WAIT",
             "HOME",
             "LANG",
             "NO_COLOR",

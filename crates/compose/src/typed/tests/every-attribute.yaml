@@ -1,6 +1,7 @@
 services:
   web:
     annotations: {a: b}
+    attach: false
     build:
       context: ./web
       dockerfile: web.Dockerfile
