@@ -9,7 +9,7 @@ services:
     <<: *idle
     volumes: [data:/data]
     networks: [back]
-    env_file: db.env
+    environment: [DATABASE=shop]
     healthcheck: {test: [CMD, "true"], interval: 1s}
   web:
     <<: *idle
@@ -27,6 +27,7 @@ services:
   agent:
     <<: *idle
     devices: [/dev/null:/dev/other]
+    env_file: db.env
     ports: [18416:80]
     volumes: [/scratch]
   tool:
