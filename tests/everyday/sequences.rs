@@ -118,10 +118,15 @@ fn sixty_steps_have_the_results_of_docker_compose() {
             let result = step(&project, line, program);
             let mut facts = engine_facts(&project, &mut seen);
             facts.insert("exit code".to_owned(), format!("{:?}", result.code));
-            // Docker Compose prints services and logs in any order.
+            // Docker Compose prints services and logs in any order, and the width of prefixes depends on it.
             facts.insert(
                 "stdout".to_owned(),
-                sorted(result.stdout.lines().map(|line| format!("{line:?}"))),
+                sorted(
+                    result
+                        .stdout
+                        .lines()
+                        .map(|line| format!("{:?}", line.split_whitespace().collect::<Vec<_>>())),
+                ),
             );
             // The first prints a random id, and the second Hoist's plan.
             if line.starts_with("run -d") || line.starts_with("--dry-run") {
