@@ -87,11 +87,7 @@ impl Deployment {
     ///
     /// The host did not answer when this run began.
     pub(super) fn engine(&self, host: &str) -> Result<&Engine, EngineError> {
-        self.engines.hosts.get(host).ok_or_else(|| EngineError::Unreachable {
-            engine: host.to_owned(),
-            endpoint: "its Docker API".to_owned(),
-            source: "it did not answer when this command started".into(),
-        })
+        engine_of(&self.engines, host)
     }
 
     /// Returns the engines of the hosts that may run a service.
@@ -145,4 +141,13 @@ impl Deployment {
             () = tokio::time::sleep(duration) => Ok(()),
         }
     }
+}
+
+/// Returns the engine of a host, or the error that it did not answer.
+pub(super) fn engine_of<'a>(engines: &'a Engines, host: &str) -> Result<&'a Engine, EngineError> {
+    engines.hosts.get(host).ok_or_else(|| EngineError::Unreachable {
+        engine: host.to_owned(),
+        endpoint: "its Docker API".to_owned(),
+        source: "it did not answer when this command started".into(),
+    })
 }

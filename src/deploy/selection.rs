@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::deployment::engine_of;
 use super::error::DeployError;
 use super::hosts::pool::{self, Pool};
 use super::operator::Operator;
@@ -99,10 +100,13 @@ impl Selection {
     pub async fn find(&self, pool: &Pool) -> Result<Found, DeployError> {
         let mut engines = pool.engines.clone();
         engines.hosts.retain(|host, _| self.has_host(host));
-        let (mut containers, silent) = observe::containers_by_engine(&engines, &[&self.label()]).await;
+        let (mut containers, mut silent) = observe::containers_by_engine(&engines, &[&self.label()]).await;
         if !silent.is_empty() && silent.len() == engines.hosts.len() {
             return Err(DeployError::Silent { silent });
         }
+        // Without an SSH connection, a host has no engine that could fail.
+        let hosts = pool.hosts.iter().filter(|host| self.has_host(&host.name));
+        silent.extend(hosts.filter_map(|host| engine_of(&engines, &host.name).err()));
         self.check_services(pool, &containers).await?;
         containers.retain(|container| self.has(container));
         containers.sort_by_cached_key(|found| {

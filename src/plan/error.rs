@@ -7,13 +7,19 @@ use super::preflight::PreflightError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
     /// A rule excludes every host.
-    #[error("service `{service}` fits no host: {}", reasons.iter().map(|(host, rule)| format!("{host} ({rule})")).collect::<Vec<_>>().join(", "))]
+    #[error("service `{service}` fits no host: {}", with_rules(reasons))]
     NoHost {
         service: String,
         reasons: Vec<(String, String)>,
     },
+    /// No host can take the container of `hoist run`.
+    #[error("no host can run a container of `{service}`: {}", with_rules(reasons))]
+    NoHostToRun {
+        service: String,
+        reasons: Vec<(String, String)>,
+    },
     /// The hosts that fit do not have enough capacity for all replicas.
-    #[error("service `{service}`: {} can be placed: {}", match replicas { Some(replicas) => format!("only {placed} of {replicas} replicas"), None => "not all replicas".to_owned() }, reasons.iter().map(|(host, rule)| format!("{host} ({rule})")).collect::<Vec<_>>().join(", "))]
+    #[error("service `{service}`: {} can be placed: {}", match replicas { Some(replicas) => format!("only {placed} of {replicas} replicas"), None => "not all replicas".to_owned() }, with_rules(reasons))]
     HostsFull {
         service: String,
         /// Replicas that fit on a host.
@@ -133,7 +139,7 @@ impl PlanError {
             PlanError::NoHost { service, .. } | PlanError::Constraint { service, .. } => {
                 (service, "deploy.placement.constraints")
             }
-            PlanError::HostsFull { service, .. } => (service, "deploy"),
+            PlanError::HostsFull { service, .. } | PlanError::NoHostToRun { service, .. } => (service, "deploy"),
             PlanError::JobScaled { service } | PlanError::GlobalScaled { service } => (service, "deploy.mode"),
             PlanError::TooFewHostsForPort { service, .. } => (service, "ports"),
             PlanError::VolumesApart { service, .. }
@@ -157,6 +163,7 @@ impl PlanError {
     pub fn hint(&self) -> String {
         match self {
             PlanError::NoHost { .. } => "change `deploy.placement.constraints`, add matching labels to hosts (`labels` in `x-hosts`, or `hoist hosts label`), or activate drained hosts with `hoist hosts activate`".into(),
+            PlanError::NoHostToRun { .. } => "choose a host with the volumes of the service, and ports that are free there".into(),
             PlanError::HostsFull { .. } => "lower `deploy.replicas` or the reservations, raise `max_replicas_per_node`, or add hosts".into(),
             PlanError::Constraint { .. } => "use a constraint such as `node.labels.tier == web`".into(),
             PlanError::TooFewHostsForPort { .. } => {
@@ -189,4 +196,10 @@ impl PlanError {
             PlanError::ExternalMissing { .. } => "create it first, or remove `external: true`".into(),
         }
     }
+}
+
+/// Lists hosts, each with the rule that excludes it.
+fn with_rules(reasons: &[(String, String)]) -> String {
+    let hosts = reasons.iter().map(|(host, rule)| format!("{host} ({rule})"));
+    hosts.collect::<Vec<_>>().join(", ")
 }

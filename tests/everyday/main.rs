@@ -6,6 +6,7 @@ mod cp;
 mod docker_client;
 mod examples;
 mod exec;
+mod failed_host;
 mod global_options;
 mod json;
 mod lifecycle;
@@ -76,6 +77,8 @@ const ON_POOL: &[pool::Part] = &[
     ("wordpress", examples::wordpress),
     ("python-worker", examples::python_worker),
     ("monitoring", examples::monitoring),
+    // Last, because its failure leaves a host unreachable.
+    ("failed_host", failed_host::on_pool),
 ];
 
 #[test]

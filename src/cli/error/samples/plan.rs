@@ -19,6 +19,13 @@ pub fn plans() -> Vec<Sample> {
                 ("lab-2", "is drained")
             ])
         },
+        NoHostToRun {
+            service: "db".into(),
+            reasons: pairs([
+                ("lab-1", "`--host` does not name it"),
+                ("lab-2", "volume `data` is on another host")
+            ])
+        },
         HostsFull {
             service: "web".into(),
             placed: 1,

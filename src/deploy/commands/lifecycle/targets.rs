@@ -130,10 +130,6 @@ impl Targets {
             None,
             Arc::default(),
         );
-        let hosts = pool.hosts.iter().filter(|host| selection.has_host(&host.name));
-        found
-            .silent
-            .extend(hosts.filter_map(|host| deployment.engine(&host.name).err()));
         let failed = found.silent.into_iter().map(|error| StepFailure {
             subject: "a host".to_owned(),
             error: error.into(),

@@ -145,10 +145,8 @@ fn host(
     match builder.placer.as_mut().map(|placer| placer.place(&demand)).transpose() {
         Ok(chosen) => Ok(chosen.into_iter().flatten().next().unwrap_or_default()),
         Err(Refusal::Unreadable(error)) => Err(error),
-        Err(Refusal::Full { placed, reasons }) => Err(PlanError::HostsFull {
+        Err(Refusal::Full { reasons, .. }) => Err(PlanError::NoHostToRun {
             service: service.name.clone(),
-            placed,
-            replicas: Some(1),
             reasons,
         }),
     }
