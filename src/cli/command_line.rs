@@ -33,7 +33,7 @@ pub fn with_globals_first(root: &Command, words: Vec<OsString>) -> Vec<OsString>
         let takes_policy = |option: &Arg| option.get_long() == Some("pull") && option.is_require_equals_set();
         if text == "--pull"
             && command.is_some_and(|command| command.get_arguments().any(takes_policy))
-            && let Some(policy) = words.next_if(super::image_options::is_pull_policy)
+            && let Some(policy) = words.next_if(super::options::images::is_pull_policy)
         {
             rest.push(format!("--pull={}", policy.display()).into());
             continue;

@@ -14,7 +14,7 @@ use clap_complete::env::{Bash, CompleteEnv, EnvCompleter, Fish, Shells, Zsh};
 
 use super::Arguments;
 use super::error::CliError;
-use super::global::GlobalArguments;
+use super::options::global::GlobalArguments;
 use super::project;
 use super::settings::{Environment, Settings};
 use crate::deploy;

@@ -151,7 +151,7 @@ impl<'s> Search<'s> {
     fn read_env_files(&mut self) -> Result<(), CliError> {
         if !self.settings.env_files.is_empty() {
             self.env_files.clone_from(&self.settings.env_files);
-        } else if !super::global::flag(&self.shell, "COMPOSE_DISABLE_ENV_FILE")? {
+        } else if !super::options::global::flag(&self.shell, "COMPOSE_DISABLE_ENV_FILE")? {
             let default = self.directory().join(".env");
             if default.is_file() {
                 self.env_files = vec![default];

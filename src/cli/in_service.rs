@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::error::CliError;
+use super::options::waiting::WaitOptions;
 use super::settings::Settings;
-use super::wait_options::WaitOptions;
 use crate::deploy;
 use crate::plan::operations::in_service::Decision;
 use crate::ui::output::Output;

@@ -14,7 +14,7 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
 use super::error::CliError;
-use super::global::GlobalArguments;
+use super::options::global::GlobalArguments;
 use super::settings::Environment;
 use crate::ui::output::Output;
 use crate::visible;

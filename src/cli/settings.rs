@@ -11,7 +11,7 @@ use std::time::Duration;
 use etcetera::BaseStrategy;
 use tokio_util::sync::CancellationToken;
 
-use super::global::GlobalArguments;
+use super::options::global::GlobalArguments;
 use crate::bootstrap::pki::CaAccess;
 use crate::deploy::Operator;
 use crate::deploy::event::{Event, Events};

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod attach;
+pub mod attached_up;
 pub mod audit;
 pub mod contexts;
 pub mod cp;
@@ -25,7 +26,6 @@ pub mod rebalance;
 pub mod recover;
 pub mod rolling_upgrade;
 pub mod run;
-pub mod runs;
 pub mod service_images;
 pub mod status;
 pub mod up;

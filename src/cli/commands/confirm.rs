@@ -1,0 +1,36 @@
+//! Implements `hoist confirm`.
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::waiting::WaitOptions;
+use crate::cli::settings::Settings;
+use crate::cli::{in_service, project};
+use crate::plan::operations::in_service::Decision;
+use crate::ui::output::Output;
+
+/// Confirm in-service upgrades and delete the former version.
+#[derive(Debug, Args)]
+#[command(after_help = "Example: hoist up --upgrade web && hoist confirm web")]
+pub struct ConfirmArguments {
+    /// Limit to these services [default: all with an upgrade to confirm]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    #[command(flatten)]
+    waiting: WaitOptions,
+}
+
+/// Finds the project by name or Compose file and confirms its upgrades.
+pub async fn confirm(arguments: ConfirmArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let project = project::load_or_recall(settings, output)?;
+    let waiting = &arguments.waiting;
+    in_service::decide(
+        project,
+        Decision::Confirm,
+        &arguments.services,
+        waiting,
+        settings,
+        output,
+    )
+    .await
+}

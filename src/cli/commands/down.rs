@@ -1,0 +1,91 @@
+//! Implements `hoist down`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::lifecycle::includes_orphans;
+use crate::cli::options::waiting::WaitOptions;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::deploy;
+use crate::deploy::commands::down::{DownOptions, RemovedImages};
+use crate::plan;
+use crate::ui::output::Output;
+use hoist_compose::Project;
+
+/// Stop and remove services and networks.
+///
+/// Volumes and hosts are kept by default. With `-p NAME` and no `-f`, all services of that project are
+/// removed.
+#[derive(Debug, Args)]
+pub struct DownArguments {
+    /// Limit to these services; their dependencies are kept
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Remove named and anonymous volumes with their data
+    #[arg(short, long)]
+    volumes: bool,
+    /// Also remove containers of `run`, and services that are not in the Compose files, but not their volumes [env: COMPOSE_REMOVE_ORPHANS]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    remove_orphans: Option<bool>,
+    /// Also remove the hosts of the pool
+    #[arg(long, conflicts_with = "services")]
+    hosts: bool,
+    /// Remove hosts even if other projects run on them
+    #[arg(long, requires = "hosts")]
+    force: bool,
+    /// Remove images from the hosts: those of services without `image` (local), or those of all services
+    #[arg(long, value_name = "WHICH", value_parser = ["local", "all"])]
+    rmi: Option<String>,
+    /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
+    #[arg(short, long, value_name = "SECONDS")]
+    timeout: Option<u64>,
+    #[command(flatten)]
+    waiting: WaitOptions,
+}
+
+/// Loads the project and removes it.
+pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let (project, whole) = project::load_running(&arguments.services, settings, output)?;
+    let options = DownOptions {
+        what: plan::DownOptions {
+            services: arguments.services,
+            volumes: arguments.volumes,
+            remove_orphans: includes_orphans(arguments.remove_orphans, settings)?,
+            whole,
+            timeout: arguments.timeout.map(Duration::from_secs),
+            keep_resources: false,
+        },
+        images: arguments.rmi.map(|which| {
+            if which == "all" {
+                RemovedImages::All
+            } else {
+                RemovedImages::Local
+            }
+        }),
+        hosts: arguments.hosts,
+        force: arguments.force,
+    };
+    remove(project, options, &arguments.waiting, settings, output).await
+}
+
+/// Removes a project. A dry run prints the plan.
+pub(in crate::cli) async fn remove(
+    project: Arc<Project>,
+    options: DownOptions,
+    waiting: &WaitOptions,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    if settings.dry_run {
+        let plan = deploy::commands::down::plan(&project, &settings.read_only_operator(output), &options).await?;
+        output.data(&crate::ui::plan::render(&plan));
+        return Ok(());
+    }
+    let progress = settings.progress(output);
+    let operator = waiting.operator(settings, progress.events());
+    Ok(deploy::commands::down::down(project, &operator, options).await?)
+}

@@ -1,0 +1,89 @@
+//! Implements `hoist import`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueEnum};
+
+use crate::cli::error::CliError;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::ui::diagnostics;
+use crate::ui::output::Output;
+use hoist_import::{Kind, Request};
+
+/// Convert a Heat template or a Rancher stack to a Compose file.
+///
+/// Properties without an equivalent become comments in the output, and warnings. For a Rancher stack,
+/// Hoist finds the second file next to the first.
+#[derive(Debug, Args)]
+pub struct ImportArguments {
+    /// Heat template with its environment files, or `docker-compose.yml` and `rancher-compose.yml`
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Format of the files [default: detected]
+    #[arg(long, value_enum, value_name = "KIND")]
+    from: Option<Format>,
+    /// File with answers to the questions of a Rancher catalogue, as NAME=value lines or a YAML mapping
+    #[arg(long, value_name = "FILE")]
+    answers: Option<PathBuf>,
+    /// Write to a file [default: standard output]
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+}
+
+/// The values of `--from`.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Format {
+    Heat,
+    Rancher,
+}
+
+/// Reads the files and writes the Compose file.
+pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let here = &settings.environment.directory;
+    let mut files = Vec::new();
+    let text_of = |path: &PathBuf| project::read(here, path).map(|(_, text)| text);
+    let named = match arguments.files.as_slice() {
+        [path] => hoist_import::files_for(path, &|path| here.join(path).is_file()),
+        several => several.to_vec(),
+    };
+    for file in named {
+        let text = text_of(&file)?;
+        files.push((file, text));
+    }
+    let answers = match &arguments.answers {
+        Some(path) => Some((path.clone(), text_of(path)?)),
+        None => None,
+    };
+    let folder = files
+        .first()
+        .and_then(|(file, _)| here.join(file).parent().map(Path::to_path_buf));
+    let directory = folder.unwrap_or_else(|| here.clone());
+    // The input chooses these paths, and reading a device or a pipe may never end.
+    let read = |path: &Path| match std::fs::metadata(directory.join(path))?.is_file() {
+        true => std::fs::read(directory.join(path)),
+        false => Err(std::io::Error::other("not a regular file")),
+    };
+    let request = Request {
+        files,
+        from: arguments.from.map(|from| match from {
+            Format::Heat => Kind::Heat,
+            Format::Rancher => Kind::Rancher,
+        }),
+        directory: directory.clone(),
+        read: &read,
+        answers,
+    };
+    let imported = hoist_import::import(&request).map_err(CliError::Compose)?;
+    diagnostics::report(output, &imported.warnings);
+    match arguments.output {
+        Some(path) => {
+            let written = std::fs::write(here.join(&path), imported.text);
+            written.map_err(|source| CliError::FileUnwritable { path, source })
+        }
+        None => {
+            output.exact(&imported.text);
+            Ok(())
+        }
+    }
+}

@@ -1,0 +1,73 @@
+//! Implements `hoist plan` and `up --dry-run`.
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::format::TextFormat;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::deploy;
+use crate::plan::resources::images::ImageOptions;
+use crate::plan::{Intent, Plan, UpOptions};
+use crate::ui::output::Output;
+use crate::ui::plan as shown;
+use hoist_compose::Project;
+
+/// Show what `up` would change.
+///
+/// `+` marks new resources, `~` changed ones, `-` removed ones. The plan includes missing hosts as `up`
+/// would create them.
+#[derive(Debug, Args)]
+pub struct PlanArguments {
+    /// Limit to these services and their dependencies
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Plan an `up --build`
+    #[arg(long)]
+    build: bool,
+    /// Plan an `up --replace-hosts`
+    #[arg(long)]
+    replace_hosts: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value = "text", value_name = "FORMAT")]
+    format: TextFormat,
+}
+
+/// Loads the project and prints the plan.
+pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let images = ImageOptions {
+        build: arguments.build,
+        ..ImageOptions::default()
+    };
+    let options = UpOptions {
+        services: arguments.services,
+        images,
+        replace_hosts: arguments.replace_hosts,
+        strict: settings.strict,
+        all_resources: settings.all_resources,
+        ..UpOptions::default()
+    };
+    let operator = settings.read_only_operator(output);
+    let print = |plan: &Plan| {
+        output.data(&match arguments.format {
+            TextFormat::Json => shown::render_json(plan),
+            TextFormat::Text => shown::render(plan),
+        })
+    };
+    print(&deploy::commands::up::plan(&project, &operator, &Intent::Apply(options), print).await?);
+    Ok(())
+}
+
+/// Prints the plan of a command.
+pub(in crate::cli) async fn show(
+    project: &Project,
+    intent: &Intent,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let operator = settings.read_only_operator(output);
+    let print = |plan: &Plan| output.data(&shown::render(plan));
+    print(&deploy::commands::up::plan(project, &operator, intent, print).await?);
+    Ok(())
+}

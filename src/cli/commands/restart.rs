@@ -1,0 +1,42 @@
+//! Implements `hoist restart`.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::lifecycle::ReplicaArguments;
+use crate::cli::options::waiting::WaitOptions;
+use crate::cli::settings::Settings;
+use crate::deploy::commands::lifecycle;
+use crate::ui::output::Output;
+
+/// Restart services without applying changes of the Compose files.
+///
+/// On a pool, replicas restart in the batches of `deploy.update_config`, each healthy before the next.
+#[derive(Debug, Args)]
+pub struct RestartArguments {
+    #[command(flatten)]
+    replicas: ReplicaArguments,
+    /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
+    #[arg(short, long, value_name = "SECONDS")]
+    timeout: Option<u64>,
+    /// Leave out services that depend on the named ones with `restart: true`
+    #[arg(long)]
+    no_deps: bool,
+    #[command(flatten)]
+    waiting: WaitOptions,
+}
+
+/// Loads the project and restarts its replicas.
+pub async fn restart(arguments: RestartArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let selection = arguments.replicas.select(settings, output)?;
+    let options = lifecycle::RestartOptions {
+        timeout: arguments.timeout.map(Duration::from_secs),
+        no_deps: arguments.no_deps,
+        dry_run: settings.dry_run,
+    };
+    let progress = settings.progress(output);
+    let operator = arguments.waiting.operator(settings, progress.events());
+    Ok(lifecycle::restart(&selection, &operator, &options).await?)
+}

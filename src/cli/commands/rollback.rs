@@ -1,0 +1,65 @@
+//! Implements `hoist rollback`.
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::waiting::WaitOptions;
+use crate::cli::settings::Settings;
+use crate::cli::{in_service, project};
+use crate::deploy;
+use crate::plan::operations::in_service::Decision;
+use crate::ui::output::Output;
+use crate::ui::plan as shown;
+
+/// Roll back in-service upgrades, or restore the project as of a revision.
+///
+/// A service gets its former image, environment and number of replicas. Replicas are replaced as
+/// `deploy.rollback_config` says. If one does not start, the rollback stops; run the same command to try
+/// again.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hoist up --upgrade web || hoist rollback web
+  hoist rollback --to 4                          restore revision 4 of `hoist history`
+  hoist rollback --to 4 --dry-run                show what that would change")]
+pub struct RollbackArguments {
+    /// Limit to these services [default: all with an upgrade to confirm]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Restore all services as of this revision and remove newer ones; hosts do not change
+    #[arg(long, value_name = "REVISION", conflicts_with = "services")]
+    to: Option<u64>,
+    /// Show the changes without making them
+    #[arg(long, requires = "to")]
+    dry_run: bool,
+    #[command(flatten)]
+    waiting: WaitOptions,
+}
+
+/// Finds the project by name or Compose file and rolls back.
+pub async fn rollback(arguments: RollbackArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let project = project::load_or_recall(settings, output)?;
+    let waiting = &arguments.waiting;
+    if let Some(number) = arguments.to {
+        if arguments.dry_run {
+            let plan =
+                deploy::commands::history::planned(&project, &settings.read_only_operator(output), number).await?;
+            output.data(&shown::render(&plan));
+            return Ok(());
+        }
+        let progress = settings.progress(output);
+        let operator = waiting.operator(settings, progress.events());
+        let outcome = deploy::commands::history::roll_back_to(project, &operator, number).await;
+        progress.finish();
+        return Ok(outcome?);
+    }
+    in_service::decide(
+        project,
+        Decision::RollBack,
+        &arguments.services,
+        waiting,
+        settings,
+        output,
+    )
+    .await
+}

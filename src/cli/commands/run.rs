@@ -1,0 +1,104 @@
+//! Implements `hoist run`.
+
+mod overrides;
+
+use std::sync::Arc;
+
+use clap::Args;
+
+use self::overrides::Overrides;
+use crate::cli::commands::plan;
+use crate::cli::error::CliError;
+use crate::cli::options::changes::OrphanOptions;
+use crate::cli::options::images::ImageArguments;
+use crate::cli::settings::Settings;
+use crate::cli::{foreground, project};
+use crate::deploy::commands::{one_off, run::create};
+use crate::plan::{OneOff, UpOptions};
+use crate::ui::ProgressMode;
+use crate::ui::output::Output;
+
+/// Run a command in a new container of a service.
+///
+/// Starts the dependencies of the service first. On a pool, the container runs on a host that suits
+/// the service and has its volumes. Ends with the exit code of the command. Options must stand before
+/// the service.
+#[derive(Debug, Args)]
+pub struct RunArguments {
+    /// Service, followed by a command and its arguments [default command: that of the service]
+    #[arg(value_name = "SERVICE", required = true, trailing_var_arg = true)]
+    words: Vec<String>,
+    /// Start the container, print its id and return
+    #[arg(short, long)]
+    detach: bool,
+    /// Remove the container and its anonymous volumes when it ends
+    #[arg(long)]
+    rm: bool,
+    /// Name the container
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Choose only this host; can be repeated
+    #[arg(long = "host", value_name = "HOST")]
+    hosts: Vec<String>,
+    /// Do not start or change dependencies
+    #[arg(long)]
+    no_deps: bool,
+    /// Answer to the name and the aliases of the service on its networks
+    #[arg(long)]
+    use_aliases: bool,
+    #[command(flatten)]
+    overrides: Overrides,
+    #[command(flatten)]
+    images: ImageArguments,
+    /// Show no progress
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    orphans: OrphanOptions,
+}
+
+/// Creates the container, starts it and follows it.
+pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let (service, command) = arguments.words.split_at(1);
+    let mut project = project::load_to_deploy_with(service, settings, output)?;
+    arguments
+        .overrides
+        .apply(Arc::make_mut(&mut project), &service[0], command, settings, output)?;
+    let one_off = OneOff {
+        service: service[0].clone(),
+        slug: one_off::slug(),
+        name: arguments.name,
+        hosts: arguments.hosts,
+        use_aliases: arguments.use_aliases,
+        remove: arguments.rm,
+        attached: !arguments.detach,
+    };
+    one_off.adapt(Arc::make_mut(&mut project));
+    let options = UpOptions {
+        images: arguments.images.options(),
+        services: service.to_vec(),
+        no_deps: arguments.no_deps,
+        detach: true,
+        one_off: Some(Box::new(one_off)),
+        ..arguments.orphans.resolve(settings)?
+    };
+    if settings.dry_run {
+        plan::show(&project, &(&options).into(), settings, output).await?;
+        output.data(&format!("would run a new container of `{}`", service[0]));
+        return Ok(());
+    }
+    let mut settings = settings.clone();
+    if arguments.quiet {
+        settings.progress = ProgressMode::Quiet;
+    }
+    let created = settings.with_progress(output, None, async |operator| {
+        create(&project, operator, &options).await
+    });
+    let container = created.await?;
+    if !arguments.detach {
+        return foreground::start_and_follow(&container).await;
+    }
+    container.start_detached().await?;
+    output.data(container.id());
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! Implements `hoist volumes`.
+
+use clap::{Args, Subcommand};
+
+use crate::cli::error::CliError;
+use crate::cli::options::format::TableFormat;
+use crate::cli::options::scope::Scope;
+use crate::cli::options::waiting::WaitOptions;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::deploy;
+use crate::deploy::selection::unless_failed;
+use crate::ui::output::Output;
+use crate::ui::{lists, tables, volume_move as shown};
+
+/// List named volumes and their hosts, or move a volume.
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub struct VolumesArguments {
+    #[command(flatten)]
+    scope: Scope,
+    /// Print only names
+    #[arg(short, long)]
+    quiet: bool,
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
+    #[command(subcommand)]
+    command: Option<VolumesCommand>,
+}
+
+#[derive(Debug, Subcommand)]
+enum VolumesCommand {
+    /// List named volumes with their keys, hosts and services
+    Ls(LsArguments),
+    Move(MoveArguments),
+}
+
+#[derive(Debug, Args)]
+struct LsArguments {
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
+}
+
+/// Move a volume to another host together with its services.
+///
+/// Hoist stops the services, copies the data, compares checksums, starts the services on the new host, and
+/// deletes the old copy. Other volumes of the same services move, too. Run the same command to continue
+/// an interrupted move.
+#[derive(Debug, Args)]
+struct MoveArguments {
+    /// Key or name of the volume in the Compose files
+    volume: String,
+    /// Target host
+    host: String,
+    /// Show the changes without making them
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    waiting: WaitOptions,
+}
+
+/// Loads the project and runs a command on its volumes.
+pub async fn volumes(arguments: VolumesArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    match arguments.command {
+        None => {
+            let selection = arguments.scope.with_orphans(settings, output)?;
+            let pool = selection.connect(&settings.read_only_operator(output)).await?;
+            let report = deploy::commands::inspect::volumes(&selection, &pool).await?;
+            let (table, json) = lists::volumes(&report.rows, !selection.project.hosts.is_empty());
+            output.data(&match arguments.quiet {
+                true => tables::distinct(report.rows.iter().map(|row| row.volume.name.as_str())),
+                false => arguments.format.choose(table, json)?,
+            });
+            Ok(unless_failed(report.failures)?)
+        }
+        Some(VolumesCommand::Ls(arguments)) => {
+            let (project, _) = project::load_running(&[], settings, output)?;
+            let operator = settings.read_only_operator(output);
+            let volumes = deploy::commands::read_state::volumes(&project, &operator).await?;
+            output.data(
+                &arguments
+                    .format
+                    .choose(tables::volumes(&volumes), tables::volumes_json(&volumes))?,
+            );
+            Ok(())
+        }
+        Some(VolumesCommand::Move(arguments)) => move_volume(arguments, settings, output).await,
+    }
+}
+
+async fn move_volume(arguments: MoveArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let project = project::load_to_deploy(settings, output)?;
+    let (volume, host) = (&arguments.volume, &arguments.host);
+    if arguments.dry_run {
+        let planned =
+            deploy::commands::move_volume::planned(&project, &settings.read_only_operator(output), volume, host)
+                .await?;
+        output.data(&shown::steps(&planned));
+        return Ok(());
+    }
+    let progress = settings.progress(output);
+    let operator = arguments.waiting.operator(settings, progress.events());
+    let outcome = deploy::commands::move_volume::move_volume(project, &operator, volume, host).await;
+    progress.finish();
+    Ok(outcome?)
+}

@@ -1,0 +1,94 @@
+//! Defines the values of `--format`.
+
+use std::ffi::OsStr;
+
+use clap::ValueEnum;
+use clap::builder::{PossibleValue, PossibleValuesParser, StringValueParser, TypedValueParser, ValueParserFactory};
+
+use crate::cli::error::CliError;
+use crate::ui::template::Template;
+
+/// Formats of commands that print a table.
+#[derive(Debug, Clone)]
+pub enum TableFormat {
+    Table,
+    Json,
+    Template(Template),
+}
+
+impl TableFormat {
+    /// Refuses a format that would have no effect. clap cannot, because `--dry-run` is also global.
+    pub fn only_with_dry_run(&self, dry_run: bool) -> Result<(), CliError> {
+        match dry_run || matches!(self, TableFormat::Table) {
+            true => Ok(()),
+            false => Err(CliError::Usage {
+                message: "`--format` needs `--dry-run`".to_owned(),
+                hint: Some("use `--progress json` to get the progress as JSON".to_owned()),
+            }),
+        }
+    }
+
+    /// Returns the text to print. A template is applied to each object of `json`.
+    pub fn choose(&self, table: String, json: String) -> Result<String, CliError> {
+        match self {
+            TableFormat::Table => Ok(table),
+            TableFormat::Json => Ok(json),
+            TableFormat::Template(template) => template.render(&json).map_err(|error| CliError::Usage {
+                message: format!("the template of `--format` failed: {error}"),
+                hint: Some("use `--format json` to list the fields".to_owned()),
+            }),
+        }
+    }
+}
+
+impl ValueParserFactory for TableFormat {
+    type Parser = TableFormatParser;
+
+    fn value_parser() -> TableFormatParser {
+        TableFormatParser
+    }
+}
+
+/// Accepts templates, and lists the named formats in help, errors and completions.
+#[derive(Clone)]
+pub struct TableFormatParser;
+
+fn named_formats() -> [PossibleValue; 2] {
+    [PossibleValue::new("table").alias("pretty"), PossibleValue::new("json")]
+}
+
+impl TypedValueParser for TableFormatParser {
+    type Value = TableFormat;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        argument: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<TableFormat, clap::Error> {
+        if value.to_string_lossy().contains("{{") {
+            let parser =
+                StringValueParser::new().try_map(|text| Template::parse(&text).map_err(|error| error.to_string()));
+            return parser.parse_ref(command, argument, value).map(TableFormat::Template);
+        }
+        let name = PossibleValuesParser::new(named_formats()).parse_ref(command, argument, value)?;
+        Ok(if name == "json" {
+            TableFormat::Json
+        } else {
+            TableFormat::Table
+        })
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(named_formats().into_iter()))
+    }
+}
+
+/// Formats of commands that print text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum TextFormat {
+    // `docker compose version` uses the other name.
+    #[value(alias = "pretty")]
+    Text,
+    Json,
+}

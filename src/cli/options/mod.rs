@@ -1,0 +1,12 @@
+//! Options that several commands share.
+
+pub mod changes;
+pub mod format;
+pub mod global;
+pub mod images;
+pub mod lifecycle;
+pub mod lock;
+pub mod process;
+pub mod replica;
+pub mod scope;
+pub mod waiting;

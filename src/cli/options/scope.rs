@@ -1,0 +1,70 @@
+//! Defines the arguments that limit what a command shows: services, hosts and times.
+
+use clap::Args;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+
+use crate::cli::error::CliError;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::deploy::selection::Selection;
+use crate::ui::output::Output;
+
+/// The services and hosts to show.
+#[derive(Debug, Args)]
+pub struct Scope {
+    /// Limit to these services
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Limit to this host; repeat it for several
+    #[arg(long = "host", value_name = "HOST")]
+    hosts: Vec<String>,
+}
+
+impl Scope {
+    /// Selects the named services, or those of the Compose files.
+    pub fn declared(&self, settings: &Settings, output: &Output) -> Result<Selection, CliError> {
+        project::select(&self.services, &self.hosts, settings, output)
+    }
+
+    /// Selects the named services, or all with the project's name. Includes containers of `run`.
+    pub fn with_orphans(&self, settings: &Settings, output: &Output) -> Result<Selection, CliError> {
+        Ok(Selection {
+            by_labels: true,
+            one_offs: true,
+            ..self.declared(settings, output)?
+        })
+    }
+}
+
+/// The time span to show.
+#[derive(Debug, Args)]
+pub struct Period {
+    /// Start at this time, such as 2026-03-01T08:00:00Z, or this long ago, such as 10m
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub since: Option<Timestamp>,
+    /// End at this time, or this long ago
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    pub until: Option<Timestamp>,
+}
+
+fn parse_time(text: &str) -> Result<Timestamp, String> {
+    let after_epoch = || {
+        let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
+        Timestamp::new(seconds.parse().ok()?, format!("{fraction:0<9}").parse().ok()?).ok()
+    };
+    let ago = || {
+        Timestamp::now()
+            .checked_sub(hoist_compose::units::parse_duration(text)?)
+            .ok()
+    };
+    let local = || TimeZone::system().to_timestamp(text.parse::<DateTime>().ok()?).ok();
+    let time = text
+        .parse::<Timestamp>()
+        .ok()
+        .or_else(after_epoch)
+        .or_else(ago)
+        .or_else(local);
+    time.ok_or_else(|| "expected a date, a date with a time, seconds since 1970, or a duration such as 10m".to_owned())
+}

@@ -1,0 +1,32 @@
+//! Defines the timeouts of commands that change a project.
+
+use clap::Args;
+use tokio_util::sync::CancellationToken;
+
+use crate::cli::options::lock::LockArguments;
+use crate::cli::settings::Settings;
+use crate::deploy::event::Events;
+use crate::deploy::operator::Operator;
+
+/// Wait options of these commands.
+#[derive(Debug, Default, Args)]
+pub struct WaitOptions {
+    /// Seconds to wait until a service has started or stopped [default: 600]
+    #[arg(long, value_name = "SECONDS")]
+    wait_timeout: Option<u64>,
+    #[command(flatten)]
+    lock: LockArguments,
+}
+
+impl WaitOptions {
+    /// Returns the operator with these timeouts.
+    pub fn operator(&self, settings: &Settings, events: Events) -> Operator {
+        self.lock.apply(settings.operator(events, self.wait_timeout))
+    }
+
+    /// Returns the same operator for a command that handles signals itself.
+    pub fn operator_until(&self, settings: &Settings, events: Events, interrupt: CancellationToken) -> Operator {
+        self.lock
+            .apply(settings.operator_until(events, self.wait_timeout, interrupt))
+    }
+}
