@@ -49,8 +49,12 @@ pub(in crate::deploy) async fn build(
             build.pull = false;
         }
     }
-    build.labels.insert(labels::PROJECT.to_owned(), project.name.clone());
-    build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
+    // The labels change the id of an image. On a pool, that would replace replicas whenever another
+    // project builds an image of the same name.
+    if project.hosts.is_empty() {
+        build.labels.insert(labels::PROJECT.to_owned(), project.name.clone());
+        build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
+    }
     let tell_line = |line: &str| tell(ImageProgress::Output { line: line.to_owned() });
     tell(ImageProgress::Building { line: String::new() });
     let building = async {
