@@ -78,4 +78,9 @@ configs: {{settings: {{content: \"a: b\\nkey: marker4\"}}}}"
         );
     }
     assert!(project.hoist(&["diff"]).contains("+ environment.MODE: fast"));
+
+    project.compose(&format!("{WEB}    pre_stop: [{{command: ['false', marker5]}}]"));
+    project.hoist(&["up"]);
+    project.run(&["stop"]).exits(1);
+    assert!(!project.hoist(&["history", "--format", "json"]).contains("marker"));
 }

@@ -65,7 +65,14 @@ impl Redaction {
         const HOOK: &str = "`post_start` `";
         let mut text = reason.to_owned();
         // No revision has the variables of a failed change, so any part of the command may be secret.
-        if let Some((before, rest)) = reason.split_once(HOOK) {
+        let hook = ["hook exited", "hook did not finish"]
+            .iter()
+            .filter_map(|words| reason.find(words))
+            .min();
+        if let Some(command) = hook.and_then(|hook| Some(hook + reason[hook..].find('`')?)) {
+            text = format!("{}`{HIDDEN}`", &reason[..command]);
+        } else if let Some((before, rest)) = reason.split_once(HOOK) {
+            // Former versions stored this wording.
             let end = rest.rfind("` exited with").max(rest.rfind("` did not finish"));
             text = format!("{before}{HOOK}{HIDDEN}{}", end.map_or("`", |end| &rest[end..]));
         }
