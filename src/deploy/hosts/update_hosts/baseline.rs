@@ -10,9 +10,9 @@ use crate::deploy::hosts::serving;
 use crate::deploy::operator::Operator;
 use crate::hosts::Host;
 use crate::plan::swarm::replicas::{Replicas, is_job};
-use hoist_engine::observation::ObservedNode;
+use hoist_engine::observation::{ObservedNode, TaskState};
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
-use hoist_engine::{Engine, EngineError};
+use hoist_engine::{Engine, EngineError, labels};
 
 /// The nodes, services and ports that worked before a turn.
 pub(super) struct Baseline {
@@ -136,6 +136,22 @@ impl Baseline {
             let Some(node) = nodes.iter().find(|node| node.id == *id && node.active) else {
                 continue;
             };
+            // For a moment after the restart of an engine, the cluster still reports its tasks as running.
+            if let Some(engine) = pool.engines.hosts.get(node.host_name())
+                && let Ok(containers) = engine.containers(&[labels::TASK]).await
+            {
+                let ended = containers.iter().filter(|container| !container.is_running());
+                let ended: Vec<&String> = ended
+                    .filter_map(|container| container.labels.get(labels::TASK))
+                    .collect();
+                if tasks.iter().any(|task| {
+                    task.state == TaskState::Running
+                        && task.desired_state == TaskState::Running
+                        && ended.contains(&&task.id)
+                }) {
+                    return Ok(Some(format!("replicas on `{}` have ended", node.host_name())));
+                }
+            }
             let missing = serving::missing(manager, id).await?;
             if let Some(service) = missing.iter().find(|service| !before.contains(service)) {
                 let host = node.host_name();
