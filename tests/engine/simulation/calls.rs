@@ -90,7 +90,13 @@ fn sort(answer: &mut Value) {
 /// Sends all calls to an engine and returns the answers in a comparable form.
 pub fn answers(socket: &Path, calls: &[Call]) -> Vec<Value> {
     // These objects exist already. Their reports connect their ids with their names.
-    let known = ["/images/json", "/networks", "/nodes"].map(|path| send(socket, "GET", path, "").1);
+    let mut known = ["/images/json", "/networks", "/nodes"].map(|path| send(socket, "GET", path, "").1);
+    // The image of the calls may have further names on this machine.
+    for image in known[0].as_array_mut().into_iter().flatten() {
+        if let Some(names) = image["RepoTags"].as_array_mut() {
+            names.sort_by_key(|name| name != "busybox:latest");
+        }
+    }
     let answer = |call: &Call| {
         if call.method == "SETTLE" {
             settle(socket);
