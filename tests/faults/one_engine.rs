@@ -307,7 +307,10 @@ fn interrupted_commands_list_unfinished_steps() {
     compose("false");
     // Interrupt an image build.
     project.write("Dockerfile", "FROM busybox\nRUN echo compiling; sleep 60\n");
-    let result = project.signal_when("RUN echo", "-INT", &["up"]);
+    let mut building = hoist_test_support::Running::reading_stdout(&mut project.command(&["up"]));
+    assert!(building.read_until(|line| line.contains("RUN echo")));
+    building.signal("-INT");
+    let result = building.wait();
     result.fails(
         130,
         &[
