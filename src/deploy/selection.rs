@@ -177,7 +177,7 @@ impl Selection {
     }
 }
 
-/// Ends a command that went on after failures on some hosts.
+/// Ends a command that continued after failures on some hosts.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Checks that commands go on when a host fails, name it, and end with an error.
+//! Checks that commands continue when a host fails, name it, and end with an error.
 
 use hoist_test_support::inside;
 

@@ -47,7 +47,7 @@ pub struct Phases {
     pub started: CancellationToken,
     /// The command ends although containers still run.
     pub leaving: CancellationToken,
-    /// A changed file may start containers again, so following goes on even if none runs.
+    /// A changed file may start containers again, so following continues even if none runs.
     pub watching: Cell<bool>,
 }
 

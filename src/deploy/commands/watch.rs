@@ -37,7 +37,7 @@ use hoist_engine::{Engine, EngineError, ImageName, labels};
 
 /// A batch ends after this time without events. An editor's save causes several.
 const QUIET: Duration = Duration::from_millis(40);
-/// A batch ends after this time even if events go on.
+/// A batch ends after this time even if events continue.
 const LONGEST_BATCH: Duration = Duration::from_millis(250);
 /// How often Hoist checks for new replicas.
 const POLL: Duration = Duration::from_secs(1);
