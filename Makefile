@@ -39,7 +39,7 @@ test-openstack: ## run the tests on a real OpenStack, which they start on this m
 	@setup/engine
 	@setup/run-tests openstack
 
-test-bare: ## check in a minimal container that setup/ installs all that scripts and tests use
+test-bare: ## check in a minimal container that setup/ installs all programs that scripts and tests use
 	@setup/packages
 	@setup/engine
 	@setup/bare-root setup/test-bare
@@ -92,7 +92,7 @@ docs: ## update the files that are generated from the code
 parity-table: setup ## compare the options with those of docker compose and update docs/compose-parity.md
 	HOIST_WRITE_DOCS=1 cargo test --locked --test everyday parity::
 
-lint: ## check format, clippy, shell scripts and dependencies
+lint: ## check format, wording, clippy, shell scripts and dependencies
 	@setup/packages fuzz
 	@setup/lint
 

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use hoist::plan::placement::{Count, Demand, HostAffinity, Placer, Reservation};
+use hoist::plan::placement::{HostAffinity, PlacementRequest, Placer, ReplicaCount, Reservation};
 use hoist_engine::observation::ObservedNode;
 
 const HOSTS: usize = 1_000;
@@ -44,9 +44,9 @@ fn place(nodes: &[ObservedNode], present: &[BTreeMap<u64, String>]) -> Vec<BTree
     let spread = ["node.labels.zone".to_owned()];
     let services = present.iter().enumerate().map(|(index, present)| {
         let constraints = [format!("node.labels.tier == {}", index % 4)];
-        let demand = Demand {
+        let demand = PlacementRequest {
             service: "any",
-            count: Count::Replicas(REPLICAS),
+            count: ReplicaCount::Replicas(REPLICAS),
             constraints: &constraints,
             spread: &spread,
             most_per_host: None,
@@ -60,7 +60,7 @@ fn place(nodes: &[ObservedNode], present: &[BTreeMap<u64, String>]) -> Vec<BTree
             present,
             affinity: HostAffinity::default(),
         };
-        let hosts = placer.place(&demand).expect("there is room");
+        let hosts = placer.place(&demand).expect("the hosts have enough capacity");
         (1..).zip(hosts).collect()
     });
     services.collect()

@@ -1,4 +1,4 @@
-//! Describes how an attribute differs between the Compose file and what exists.
+//! Describes how an attribute differs between the Compose file and the existing object.
 //!
 //! Plain data. `plan` uses it for the objects of engines, `hosts` for machines and cloud resources,
 //! and `bootstrap` for the settings of hosts.
@@ -32,16 +32,16 @@ pub enum Values {
     Hidden,
 }
 
-/// What must happen to an object so that an attribute gets its new value. Ordered by the extent of
+/// The action that an object needs for an attribute to get its new value. Ordered by the extent of
 /// the change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Consequence {
-    /// The object changes. What runs goes on.
+    /// The object is updated. Running replicas continue.
     ChangedInPlace,
     /// The replicas of the service are replaced.
     ReplicasReplaced,
-    /// The object is removed and created again. What uses it stops in the meantime.
+    /// The object is removed and created again. Its users stop in the meantime.
     Recreated,
     /// The object and its data would have to be deleted. This happens only if the operator asks for
     /// it.
@@ -61,7 +61,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Why a step is necessary: some words, and the attributes that differ.
+/// Why a step is necessary: a short text and the attributes that differ.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reason {
     pub text: String,

@@ -9,7 +9,8 @@ pub(crate) fn create_folder(folder: &Path) -> std::io::Result<()> {
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)
 }
 
-/// Writes a file with mode 0600. Replaces it at once, so that an interruption leaves no partial one.
+/// Writes a file with mode 0600. Replaces it at once, so that an interruption leaves no partial
+/// one.
 pub(crate) fn write(path: &Path, content: impl AsRef<[u8]>) -> std::io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
     create_folder(folder)?;

@@ -2,15 +2,16 @@
 
 use std::path::PathBuf;
 
-use hoist_compose::{Diagnostic, Loaded, Request, Stages};
+use hoist_compose::{Diagnostic, LoadRequest, Loaded, Stages};
 
-/// Loads a text as the file `compose.yaml` of the project `app` in `/srv/app`. No other file exists.
+/// Loads a text as the file `compose.yaml` of the project `app` in `/srv/app`. No other file
+/// exists.
 ///
 /// # Errors
 ///
 /// Returns the errors in the file.
 pub fn load(text: &str) -> Result<Loaded, Vec<Diagnostic>> {
-    hoist_compose::load(&Request {
+    hoist_compose::load(&LoadRequest {
         files: vec![(PathBuf::from("compose.yaml"), text.to_owned())],
         directory: PathBuf::from("/srv/app"),
         name: None,

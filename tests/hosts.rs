@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use hoist::hosts::{Host, HostError, HostKey, HostRequest, LocalProvider, MakeProgress, Provider};
+use hoist::hosts::{CreateProgress, Host, HostError, HostKey, HostRequest, LocalProvider, Provider};
 use hoist_engine::{Endpoint, Engine};
 use hoist_test_support::{Cleanup, SshLogin, docker, isolated, pool_resources, run, wait_for};
 use tempfile::TempDir;
@@ -40,13 +40,13 @@ impl Pool {
         bare_hosts::request(&self.name, name, image)
     }
 
-    async fn make(&self, name: &str) -> Host {
+    async fn create(&self, name: &str) -> Host {
         let mut created = bare_hosts::create(&self.provider, &self.name, &[(name, "debian:12")]).await;
         created.remove(0)
     }
 
     async fn try_make(&self, name: &str) -> Result<Host, HostError> {
-        self.provider.make(&self.request(name, "debian:12"), &|_| {}).await
+        self.provider.create(&self.request(name, "debian:12"), &|_| {}).await
     }
 
     async fn list(&self) -> Vec<Host> {
@@ -87,10 +87,13 @@ async fn hosts_are_created_in_parallel_and_then_reused() {
     let new = pool.request("lab-2", "debian:13");
     let messages = Mutex::new(Vec::new());
     let progress = |message| messages.lock().unwrap().push(message);
-    let (first, second) = tokio::join!(pool.provider.make(&old, &progress), pool.provider.make(&new, &progress));
+    let (first, second) = tokio::join!(
+        pool.provider.create(&old, &progress),
+        pool.provider.create(&new, &progress)
+    );
     let created = [first.unwrap(), second.unwrap()];
     let messages = messages.into_inner().unwrap();
-    for message in [MakeProgress::Creating, MakeProgress::Booting] {
+    for message in [CreateProgress::Creating, CreateProgress::Booting] {
         assert_eq!(
             messages.iter().filter(|received| **received == message).count(),
             2,
@@ -112,7 +115,7 @@ async fn hosts_are_created_in_parallel_and_then_reused() {
     let again = bare_hosts::provider(pool.state.path());
     let messages = Mutex::new(Vec::new());
     let adopted = again
-        .make(&old, &|message| messages.lock().unwrap().push(message))
+        .create(&old, &|message| messages.lock().unwrap().push(message))
         .await
         .unwrap();
     assert_eq!(adopted, created[0]);
@@ -123,29 +126,29 @@ async fn hosts_are_created_in_parallel_and_then_reused() {
 #[tokio::test]
 async fn stopped_host_restarts_with_same_address() {
     let pool = Pool::new("stopped");
-    let created = pool.make("lab-1").await;
+    let created = pool.create("lab-1").await;
     docker(&["stop", "--time", "5", &created.id]);
     assert!(!pool.list().await[0].running);
 
     // The address of the stopped host must stay reserved.
-    let other = pool.make("lab-2").await;
+    let other = pool.create("lab-2").await;
     assert_ne!(other.login.address, created.login.address);
 
-    assert_eq!(pool.make("lab-1").await, created);
+    assert_eq!(pool.create("lab-1").await, created);
     assert_eq!(ssh(&created, "hostname").unwrap(), "lab-1");
 }
 
 #[tokio::test]
 async fn restarted_hosts_keep_address_and_host_key() {
     let pool = Pool::new("restart");
-    let created = [pool.make("lab-1").await, pool.make("lab-2").await];
+    let created = [pool.create("lab-1").await, pool.create("lab-2").await];
     // Both hosts stop, and start in the reverse order. Addresses that the engine assigns would
     // change.
     docker(&["stop", "--time", "5", &created[0].id, &created[1].id]);
     docker(&["start", &created[1].id]);
     docker(&["restart", "--time", "5", &created[0].id]);
     assert_eq!(pool.list().await, created);
-    pool.make("lab-1").await;
+    pool.create("lab-1").await;
     let address = docker(&[
         "inspect",
         "--format",
@@ -163,7 +166,7 @@ async fn restarted_hosts_keep_address_and_host_key() {
 #[tokio::test]
 async fn addresses_in_use_are_skipped() {
     let pool = Pool::new("taken");
-    let first = pool.make("lab-1").await;
+    let first = pool.create("lab-1").await;
     let address = |last: u8| {
         let (network, _) = first.login.address.rsplit_once('.').unwrap();
         format!("{network}.{last}")
@@ -180,7 +183,7 @@ async fn addresses_in_use_are_skipped() {
         "sleep",
         "600",
     ]);
-    let second = pool.make("lab-2").await;
+    let second = pool.create("lab-2").await;
     assert_eq!(second.login.address, address(4));
     assert_eq!(ssh(&second, "hostname").unwrap(), "lab-2");
 }
@@ -191,8 +194,8 @@ async fn concurrent_runs_share_network_but_not_addresses() {
     let requests = [pool.request("lab-1", "debian:12"), pool.request("lab-2", "debian:12")];
     let other = bare_hosts::provider(pool.state.path());
     let (first, second) = tokio::join!(
-        pool.provider.make(&requests[0], &|_| {}),
-        other.make(&requests[1], &|_| {})
+        pool.provider.create(&requests[0], &|_| {}),
+        other.create(&requests[1], &|_| {})
     );
     for (host, name) in [(first.unwrap(), "lab-1"), (second.unwrap(), "lab-2")] {
         assert_eq!(ssh(&host, "hostname").unwrap(), name);
@@ -203,7 +206,7 @@ async fn concurrent_runs_share_network_but_not_addresses() {
 #[tokio::test]
 async fn host_created_but_never_started_is_completed() {
     let pool = Pool::new("half");
-    let created = pool.make("lab-1").await;
+    let created = pool.create("lab-1").await;
     let image = docker(&["inspect", "--format", "{{.Config.Image}}", &created.id]);
     docker(&["rm", "--force", &created.id]);
     // An interrupted run can leave such a container: created, but still without its SSH keys.
@@ -220,7 +223,7 @@ async fn host_created_but_never_started_is_completed() {
     ]);
     assert_eq!(pool.list().await, [], "no host yet");
 
-    let completed = pool.make("lab-1").await;
+    let completed = pool.create("lab-1").await;
     assert_eq!(completed.login.address, created.login.address);
     assert_eq!(ssh(&completed, "hostname").unwrap(), "lab-1");
     assert_eq!(pool.list().await, [completed]);
@@ -229,13 +232,13 @@ async fn host_created_but_never_started_is_completed() {
 #[tokio::test]
 async fn removal_deletes_all_resources_and_can_be_repeated() {
     let pool = Pool::new("remove");
-    let hosts = [pool.make("lab-1").await, pool.make("lab-2").await];
+    let hosts = [pool.create("lab-1").await, pool.create("lab-2").await];
     assert_eq!(pool.resources().len(), 2 + 4 + 1);
 
     pool.provider.remove(&hosts[0]).await.unwrap();
     assert_eq!(pool.list().await, hosts[1..]);
     // The lowest address is free again.
-    let again = pool.make("lab-1").await;
+    let again = pool.create("lab-1").await;
     assert_eq!(again.login.address, hosts[0].login.address);
 
     for host in [&again, &hosts[1]] {
@@ -252,17 +255,17 @@ async fn removal_deletes_all_resources_and_can_be_repeated() {
 #[tokio::test]
 async fn recreated_host_does_not_reuse_old_volumes() {
     let pool = Pool::new("volumes");
-    let created = pool.make("lab-1").await;
+    let created = pool.create("lab-1").await;
     ssh(&created, "sudo touch /var/lib/docker/old").unwrap();
     docker(&["rm", "--force", &created.id]);
-    let next = pool.make("lab-1").await;
+    let next = pool.create("lab-1").await;
     assert_eq!(ssh(&next, "sudo ls /var/lib/docker").unwrap(), "");
 }
 
 #[tokio::test]
 async fn lost_client_key_is_replaced_and_old_keys_stay_valid() {
     let pool = Pool::new("key");
-    let created = pool.make("lab-1").await;
+    let created = pool.create("lab-1").await;
     let key = created.login.identity_file.clone().unwrap();
     let kept = pool.state.path().join("kept");
     std::fs::rename(&key, &kept).unwrap();
@@ -278,7 +281,7 @@ async fn lost_client_key_is_replaced_and_old_keys_stay_valid() {
 #[tokio::test]
 async fn boot_failure_error_contains_last_output() {
     let pool = Pool::new("boot");
-    let created = pool.make("lab-1").await;
+    let created = pool.create("lab-1").await;
     docker(&["stop", "--time", "5", &created.id]);
     let boot = pool.state.path().join("boot");
     std::fs::write(&boot, "#!/bin/sh\necho the disk is gone\nexit 3\n").unwrap();
@@ -307,7 +310,7 @@ async fn boot_failure_error_contains_last_output() {
 async fn unavailable_base_image_is_reported_with_hint() {
     let pool = Pool::new("base");
     let request = pool.request("lab-1", "localhost:1/no/such:image");
-    let error = pool.provider.make(&request, &|_| {}).await.unwrap_err();
+    let error = pool.provider.create(&request, &|_| {}).await.unwrap_err();
     assert_eq!(
         error.to_string(),
         "the base image `localhost:1/no/such:image` of local hosts cannot be pulled"

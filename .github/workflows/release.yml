@@ -30,7 +30,7 @@ jobs:
           path: target/dist
           if-no-files-found: error
 
-  # A job of its own, so that the build scripts of dependencies never run with these permissions.
+  # A separate job, so that the build scripts of dependencies never run with these permissions.
   publish:
     needs: build
     runs-on: ubuntu-24.04

@@ -1,5 +1,5 @@
-//! Compiles the parts of `hoist` that the fuzz targets test besides the loader and the import: the
-//! output of findings.
+//! Compiles the parts of `hoist` that the fuzz targets test in addition to the loader and the
+//! import: the output of findings.
 //!
 //! The whole crate would also include TLS and the clients for engines and clouds, which no target
 //! uses.

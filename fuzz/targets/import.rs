@@ -7,13 +7,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hoist_fuzz::case::Case;
+use hoist_fuzz::case::ConformanceCase;
 use hoist_fuzz::ui::diagnostics;
-use hoist_import::Request;
+use hoist_import::ImportRequest;
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|text: &str| {
-    let case = Case::parse(&format!("{text}\n-- printed --\n")).ok();
+    let case = ConformanceCase::parse(&format!("{text}\n-- printed --\n")).ok();
     let texts = case.iter().flat_map(|case| &case.files).filter_map(|(name, content)| {
         let text = String::from_utf8(content.clone()).ok()?;
         Some((PathBuf::from(name), text))
@@ -29,7 +29,7 @@ fuzz_target!(|text: &str| {
         Some((_, text)) => Ok(text.clone().into_bytes()),
         None => Err(io::Error::from(io::ErrorKind::NotFound)),
     };
-    let request = Request {
+    let request = ImportRequest {
         files,
         from: None,
         directory: PathBuf::from("/srv/templates"),

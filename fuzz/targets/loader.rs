@@ -8,8 +8,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use hoist_compose::{Diagnostic, Request, Stages, service_hash, variables};
-use hoist_fuzz::case::Case;
+use hoist_compose::{Diagnostic, LoadRequest, Stages, service_hash, variables};
+use hoist_fuzz::case::ConformanceCase;
 use hoist_fuzz::ui::diagnostics;
 use libfuzzer_sys::fuzz_target;
 
@@ -17,7 +17,7 @@ const FOLDER: &str = "/srv/project";
 
 fuzz_target!(|text: &str| {
     // The parser rejects a case without an expected result, so the target adds an empty one.
-    let Ok(case) = Case::parse(&format!("{text}\n-- printed --\n")) else {
+    let Ok(case) = ConformanceCase::parse(&format!("{text}\n-- printed --\n")) else {
         return;
     };
     let read = |path: &Path| match case.files.iter().find(|(name, _)| Path::new(FOLDER).join(name) == path) {
@@ -28,7 +28,7 @@ fuzz_target!(|text: &str| {
         let (_, content) = case.files.iter().find(|(other, _)| *other == name)?;
         Some((PathBuf::from(name), String::from_utf8(content.clone()).ok()?))
     });
-    let mut request = Request {
+    let mut request = LoadRequest {
         files: files.collect(),
         directory: PathBuf::from(FOLDER),
         name: None,
@@ -82,7 +82,7 @@ fuzz_target!(|text: &str| {
 });
 
 /// Returns the files to merge: those after `-f`, or else the default files.
-fn asked(case: &Case) -> impl Iterator<Item = String> {
+fn asked(case: &ConformanceCase) -> impl Iterator<Item = String> {
     let named: Vec<String> = after("-f", &case.arguments).collect();
     let usual = ["compose.yaml", "compose.override.yaml"];
     let usual = usual.iter().filter(|_| named.is_empty()).map(|name| (*name).to_owned());

@@ -5,19 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Settings, bootstrap_digest};
+use super::{BootstrapSettings, bootstrap_digest};
 use crate::difference::confidential::is_confidential;
 use crate::difference::{Consequence, Difference, Reason};
 use crate::hosts::Host;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
 
-/// Stands for a value that may be secret, followed by 16 bits of its digest. That is enough to name
-/// a changed attribute, and too little to confirm a guess. The bootstrap digest notices any change.
+/// Placeholder for a value that may be secret, followed by 16 bits of its digest. That is enough to
+/// name a changed attribute, and too little to confirm a guess. The bootstrap digest notices any
+/// change.
 const HIDDEN: &str = "hidden:";
 
 /// Returns the labels that a node has once its host is bootstrapped.
-pub(super) fn node_labels(host: &Host, settings: &Settings) -> BTreeMap<String, String> {
+pub(super) fn node_labels(host: &Host, settings: &BootstrapSettings) -> BTreeMap<String, String> {
     BTreeMap::from([
         (labels::BOOTSTRAP.to_owned(), bootstrap_digest(host, settings)),
         (
@@ -28,7 +29,7 @@ pub(super) fn node_labels(host: &Host, settings: &Settings) -> BTreeMap<String, 
 }
 
 /// Returns how the host's last bootstrap differs from the file; `None` if it does not.
-pub fn compare(host: &Host, settings: &Settings, node: &ObservedNode) -> Option<Reason> {
+pub fn compare(host: &Host, settings: &BootstrapSettings, node: &ObservedNode) -> Option<Reason> {
     if node.labels.get(labels::BOOTSTRAP) == Some(&bootstrap_digest(host, settings)) {
         return None;
     }
@@ -53,7 +54,7 @@ pub fn compare(host: &Host, settings: &Settings, node: &ObservedNode) -> Option<
     })
 }
 
-fn attributes(host: &Host, settings: &Settings) -> BTreeMap<String, String> {
+fn attributes(host: &Host, settings: &BootstrapSettings) -> BTreeMap<String, String> {
     let docker = json!({
         "install": settings.install.as_str(), "version": settings.version, "api": settings.api.as_str(),
         "port": settings.port, "daemon": settings.daemon,

@@ -5,13 +5,13 @@
 
 use sha2::{Digest, Sha256};
 
-use super::{Settings, templates};
+use super::{BootstrapSettings, templates};
 use crate::hosts::Host;
 
 /// Returns the digest that the host has once it is bootstrapped.
 ///
 /// It changes with the settings, the host's addresses and the templates.
-pub fn bootstrap_digest(host: &Host, settings: &Settings) -> String {
+pub fn bootstrap_digest(host: &Host, settings: &BootstrapSettings) -> String {
     // JSON keeps different inputs distinct, unlike plain concatenation.
     let inputs = serde_json::json!([
         settings.pool,

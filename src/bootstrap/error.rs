@@ -11,8 +11,8 @@ pub enum BootstrapError {
     NoSsh {
         host: String,
         address: String,
-        /// Time for which the host did not answer. `None` if `ssh` itself fails on this machine, for
-        /// example because it is not installed.
+        /// Time for which the host did not answer. `None` if `ssh` itself fails on this machine,
+        /// for example because it is not installed.
         seconds: Option<u64>,
         reason: String,
     },
@@ -42,7 +42,7 @@ pub enum BootstrapError {
     NoRoot { host: String, user: String, reason: String },
     /// The host lacks something that Hoist cannot install.
     #[error("host `{host}` cannot run Docker: {reason}")]
-    Unsuitable { host: String, reason: String },
+    Unsupported { host: String, reason: String },
     /// The host cannot get a protection that the file asks for, such as encryption or a firewall.
     #[error("host `{host}`: {reason}")]
     Unprotected { host: String, reason: String, hint: String },
@@ -102,7 +102,7 @@ pub enum BootstrapError {
         holder: String,
     },
     /// The host would have to leave the cluster and join it again, and the operator did not ask for
-    /// that. `alternative` is a way that loses nothing.
+    /// that. `alternative` is a remedy without data loss.
     #[error("host `{host}` cannot return to the cluster: {reason}")]
     MustRejoin {
         host: String,
@@ -149,7 +149,7 @@ impl BootstrapError {
                     "write `{user} ALL=(ALL) NOPASSWD: ALL` to /etc/sudoers.d/{user} on the host, or log in as root"
                 )
             }
-            BootstrapError::Unsuitable { .. } => {
+            BootstrapError::Unsupported { .. } => {
                 "fix the host or remove it from `x-hosts`; with `install: never`, Hoist uses the installed Docker"
                     .to_string()
             }
@@ -164,17 +164,17 @@ impl BootstrapError {
             }
             BootstrapError::Step { .. } => "run the same command again to continue".to_string(),
             BootstrapError::FirstContainer { host, reason } => {
-                let looked_at = format!(
+                let see_log = format!(
                     "see the log with `hoist hosts ssh {host} sudo journalctl -u docker`, fix the host and run the same \
                      command again"
                 );
                 if reason.to_lowercase().contains("apparmor") {
                     format!(
                         "install the package `apparmor` (`apparmor-parser` on SUSE) on the host, or remove `install: never` \
-                         so that Hoist installs it; {looked_at}"
+                         so that Hoist installs it; {see_log}"
                     )
                 } else {
-                    looked_at
+                    see_log
                 }
             }
             BootstrapError::ApiUnreachable { port, .. } => format!(

@@ -2,19 +2,20 @@
 
 use std::path::Path;
 
-use super::{BootstrapError, Session, facts};
+use super::{BootstrapError, SshSession, facts};
 
 /// Asks a host, without changing it.
 ///
 /// # Errors
 ///
 /// [`BootstrapError::Unprotected`] if it has no ESP, or the error of the connection.
-pub async fn check(session: &Session) -> Result<(), BootstrapError> {
+pub async fn check(session: &SshSession) -> Result<(), BootstrapError> {
     let survey = facts::survey(session, session.host(), &|_| ()).await?;
     require(session.host(), survey.facts.esp)
 }
 
-/// Checks a local host before it exists. It uses the kernel of this machine, and cannot load modules.
+/// Checks a local host before it exists. It uses the kernel of this machine, and cannot load
+/// modules.
 ///
 /// # Errors
 ///

@@ -8,24 +8,24 @@ use std::net::IpAddr;
 
 use base64::Engine;
 
-use super::ssh::session::{Output, Session};
+use super::ssh::session::{ScriptOutput, SshSession};
 use super::{BootstrapError, BootstrapProgress, Facts, Sudo};
-use crate::bootstrap::OnProgress;
+use crate::bootstrap::OnBootstrapProgress;
 
 const SCRIPT: &str = include_str!("../../provision/facts.sh");
 
 /// Everything that the script found on a host.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Survey {
+pub(super) struct HostSurvey {
     pub facts: Facts,
-    pub state: State,
+    pub state: BootstrapState,
 }
 
 /// The files and settings that earlier bootstraps left on the host.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub(super) struct State {
+pub(super) struct BootstrapState {
     /// Hoist's files on the host, by path.
-    pub files: BTreeMap<String, FileState>,
+    pub files: BTreeMap<String, InstalledFile>,
     /// The content of `daemon.json`; `None` if there is none.
     pub daemon_json: Option<String>,
     /// The record of the settings that bootstrap merged into `daemon.json`.
@@ -54,10 +54,10 @@ pub(super) struct State {
     /// The groups of the login user.
     pub groups: Vec<String>,
     /// The message of sudo if it refused.
-    pub sudo_said: Option<String>,
+    pub sudo_error: Option<String>,
 }
 
-impl State {
+impl BootstrapState {
     /// Returns whether `daemon.json` requires client certificates on the TCP socket.
     pub fn has_tls(&self) -> bool {
         let text = self.daemon_json.as_deref().unwrap_or_default();
@@ -67,7 +67,7 @@ impl State {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub(super) struct FileState {
+pub(super) struct InstalledFile {
     /// SHA-256 in hexadecimal.
     pub digest: String,
     /// The octal mode, such as `600`.
@@ -83,7 +83,11 @@ pub(super) struct UnitState {
 }
 
 /// Runs the script on the host and parses its output.
-pub(super) async fn survey(session: &Session, host: &str, progress: OnProgress<'_>) -> Result<Survey, BootstrapError> {
+pub(super) async fn survey(
+    session: &SshSession,
+    host: &str,
+    progress: OnBootstrapProgress<'_>,
+) -> Result<HostSurvey, BootstrapError> {
     progress(BootstrapProgress::ReadingFacts);
     let output = session.run("reading facts", SCRIPT).await?;
     parse(&output).ok_or_else(|| BootstrapError::Step {
@@ -98,19 +102,19 @@ pub(super) async fn survey(session: &Session, host: &str, progress: OnProgress<'
 }
 
 /// Parses the script's output; `None` if the script did not finish.
-fn parse(output: &Output) -> Option<Survey> {
+fn parse(output: &ScriptOutput) -> Option<HostSurvey> {
     if !output.success() {
         return None;
     }
     let mut values: BTreeMap<&str, &str> = BTreeMap::new();
-    let mut state = State::default();
+    let mut state = BootstrapState::default();
     for (key, value) in output.stdout.lines().filter_map(|line| line.split_once('=')) {
         match key {
             "mode" => {
                 let mut words = value.splitn(3, ' ');
                 let (mode, owner, path) = (words.next()?, words.next()?, words.next()?);
-                let there = state.files.entry(path.to_string()).or_default();
-                (there.mode, there.owner) = (mode.to_string(), owner.to_string());
+                let existing = state.files.entry(path.to_string()).or_default();
+                (existing.mode, existing.owner) = (mode.to_string(), owner.to_string());
             }
             "digest" => {
                 let (digest, path) = value.split_once("  ")?;
@@ -151,7 +155,7 @@ fn parse(output: &Output) -> Option<Survey> {
     state.replaced_version = present("replaced_version");
     state.firewall = present("firewall");
     state.groups = text("groups").split_whitespace().map(str::to_string).collect();
-    state.sudo_said = present("sudo_said");
+    state.sudo_error = present("sudo_said");
     let facts = Facts {
         distribution: text("distribution"),
         distribution_version: text("distribution_version"),
@@ -181,7 +185,7 @@ fn parse(output: &Output) -> Option<Survey> {
         private_address: present("private_address").and_then(|address| address.parse().ok()),
         docker_version: present("docker_version"),
     };
-    Some(Survey { facts, state })
+    Some(HostSurvey { facts, state })
 }
 
 /// Decodes Base64 (RFC 4648, section 4) to text.
@@ -194,8 +198,8 @@ fn decode(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn output_of(stdout: &str) -> Output {
-        Output {
+    fn output_of(stdout: &str) -> ScriptOutput {
+        ScriptOutput {
             status: Some(0),
             stdout: stdout.to_string(),
             stderr: String::new(),
@@ -257,7 +261,7 @@ mod tests {
     }
 
     /// Runs the script on this machine, with `files` in place of the kernel's files.
-    fn survey_with_kernel_files(files: &[(&str, &str)]) -> Survey {
+    fn survey_with_kernel_files(files: &[(&str, &str)]) -> HostSurvey {
         let root = tempfile::tempdir().unwrap();
         for (path, content) in files {
             let path = root.path().join(path.trim_start_matches('/'));
@@ -270,7 +274,7 @@ mod tests {
             script = script.replace(path, &format!("{}{path}", root.path().display()));
         }
         let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
-        parse(&Output {
+        parse(&ScriptOutput {
             status: output.status.code(),
             stdout: String::from_utf8(output.stdout).unwrap(),
             stderr: String::from_utf8(output.stderr).unwrap(),

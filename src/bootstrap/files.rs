@@ -6,10 +6,10 @@ use minijinja::context;
 use sha2::{Digest, Sha256};
 
 use super::docker::daemon_json;
-use super::facts::{State, Survey};
+use super::facts::{BootstrapState, HostSurvey};
 use super::pki::Certificate;
 use super::templates::render;
-use super::{Api, PKI_FOLDER, Settings};
+use super::{Api, BootstrapSettings, PKI_FOLDER};
 
 pub(super) const DAEMON_JSON: &str = "/etc/docker/daemon.json";
 const DAEMON_RECORD: &str = "/etc/hoist/daemon-settings.json";
@@ -18,9 +18,9 @@ const DROP_IN: &str = "/etc/systemd/system/docker.service.d/hoist.conf";
 const CLEANUP_DROP_IN: &str = "/etc/systemd/system/docker.service.d/hoist-cleanup.conf";
 
 /// The files to write and remove, and the resulting sockets and messages.
-pub(super) struct Files {
+pub(super) struct FileChanges {
     /// Files that are missing on the host or differ.
-    pub changed: Vec<File>,
+    pub changed: Vec<HostFile>,
     /// Existing files that must be removed.
     pub superfluous: Vec<&'static str>,
     /// The systemd sockets that the engine uses.
@@ -42,10 +42,10 @@ pub(super) enum ApplyMethod {
     Restart,
 }
 
-impl Files {
+impl FileChanges {
     /// Adds the certificate for the engine's new key.
     pub fn add_certificate(&mut self, certificate: &Certificate) {
-        self.changed.push(File {
+        self.changed.push(HostFile {
             path: format!("{PKI_FOLDER}/server.pem"),
             mode: "600",
             text: certificate.pem.clone(),
@@ -57,7 +57,7 @@ impl Files {
         if self.new_key {
             return ApplyMethod::Restart;
         }
-        let unread = |file: &&File| [DAEMON_RECORD, CLEANUP_DROP_IN].contains(&file.path.as_str());
+        let unread = |file: &&HostFile| [DAEMON_RECORD, CLEANUP_DROP_IN].contains(&file.path.as_str());
         let mut read = self.changed.iter().filter(|file| !unread(file)).peekable();
         if self.superfluous.is_empty() && read.peek().is_none() {
             return ApplyMethod::Nothing;
@@ -71,7 +71,7 @@ impl Files {
 
 /// Returns the engine's previous settings, to restore them when a running engine refuses the new
 /// ones.
-pub(super) fn settings_before(state: &State, files: &Files) -> Files {
+pub(super) fn settings_before(state: &BootstrapState, files: &FileChanges) -> FileChanges {
     let before = [
         (DAEMON_RECORD, "600", &state.daemon_settings),
         (DAEMON_JSON, "keep", &state.daemon_json),
@@ -80,7 +80,7 @@ pub(super) fn settings_before(state: &State, files: &Files) -> Files {
     let mut superfluous = Vec::new();
     for (path, mode, text) in before {
         match text {
-            Some(text) => changed.push(File {
+            Some(text) => changed.push(HostFile {
                 path: path.to_string(),
                 mode,
                 text: text.clone(),
@@ -88,7 +88,7 @@ pub(super) fn settings_before(state: &State, files: &Files) -> Files {
             None => superfluous.push(path),
         }
     }
-    Files {
+    FileChanges {
         changed,
         superfluous,
         sockets: files.sockets,
@@ -99,14 +99,14 @@ pub(super) fn settings_before(state: &State, files: &Files) -> Files {
 }
 
 /// A file to write. Its text may be secret.
-pub(super) struct File {
+pub(super) struct HostFile {
     pub path: String,
     /// The octal mode, such as `600`, or `keep` for the existing mode.
     mode: &'static str,
     text: String,
 }
 
-impl File {
+impl HostFile {
     /// Returns the file as a value for the template.
     pub fn as_value(&self) -> minijinja::Value {
         context! { path => self.path.as_str(), mode => self.mode, text => self.text.as_str() }
@@ -115,18 +115,23 @@ impl File {
 
 /// Why the needed files cannot be determined.
 #[derive(Debug)]
-pub(super) enum Refusal {
+pub(super) enum FilesError {
     /// `daemon.json` is not valid JSON.
     DaemonJson(String),
     /// The host's settings conflict with Hoist's.
-    Unsuitable(String),
+    Unsupported(String),
     /// A template could not be rendered.
     Fault(String),
 }
 
-/// Determines the needed files. `ca` is the certificate of the pool's CA in PEM if the API uses TLS.
-/// The API listens on `address`.
-pub(super) fn needed(settings: &Settings, survey: &Survey, ca: Option<&str>, address: &str) -> Result<Files, Refusal> {
+/// Determines the needed files. `ca` is the certificate of the pool's CA in PEM if the API uses
+/// TLS. The API listens on `address`.
+pub(super) fn needed(
+    settings: &BootstrapSettings,
+    survey: &HostSurvey,
+    ca: Option<&str>,
+    address: &str,
+) -> Result<FileChanges, FilesError> {
     let state = &survey.state;
     let merged = daemon_json::merge(
         state.daemon_json.as_deref(),
@@ -136,7 +141,7 @@ pub(super) fn needed(settings: &Settings, survey: &Survey, ca: Option<&str>, add
     )
     .map_err(refusal)?;
     let mut wanted = Vec::new();
-    let mut add = |path: String, mode: &'static str, text: String| wanted.push(File { path, mode, text });
+    let mut add = |path: String, mode: &'static str, text: String| wanted.push(HostFile { path, mode, text });
     // Write the record first, so that it covers every setting that may end up in `daemon.json`.
     if !merged.record.is_empty() {
         add(DAEMON_RECORD.to_string(), "600", merged.record);
@@ -163,12 +168,12 @@ pub(super) fn needed(settings: &Settings, survey: &Survey, ca: Option<&str>, add
     if let Some(ca) = ca {
         add(format!("{PKI_FOLDER}/ca.pem"), "600", ca.to_owned());
     }
-    let changed = wanted.into_iter().filter(|file| !is_there(state, file)).collect();
+    let changed = wanted.into_iter().filter(|file| !is_installed(state, file)).collect();
     let superfluous = [SOCKET_UNIT, DROP_IN]
         .into_iter()
         .filter(|path| settings.api == Api::Ssh && state.files.contains_key(*path))
         .collect();
-    Ok(Files {
+    Ok(FileChanges {
         changed,
         superfluous,
         sockets,
@@ -180,18 +185,20 @@ pub(super) fn needed(settings: &Settings, survey: &Survey, ca: Option<&str>, add
 
 /// Returns the host's own address at which operators arrive when they connect to `login`, an IP
 /// address or a name. The two differ behind NAT, such as a floating IP.
-pub(super) fn management_address(state: &State, login: &str) -> Option<IpAddr> {
+pub(super) fn management_address(state: &BootstrapState, login: &str) -> Option<IpAddr> {
     let named = match login.parse::<IpAddr>() {
         Ok(address) => Some(address),
-        // A name can have several addresses. Keep the present one, because a change restarts the engine.
+        // A name can have several addresses. Keep the present one, because a change restarts the
+        // engine.
         Err(_) => (state.listen.as_deref()).and_then(|listen| Some(listen.parse::<SocketAddr>().ok()?.ip())),
     };
-    // A tunnel that ends on the host says nothing about the way to the API.
+    // The address of a tunnel that ends on the host is not the address at which clients reach the
+    // API.
     let arrived = state.ssh_address.filter(|address| !address.is_loopback());
     named.filter(|address| state.addresses.contains(address)).or(arrived)
 }
 
-fn is_there(state: &State, file: &File) -> bool {
+fn is_installed(state: &BootstrapState, file: &HostFile) -> bool {
     let digest: String = Sha256::digest(&file.text)
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -199,41 +206,41 @@ fn is_there(state: &State, file: &File) -> bool {
     state
         .files
         .get(&file.path)
-        .is_some_and(|there| there.digest == digest && there.mode == file.mode && there.owner == "0")
+        .is_some_and(|existing| existing.digest == digest && existing.mode == file.mode && existing.owner == "0")
 }
 
-fn refusal(conflict: daemon_json::Conflict) -> Refusal {
+fn refusal(conflict: daemon_json::ConfigConflict) -> FilesError {
     match conflict {
-        daemon_json::Conflict::Invalid(reason) => Refusal::DaemonJson(reason),
-        daemon_json::Conflict::Hosts { by_settings: true } => Refusal::Unsuitable(
+        daemon_json::ConfigConflict::Invalid(reason) => FilesError::DaemonJson(reason),
+        daemon_json::ConfigConflict::Hosts { by_settings: true } => FilesError::Unsupported(
             "`hosts` is not allowed in the pool's `docker.daemon`: `docker.api` and `docker.port` set where the engine \
              listens"
                 .to_string(),
         ),
-        daemon_json::Conflict::Hosts { by_settings: false } => Refusal::Unsuitable(format!(
+        daemon_json::ConfigConflict::Hosts { by_settings: false } => FilesError::Unsupported(format!(
             "`hosts` in its {DAEMON_JSON} conflicts with the sockets that systemd passes to the engine: remove `hosts`"
         )),
     }
 }
 
-fn fault(error: impl std::fmt::Display) -> Refusal {
-    Refusal::Fault(error.to_string())
+fn fault(error: impl std::fmt::Display) -> FilesError {
+    FilesError::Fault(error.to_string())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::facts::FileState;
+    use super::super::facts::InstalledFile;
     use super::super::{test_host, test_survey};
     use super::*;
 
-    fn needed_with(settings: &Settings, survey: &Survey, ca: Option<&str>) -> Files {
+    fn needed_with(settings: &BootstrapSettings, survey: &HostSurvey, ca: Option<&str>) -> FileChanges {
         needed(settings, survey, ca, "10.0.0.5").unwrap_or_else(|refusal| panic!("{refusal:?}"))
     }
 
     /// Returns the host's survey after the files were written.
-    fn written(mut survey: Survey, files: &Files) -> Survey {
+    fn written(mut survey: HostSurvey, files: &FileChanges) -> HostSurvey {
         for file in &files.changed {
-            let there = FileState {
+            let existing = InstalledFile {
                 digest: Sha256::digest(&file.text)
                     .iter()
                     .map(|byte| format!("{byte:02x}"))
@@ -241,7 +248,7 @@ mod tests {
                 mode: file.mode.to_string(),
                 owner: "0".to_string(),
             };
-            survey.state.files.insert(file.path.clone(), there);
+            survey.state.files.insert(file.path.clone(), existing);
             if file.path == DAEMON_JSON {
                 survey.state.daemon_json = Some(file.text.clone());
             }
@@ -265,11 +272,11 @@ mod tests {
     #[test]
     fn api_listens_where_operators_arrive() {
         let [private, other] = ["10.0.0.5", "fd00::5"].map(|text| text.parse::<IpAddr>().unwrap());
-        let mut state = State {
+        let mut state = BootstrapState {
             addresses: vec![private, other],
             ssh_address: Some(private),
             listen: Some("2376".to_owned()),
-            ..State::default()
+            ..BootstrapState::default()
         };
         assert_eq!(management_address(&state, "fd00::5"), Some(other));
         assert_eq!(management_address(&state, "203.0.113.7"), Some(private));

@@ -1,8 +1,8 @@
 //! Loads firewall rules on one host: `docs/firewall.md`.
 //!
 //! The rules are an nftables table of their own, so the engine and its rules stay untouched. New
-//! rules are stored only after a new login has passed them. Until then, a timer on the host is ready
-//! to restore the former ones.
+//! rules are stored only after a new login has passed them. Until then, a timer on the host is
+//! ready to restore the former ones.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 
 use super::pki::{CertificateStore, HostTrust};
 use super::ssh::options::real_address;
-use super::{Api, BootstrapError, Install, Session, Settings};
+use super::{Api, BootstrapError, BootstrapSettings, Install, SshSession};
 use crate::hosts::Host;
 
 const RULES: &str = include_str!("../../provision/firewall/rules.nft.j2");
@@ -46,13 +46,13 @@ pub struct Sources {
 
 impl Rules {
     /// Returns a digest that changes with the rules.
-    pub fn digest(&self, settings: &Settings) -> String {
+    pub fn digest(&self, settings: &BootstrapSettings) -> String {
         // Only the host knows its SSH port.
         let digest = Sha256::digest(self.render(settings, 0) + UNIT);
         digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
     }
 
-    fn render(&self, settings: &Settings, ssh_port: u16) -> String {
+    fn render(&self, settings: &BootstrapSettings, ssh_port: u16) -> String {
         let sources = self.sources.clone().unwrap_or_default();
         let matches = |networks: &[(IpAddr, u8)]| -> Vec<String> {
             let family = |address: &IpAddr| if address.is_ipv4() { "ip" } else { "ip6" };
@@ -86,7 +86,7 @@ impl Rules {
     }
 }
 
-fn api_port(settings: &Settings) -> Option<u16> {
+fn api_port(settings: &BootstrapSettings) -> Option<u16> {
     (settings.api != Api::Ssh).then_some(settings.port)
 }
 
@@ -96,14 +96,20 @@ fn api_port(settings: &Settings) -> Option<u16> {
 ///
 /// [`BootstrapError::Unprotected`] if the host cannot load them, or if they lock this machine out.
 /// The host then has its former rules.
-pub async fn apply(host: &Host, rules: &Rules, settings: &Settings, runtime: &Path) -> Result<(), BootstrapError> {
+pub async fn apply(
+    host: &Host,
+    rules: &Rules,
+    settings: &BootstrapSettings,
+    runtime: &Path,
+) -> Result<(), BootstrapError> {
     let unprotected = |reason: &str, hint: &str| BootstrapError::Unprotected {
         host: host.name.clone(),
         reason: reason.to_owned(),
         hint: hint.to_owned(),
     };
-    let session = Session::connect(host, runtime, settings.ssh_timeout, &|_| ()).await?;
-    // Client address, client port, server address, server port. They can differ from those of the login.
+    let session = SshSession::connect(host, runtime, settings.ssh_timeout, &|_| ()).await?;
+    // Client address, client port, server address, server port. They can differ from those of the
+    // login.
     let connection = session.run(STEP, "echo \"$SSH_CONNECTION\"").await?.stdout;
     let mut words = connection.split_whitespace().rev();
     let ssh_port = words.next().and_then(|port| port.parse().ok()).or(host.login.port);
@@ -124,14 +130,14 @@ pub async fn apply(host: &Host, rules: &Rules, settings: &Settings, runtime: &Pa
         }
         other => other?,
     }
-    let had_api = api_answers(host, settings).await;
+    let api_answered = api_answers(host, settings).await;
     change(
         &session,
         &[("action", "try"), ("rules", &text), ("seconds", ROLLBACK_SECONDS)],
     )
     .await?;
     if let Ok(second) = connect(host, runtime).await
-        && (!had_api || api_answers(host, settings).await)
+        && (!api_answered || api_answers(host, settings).await)
     {
         return change(&second, &[("action", "confirm"), ("rules", &text), ("unit", UNIT)]).await;
     }
@@ -146,8 +152,8 @@ pub async fn apply(host: &Host, rules: &Rules, settings: &Settings, runtime: &Pa
     ))
 }
 
-/// Opens an existing firewall of the pool for more hosts and for the current port of the Docker API,
-/// until the next [`apply`] or boot.
+/// Opens an existing firewall of the pool for more hosts and for the current port of the Docker
+/// API, until the next [`apply`] or boot.
 ///
 /// # Errors
 ///
@@ -155,7 +161,7 @@ pub async fn apply(host: &Host, rules: &Rules, settings: &Settings, runtime: &Pa
 pub async fn admit(
     host: &Host,
     hosts: &[IpAddr],
-    settings: &Settings,
+    settings: &BootstrapSettings,
     store: &CertificateStore,
     runtime: &Path,
 ) -> Result<(), BootstrapError> {
@@ -191,16 +197,16 @@ pub async fn remove(host: &Host, runtime: &Path) -> Result<(), BootstrapError> {
     change(&connect(host, runtime).await?, &[("action", "remove")]).await
 }
 
-async fn connect(host: &Host, runtime: &Path) -> Result<Session, BootstrapError> {
-    Session::connect(host, runtime, CONNECT_LIMIT, &|_| ()).await
+async fn connect(host: &Host, runtime: &Path) -> Result<SshSession, BootstrapError> {
+    SshSession::connect(host, runtime, CONNECT_LIMIT, &|_| ()).await
 }
 
-async fn change(session: &Session, variables: &[(&str, &str)]) -> Result<(), BootstrapError> {
+async fn change(session: &SshSession, variables: &[(&str, &str)]) -> Result<(), BootstrapError> {
     session.run_with_variables(STEP, SCRIPT, variables).await.map(drop)
 }
 
 /// Tries the port of the Docker API. SSH may arrive from another address, that of a jump host.
-async fn api_answers(host: &Host, settings: &Settings) -> bool {
+async fn api_answers(host: &Host, settings: &BootstrapSettings) -> bool {
     let Some(port) = api_port(settings) else { return false };
     let connected = TcpStream::connect((real_address(host).await, port));
     matches!(tokio::time::timeout(CONNECT_LIMIT, connected).await, Ok(Ok(_)))

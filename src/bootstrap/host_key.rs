@@ -1,6 +1,6 @@
 //! Replaces an SSH host key that others may know by one that never leaves the host.
 
-use super::{BootstrapError, Session};
+use super::{BootstrapError, SshSession};
 
 const SCRIPT: &str = include_str!("../../provision/replace-host-key.sh");
 const STEP: &str = "replacing the SSH host key";
@@ -10,7 +10,7 @@ const STEP: &str = "replacing the SSH host key";
 /// # Errors
 ///
 /// [`BootstrapError::Step`].
-pub async fn prepare(session: &Session, exposed: &str) -> Result<String, BootstrapError> {
+pub async fn prepare(session: &SshSession, exposed: &str) -> Result<String, BootstrapError> {
     let output = session
         .run_with_variables(STEP, SCRIPT, &[("action", "prepare"), ("exposed", exposed)])
         .await?;
@@ -32,7 +32,7 @@ pub async fn prepare(session: &Session, exposed: &str) -> Result<String, Bootstr
 /// # Errors
 ///
 /// [`BootstrapError::Step`].
-pub async fn activate(session: &Session, exposed: &str) -> Result<(), BootstrapError> {
+pub async fn activate(session: &SshSession, exposed: &str) -> Result<(), BootstrapError> {
     let variables = [("action", "activate"), ("exposed", exposed)];
     session.run_with_variables(STEP, SCRIPT, &variables).await.map(drop)
 }

@@ -2,7 +2,7 @@
 //! cluster membership.
 //!
 //! The scripts and files that Hoist sends to hosts are the templates in `provision/`. This module
-//! does not depend on the Compose model: callers pass [`Settings`].
+//! does not depend on the Compose model: callers pass [`BootstrapSettings`].
 
 pub mod applied_settings;
 mod bootstrap_digest;
@@ -35,7 +35,7 @@ pub use pki::CertificateStore;
 pub use ready::{bootstrap, prepare};
 pub use ssh::options::interactive;
 pub use ssh::reach::reach;
-pub use ssh::session::{Output, Session};
+pub use ssh::session::{ScriptOutput, SshSession};
 pub use ssh::tunnel::Tunnel;
 
 use crate::hosts::Host;
@@ -43,7 +43,7 @@ use hoist_engine::{Endpoint, Engine};
 
 /// The desired state of every host of a pool.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Settings {
+pub struct BootstrapSettings {
     pub pool: String,
     pub install: Install,
     /// A version pattern such as `28.*`.
@@ -165,7 +165,7 @@ pub enum BootstrapProgress {
     Deferred {
         reason: &'static str,
     },
-    ProvingApi,
+    VerifyingApi,
     StartingFirstContainer,
     /// The host is ready. `changed` is false if there was nothing to do.
     Ready {
@@ -181,7 +181,7 @@ pub enum BootstrapProgress {
 }
 
 /// Receives each progress message.
-pub type OnProgress<'a> = &'a (dyn Fn(BootstrapProgress) + Send + Sync);
+pub type OnBootstrapProgress<'a> = &'a (dyn Fn(BootstrapProgress) + Send + Sync);
 
 /// A host with a running engine whose API was verified. [`bootstrap`] and [`prepare`] create it.
 #[derive(Debug, Clone)]
@@ -224,7 +224,7 @@ pub struct Deferred {
 const PKI_FOLDER: &str = "/etc/hoist/pki";
 
 #[cfg(test)]
-fn test_host() -> (Host, Settings) {
+fn test_host() -> (Host, BootstrapSettings) {
     let login = crate::hosts::Login {
         address: "10.0.0.5".to_string(),
         port: None,
@@ -241,10 +241,10 @@ fn test_host() -> (Host, Settings) {
         login,
         private_address: None,
         labels: Default::default(),
-        shape: Default::default(),
+        creation_settings: Default::default(),
         running: true,
     };
-    let settings = Settings {
+    let settings = BootstrapSettings {
         pool: "dev".to_string(),
         install: Install::Auto,
         version: None,
@@ -258,8 +258,8 @@ fn test_host() -> (Host, Settings) {
 }
 
 #[cfg(test)]
-fn test_survey() -> facts::Survey {
-    facts::Survey {
+fn test_survey() -> facts::HostSurvey {
+    facts::HostSurvey {
         facts: Facts {
             distribution: "debian".to_string(),
             distribution_version: "12".to_string(),
@@ -280,7 +280,7 @@ fn test_survey() -> facts::Survey {
             private_address: Some(IpAddr::from([10, 0, 0, 5])),
             docker_version: None,
         },
-        state: facts::State::default(),
+        state: facts::BootstrapState::default(),
     }
 }
 

@@ -1,20 +1,20 @@
 //! Runs the preflight checks: whether a host can be bootstrapped at all. They change nothing.
 
-use super::facts::Survey;
-use super::{Api, BootstrapError, Settings, Sudo};
+use super::facts::HostSurvey;
+use super::{Api, BootstrapError, BootstrapSettings, Sudo};
 use crate::hosts::Host;
 
 /// Minimum free disk space in bytes, for Docker and a few images.
 const LEAST_DISK: u64 = 1 << 30;
 
-pub(super) fn preflight(host: &Host, survey: &Survey) -> Result<(), BootstrapError> {
+pub(super) fn preflight(host: &Host, survey: &HostSurvey) -> Result<(), BootstrapError> {
     let facts = &survey.facts;
     let no_root = |reason: String| BootstrapError::NoRoot {
         host: host.name.clone(),
         user: facts.user.clone(),
         reason,
     };
-    let unsuitable = |reason: String| BootstrapError::Unsuitable {
+    let unsupported = |reason: String| BootstrapError::Unsupported {
         host: host.name.clone(),
         reason,
     };
@@ -24,16 +24,22 @@ pub(super) fn preflight(host: &Host, survey: &Survey) -> Result<(), BootstrapErr
         Sudo::AsksForPassword => {
             // sudo also refuses for other reasons, such as a missing terminal. Report its own
             // message then.
-            let said = survey.state.sudo_said.clone().filter(|said| !said.contains("password"));
-            return Err(no_root(said.unwrap_or_else(|| "sudo asks for a password".to_string())));
+            let message = survey
+                .state
+                .sudo_error
+                .clone()
+                .filter(|message| !message.contains("password"));
+            return Err(no_root(
+                message.unwrap_or_else(|| "sudo asks for a password".to_string()),
+            ));
         }
     }
     if !facts.systemd {
-        return Err(unsuitable("systemd is not running".to_string()));
+        return Err(unsupported("systemd is not running".to_string()));
     }
     if facts.docker_version.is_none() && facts.free_disk < LEAST_DISK {
         let mebibytes = facts.free_disk >> 20;
-        return Err(unsuitable(format!(
+        return Err(unsupported(format!(
             "only {mebibytes} MiB of disk space are free for Docker's data"
         )));
     }
@@ -44,7 +50,7 @@ pub(super) fn preflight(host: &Host, survey: &Survey) -> Result<(), BootstrapErr
 ///
 /// This is no error, because the check may miss a rule: it can be defined elsewhere or written
 /// differently.
-pub(super) fn firewall_note(settings: &Settings, survey: &Survey) -> Option<String> {
+pub(super) fn firewall_note(settings: &BootstrapSettings, survey: &HostSurvey) -> Option<String> {
     let firewall = survey.state.firewall.as_deref()?;
     let api = match settings.api {
         Api::Ssh => String::new(),
@@ -61,7 +67,7 @@ mod tests {
     use super::super::{test_host, test_survey};
     use super::*;
 
-    fn refusal(change: impl FnOnce(&mut Survey)) -> String {
+    fn refusal(change: impl FnOnce(&mut HostSurvey)) -> String {
         let mut survey = test_survey();
         change(&mut survey);
         preflight(&test_host().0, &survey).unwrap_err().to_string()
@@ -81,7 +87,7 @@ mod tests {
         );
         let tty = refusal(|survey| {
             survey.facts.sudo = Sudo::AsksForPassword;
-            survey.state.sudo_said = Some("sudo: sorry, you must have a tty to run sudo".to_string());
+            survey.state.sudo_error = Some("sudo: sorry, you must have a tty to run sudo".to_string());
         });
         assert!(tty.contains("must have a tty"), "{tty}");
         assert!(refusal(|survey| survey.facts.systemd = false).contains("systemd"));

@@ -1,7 +1,7 @@
 //! Bootstraps one host: from a bare machine to a running Docker Engine with a verified API.
 //!
-//! For a host that is already prepared, this takes one SSH connection, two read-only scripts and the
-//! verification.
+//! For a host that is already prepared, this takes one SSH connection, two read-only scripts and
+//! the verification.
 //!
 //! Otherwise Hoist writes the configuration files before it installs Docker. The package then
 //! starts the engine once, with its final settings. The file `/etc/hoist/unfinished` marks an
@@ -19,16 +19,17 @@ use minijinja::context;
 
 use super::docker::install::{DockerAction, install};
 use super::docker::verify_api::verify_api;
-use super::files::{ApplyMethod, File, Files, settings_before};
+use super::files::{ApplyMethod, FileChanges, HostFile, settings_before};
 use super::pki::{NodeTrust, TrustError, host_certificate};
-use super::ssh::session::{Output, Session};
+use super::ssh::session::{ScriptOutput, SshSession};
 use super::templates::render;
 use super::{
-    Api, BootstrapError, BootstrapProgress, CertificateStore, Deferred, OnProgress, Prepared, ReadyHost, Settings,
+    Api, BootstrapError, BootstrapProgress, BootstrapSettings, CertificateStore, Deferred, OnBootstrapProgress,
+    Prepared, ReadyHost,
 };
 use crate::hosts::Host;
 use hoist_engine::{Endpoint, labels};
-use needed_changes::Work;
+use needed_changes::NeededChanges;
 
 /// Pause before a stopped engine of a cluster starts again. Managers mark a node as down after
 /// three missed heartbeats of 2 s, each up to 500 ms longer (*swarmkit, dispatcher*). A node that
@@ -37,23 +38,23 @@ const NODE_DOWN_AFTER: Duration = Duration::from_secs(8);
 
 const WRITING: &str = "writing files";
 const STARTING: &str = "starting Docker";
-const PROVING: &str = "verifying the Docker API";
+const VERIFYING: &str = "verifying the Docker API";
 
 /// Bootstraps one host, or verifies that it is ready. Callers may run this for all hosts at once,
 /// and repeat it after any interruption.
 ///
-/// `certificate_store` is the pool's certificate store, shared by all hosts of the run. `runtime_directory`
-/// holds sockets; its path should be short.
+/// `certificate_store` is the pool's certificate store, shared by all hosts of the run.
+/// `runtime_directory` holds sockets; its path should be short.
 ///
 /// # Errors
 ///
 /// See [`BootstrapError`]: each names the host, and [`BootstrapError::hint`] suggests a solution.
 pub async fn bootstrap(
     host: &Host,
-    settings: &Settings,
+    settings: &BootstrapSettings,
     certificate_store: &CertificateStore,
     runtime_directory: &Path,
-    progress: OnProgress<'_>,
+    progress: OnBootstrapProgress<'_>,
 ) -> Result<ReadyHost, BootstrapError> {
     let bootstrap = Bootstrap {
         host,
@@ -73,10 +74,10 @@ pub async fn bootstrap(
 /// Same as [`bootstrap`].
 pub async fn prepare(
     host: &Host,
-    settings: &Settings,
+    settings: &BootstrapSettings,
     certificate_store: &CertificateStore,
     runtime_directory: &Path,
-    progress: OnProgress<'_>,
+    progress: OnBootstrapProgress<'_>,
 ) -> Result<Prepared, BootstrapError> {
     let bootstrap = Bootstrap {
         host,
@@ -94,24 +95,24 @@ pub async fn prepare(
 
 struct Bootstrap<'a> {
     host: &'a Host,
-    settings: &'a Settings,
+    settings: &'a BootstrapSettings,
     certificate_store: &'a CertificateStore,
     runtime_directory: &'a Path,
-    progress: OnProgress<'a>,
+    progress: OnBootstrapProgress<'a>,
 }
 
 impl Bootstrap<'_> {
     /// Applies the changes and verifies the engine.
-    async fn carry_out(&self, mut work: Work) -> Result<ReadyHost, BootstrapError> {
+    async fn carry_out(&self, mut work: NeededChanges) -> Result<ReadyHost, BootstrapError> {
         let store = self.certificate_store;
         // The record comes first, because it marks the host as the pool's.
         work.report.update(&work.session, store, work.files.new_key).await?;
         if work.files.new_key {
-            let authority = store
-                .authority(work.trust.record())
+            let signing_ca = store
+                .signing_ca(work.trust.record())
                 .map_err(|error| self.untrusted(error))?;
             let names = self.names(&work.address);
-            let certificate = host_certificate::issue(self.host, &work.session, &authority, &names).await?;
+            let certificate = host_certificate::issue(self.host, &work.session, &signing_ca, &names).await?;
             work.files.add_certificate(work.certificate.insert(certificate));
         }
         let label = serde_json::json!(NodeTrust::new(&work.trust, work.certificate.as_ref()));
@@ -122,8 +123,8 @@ impl Bootstrap<'_> {
         Ok(ready)
     }
 
-    async fn start_engine(&self, work: Work) -> Result<ReadyHost, BootstrapError> {
-        let Work {
+    async fn start_engine(&self, work: NeededChanges) -> Result<ReadyHost, BootstrapError> {
+        let NeededChanges {
             session,
             survey,
             action,
@@ -150,8 +151,8 @@ impl Bootstrap<'_> {
             )
             .await?;
             // On a bare host, the package starts the engine with the files that were written above.
-            let had_docker = survey.facts.docker_version.is_some();
-            let apply_method = match (survey.state.pending, had_docker) {
+            let was_installed = survey.facts.docker_version.is_some();
+            let apply_method = match (survey.state.pending, was_installed) {
                 (true, _) => ApplyMethod::Restart,
                 // Debian's package leaves the former version running.
                 (false, true) if action.docker != DockerAction::Nothing => ApplyMethod::Restart,
@@ -194,9 +195,9 @@ impl Bootstrap<'_> {
     }
 
     /// Connects to the engine in its current state, without changing it.
-    async fn defer(&self, work: Work, reason: &'static str) -> Result<Deferred, BootstrapError> {
+    async fn defer(&self, work: NeededChanges, reason: &'static str) -> Result<Deferred, BootstrapError> {
         (self.progress)(BootstrapProgress::Deferred { reason });
-        let Work {
+        let NeededChanges {
             session,
             survey,
             trust,
@@ -241,20 +242,20 @@ impl Bootstrap<'_> {
         Ok(Deferred { reason, host })
     }
 
-    async fn connect(&self) -> Result<Session, BootstrapError> {
+    async fn connect(&self) -> Result<SshSession, BootstrapError> {
         (self.progress)(BootstrapProgress::WaitingForSsh { reason: None });
         let on_try = |reason: &str| {
             (self.progress)(BootstrapProgress::WaitingForSsh {
                 reason: Some(reason.to_string()),
             });
         };
-        Session::connect(self.host, self.runtime_directory, self.settings.ssh_timeout, &on_try).await
+        SshSession::connect(self.host, self.runtime_directory, self.settings.ssh_timeout, &on_try).await
     }
 
-    async fn write(&self, session: &Session, files: &Files) -> Result<(), BootstrapError> {
+    async fn write(&self, session: &SshSession, files: &FileChanges) -> Result<(), BootstrapError> {
         (self.progress)(BootstrapProgress::WritingFiles);
         let values = context! {
-            files => files.changed.iter().map(File::as_value).collect::<Vec<_>>(),
+            files => files.changed.iter().map(HostFile::as_value).collect::<Vec<_>>(),
             superfluous => files.superfluous.clone(),
             new_key => files.new_key,
         };
@@ -264,8 +265,8 @@ impl Bootstrap<'_> {
 
     async fn activate(
         &self,
-        session: &Session,
-        files: &Files,
+        session: &SshSession,
+        files: &FileChanges,
         new_member: Option<&str>,
         apply_method: ApplyMethod,
         pause: Duration,
@@ -289,20 +290,20 @@ impl Bootstrap<'_> {
         render(name, values).map_err(|error| self.failed(step, error.to_string(), Vec::new()))
     }
 
-    fn succeeded(&self, step: &'static str, output: Output) -> Result<(), BootstrapError> {
+    fn succeeded(&self, step: &'static str, output: ScriptOutput) -> Result<(), BootstrapError> {
         if output.success() {
             return Ok(());
         }
-        let said = output.stderr.lines().next_back().map(str::trim).unwrap_or_default();
+        let message = output.stderr.lines().next_back().map(str::trim).unwrap_or_default();
         // The engine's log line about its failure is more useful than the script's message.
         let cause = output.stdout.lines().rev().find(|line| {
             let signs = ["failed to start daemon", "unable to configure", "Error reconfiguring"];
             signs.iter().any(|sign| line.contains(sign))
         });
-        let reason = match (said, cause) {
+        let reason = match (message, cause) {
             ("", None) => "the SSH connection was lost".to_string(),
-            (said, Some(cause)) => format!("{said}: {}", cause.trim()),
-            (said, None) => said.to_string(),
+            (message, Some(cause)) => format!("{message}: {}", cause.trim()),
+            (message, None) => message.to_string(),
         };
         Err(self.failed(step, reason, output.last_lines(20)))
     }
@@ -330,7 +331,7 @@ mod tests {
     #[expect(dead_code, reason = "only its type matters")]
     fn bootstrap_futures_are_send(
         host: &Host,
-        settings: &Settings,
+        settings: &BootstrapSettings,
         certificate_store: &CertificateStore,
         folder: &Path,
     ) {

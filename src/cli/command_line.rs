@@ -1,4 +1,4 @@
-//! Lets global options stand before or after the command.
+//! Accepts global options before or after the command.
 //!
 //! A command's own option wins: `logs -f` follows, and `run -p` publishes a port. clap cannot
 //! express this, so global options move to the front before it parses the words.

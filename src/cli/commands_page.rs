@@ -35,8 +35,8 @@ fn describe(command: &mut Command, name: &str, page: &mut String) {
     }
 }
 
-/// Compares the page with the help texts. With `HOIST_WRITE_DOCS=1`, as `make docs` sets it, writes the
-/// page.
+/// Compares the page with the help texts. With `HOIST_WRITE_DOCS=1`, as `make docs` sets it, writes
+/// the page.
 #[test]
 fn page_is_up_to_date() {
     let mut command = Arguments::command().term_width(100);

@@ -125,8 +125,8 @@ impl<'s> Search<'s> {
     /// Returns the project's folder as far as it is known: `--project-directory`, otherwise the
     /// folder of the first file, otherwise the current folder.
     fn directory(&self) -> PathBuf {
-        if let Some(said) = &self.settings.project_directory {
-            return self.absolute(said);
+        if let Some(given) = &self.settings.project_directory {
+            return self.absolute(given);
         }
         let first = self.files.iter().find(|file| !is_stdin(file));
         let folder = first.and_then(|file| self.absolute(file).parent().map(Path::to_path_buf));
@@ -177,27 +177,27 @@ impl<'s> Search<'s> {
     /// Finds the files that `COMPOSE_FILE` names, otherwise those in the project's folder or its
     /// nearest parent folder with Compose files.
     fn find_files(&mut self) -> Result<(), CliError> {
-        if let Some(said) = self.variables.get("COMPOSE_FILE") {
+        if let Some(given) = self.variables.get("COMPOSE_FILE") {
             let separator = self
                 .variables
                 .get("COMPOSE_PATH_SEPARATOR")
                 .filter(|text| !text.is_empty());
             let separator = separator.map_or(":", String::as_str);
-            self.files = said.split(separator).map(PathBuf::from).collect();
+            self.files = given.split(separator).map(PathBuf::from).collect();
             return Ok(());
         }
         let from = self.directory();
         for folder in from.ancestors() {
-            let there = |names: [&str; 4]| -> Vec<PathBuf> {
+            let existing = |names: [&str; 4]| -> Vec<PathBuf> {
                 let paths = names.iter().map(|name| folder.join(name));
                 paths.filter(|path| path.exists()).collect()
             };
-            let found = there(NAMES);
+            let found = existing(NAMES);
             if found.is_empty() {
                 continue;
             }
             self.choose(&found, "Compose files");
-            self.choose(&there(OVERRIDES), "override files");
+            self.choose(&existing(OVERRIDES), "override files");
             return Ok(());
         }
         Err(CliError::NoFile { directory: from })
@@ -227,23 +227,24 @@ impl<'s> Search<'s> {
         if !self.settings.profiles.is_empty() {
             return self.settings.profiles.clone();
         }
-        let said = self
+        let given = self
             .variables
             .get("COMPOSE_PROFILES")
             .map(String::as_str)
             .unwrap_or_default();
-        let profiles = said.split(',').map(|profile| profile.trim().to_owned());
+        let profiles = given.split(',').map(|profile| profile.trim().to_owned());
         profiles.filter(|profile| !profile.is_empty()).collect()
     }
 
     fn name(&self) -> Option<String> {
-        let said = self.settings.project_name.as_ref();
-        let said = said.filter(|name| !name.is_empty());
-        said.or_else(|| {
-            self.variables
-                .get("COMPOSE_PROJECT_NAME")
-                .filter(|name| !name.is_empty())
-        })
-        .cloned()
+        let given = self.settings.project_name.as_ref();
+        let given = given.filter(|name| !name.is_empty());
+        given
+            .or_else(|| {
+                self.variables
+                    .get("COMPOSE_PROJECT_NAME")
+                    .filter(|name| !name.is_empty())
+            })
+            .cloned()
     }
 }

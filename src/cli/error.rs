@@ -49,7 +49,7 @@ pub enum CliError {
     Engine(#[from] EngineError),
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
-    /// The command ends with this code and has said everything, such as after `hoist exec`.
+    /// The command ends with this code and prints no further message, as after `hoist exec`.
     #[error("exit code {0}")]
     Exit(u8),
     /// A program, such as `ssh`, cannot be started.
@@ -84,7 +84,7 @@ impl CliError {
                 | DeployError::NoSuchHost { .. }
                 | DeployError::NoGroups { .. }
                 | DeployError::WholePool { .. }
-                | DeployError::LabelNotFree { .. }
+                | DeployError::LabelReserved { .. }
                 | DeployError::NoRecovery(NoRecovery::NoState { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::NoSuchVolume { .. } | VolumeMoveError::NoSuchHost { .. }) => 2,
                 DeployError::VolumeMove(VolumeMoveError::Taken { .. } | VolumeMoveError::Several { .. }) => 15,
@@ -106,9 +106,9 @@ impl CliError {
                     HostFailureCause::Bootstrap(error) => of_bootstrap(error),
                     HostFailureCause::HoldsData { .. } | HostFailureCause::OnlyHost { .. } => 15,
                     HostFailureCause::NotEmpty { .. } => 16,
-                    HostFailureCause::NoPlace { .. }
+                    HostFailureCause::ReplicasDoNotFit { .. }
                     | HostFailureCause::NotUpdated { .. }
-                    | HostFailureCause::NotAsBefore { .. } => 19,
+                    | HostFailureCause::NotRecovered { .. } => 19,
                     HostFailureCause::Interrupted => interrupt::EXIT_CODE,
                 }),
                 DeployError::NoLeader { .. } | DeployError::NoRecovery(_) => 35,
@@ -137,7 +137,7 @@ impl CliError {
         }
     }
 
-    /// Shows the failure, and returns one that only ends the command as Docker Compose would.
+    /// Shows the failure, and returns an error that only sets the exit code of Docker Compose.
     pub(super) fn shown_as_compose(self, output: &Output) -> CliError {
         self.show(output);
         CliError::Exit(self.compose_exit_code())
@@ -161,7 +161,7 @@ impl CliError {
             CliError::Engine(error) => return error.hint(),
             CliError::Bootstrap(error) => return error.hint(),
             CliError::Deploy(error) => return hint_of(error),
-            // The message already says how to fix the encoding.
+            // The message already explains how to fix the encoding.
             CliError::FileUnreadable { source, .. } if source.kind() == ErrorKind::InvalidData => return None,
             CliError::FileUnreadable { .. } => "check the path: relative paths start at the current folder".into(),
             CliError::FileUnwritable { .. } | CliError::Compose(_) | CliError::Program { .. } | CliError::Exit(_) => {
@@ -178,7 +178,7 @@ fn failure_texts(error: &DeployError, output: &Output) -> Vec<String> {
             let texts = failed.iter().map(|failure| {
                 let log = match &failure.error {
                     HostFailureCause::Bootstrap(error) => log_of(error),
-                    HostFailureCause::Provider(error) => last_words(error),
+                    HostFailureCause::Provider(error) => last_log_lines(error),
                     _ => Vec::new(),
                 };
                 shown::render(&failure.error, &log, failure.error.hint().as_deref())
@@ -306,7 +306,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
         } => "fix the file or set the variable, and run the same command again".into(),
         DeployError::Content { .. }
         | DeployError::Hosts { .. }
-        | DeployError::LabelNotFree { .. }
+        | DeployError::LabelReserved { .. }
         | DeployError::Plan(_)
         | DeployError::Steps { .. }
         | DeployError::Silent { .. } => return None,
@@ -320,7 +320,7 @@ fn log_of(error: &BootstrapError) -> Vec<String> {
     }
 }
 
-fn last_words(error: &HostError) -> Vec<String> {
+fn last_log_lines(error: &HostError) -> Vec<String> {
     match error {
         HostError::StoppedAtBoot { output, .. } => output.clone(),
         _ => Vec::new(),
@@ -355,7 +355,7 @@ fn of_bootstrap(error: &BootstrapError) -> u8 {
         BootstrapError::NoRoot { .. } => 24,
         BootstrapError::Install { .. } => 25,
         BootstrapError::ApiUnreachable { .. } => 26,
-        BootstrapError::Unsuitable { .. }
+        BootstrapError::Unsupported { .. }
         | BootstrapError::Unprotected { .. }
         | BootstrapError::DaemonJson { .. }
         | BootstrapError::Step { .. }
@@ -378,7 +378,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::NoHost { .. } | StepError::NoAddress { .. } => 38,
         StepError::TimedOut { .. } => 39,
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,
-        StepError::BeforeLost { .. } => 12,
+        StepError::PreviousVersionLost { .. } => 12,
         StepError::Ingress(_) => 12,
         StepError::FileConflict { .. } => 9,
         StepError::Interrupted => interrupt::EXIT_CODE,

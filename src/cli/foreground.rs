@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::error::CliError;
 use super::interrupt;
-use crate::deploy::commands::attach::{Attached, Exit};
+use crate::deploy::commands::attach::{AttachedProcess, Exit};
 use crate::deploy::commands::one_off::OneOffContainer;
 use crate::ui::terminal::{self, RelayError};
 use hoist_engine::attach::Attachment;
@@ -61,8 +61,8 @@ pub async fn relay(attachment: Attachment, stdin: bool) -> Result<(), CliError> 
 
 /// Follows the main process of a container, and ends with its exit code. With `forward`, signals go
 /// to the container. Otherwise they end only Hoist.
-pub async fn follow(attached: Attached, forward: bool) -> Result<(), CliError> {
-    let Attached { streams, stdin, exit } = attached;
+pub async fn follow(attached: AttachedProcess, forward: bool) -> Result<(), CliError> {
+    let AttachedProcess { streams, stdin, exit } = attached;
     let (engine, id) = (exit.engine.clone(), exit.container.clone());
     let work = relay_until_exit(streams, stdin, exit);
     if !forward {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::error::CliError;
-use super::options::waiting::WaitOptions;
+use super::options::waiting::WaitFlags;
 use super::settings::Settings;
 use crate::deploy;
 use crate::plan::operations::in_service::Decision;
@@ -16,7 +16,7 @@ pub async fn decide(
     project: Arc<Project>,
     decision: Decision,
     services: &[String],
-    waiting: &WaitOptions,
+    waiting: &WaitFlags,
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {

@@ -40,7 +40,7 @@ pub fn on_each_signal<const N: usize>() -> [CancellationToken; N] {
                 return;
             }
             let Some(token) = cancelled.get::<usize>(seen) else {
-                #[expect(clippy::exit, reason = "the operator asked again: nothing is waited for any more")]
+                #[expect(clippy::exit, reason = "a second signal ends the process without waiting")]
                 std::process::exit(i32::from(EXIT_CODE));
             };
             token.cancel();

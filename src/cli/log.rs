@@ -1,8 +1,8 @@
 //! Writes a log of what a command does, for `-v`, `HOIST_LOG` and `--log-file`.
 //!
-//! The log has the calls to engines and clouds and the steps on hosts, but neither their content nor
-//! messages of other libraries: both can contain secrets. Spans add the command, the project and
-//! the host to each line. A spawned task needs its own span, or `in_current_span`.
+//! The log has the calls to engines and clouds and the steps on hosts, but neither their content
+//! nor messages of other libraries: both can contain secrets. Spans add the command, the project
+//! and the host to each line. A spawned task needs its own span, or `in_current_span`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};

@@ -1,4 +1,5 @@
-//! Defines the command line. `commands` has one file for each command, and `options` what they share.
+//! Defines the command line. `commands` has one file for each command, and `options` the shared
+//! options.
 //!
 //! [`settings`] resolves arguments, environment and files once. Commands do not read the
 //! environment.
@@ -31,8 +32,8 @@ use settings::Settings;
 
 /// Deploy Compose files to many hosts.
 ///
-/// One file describes the services and, under `x-hosts`, the hosts that they need. Without `x-hosts`,
-/// services run on the engine of the current Docker context.
+/// One file describes the services and, under `x-hosts`, the hosts that they need. Without
+/// `x-hosts`, services run on the engine of the current Docker context.
 #[derive(Debug, Parser)]
 #[command(name = "hoist", version, max_term_width = 100, after_help = EXAMPLES)]
 pub struct Arguments {
@@ -46,7 +47,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Parses the arguments of this process. Prints the help or an error and exits, if they say so.
+    /// Parses the arguments of this process. Exits after printing the help or a usage error.
     pub fn of_this_process() -> Self {
         let (words, docker_variables) =
             plugin::split(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());

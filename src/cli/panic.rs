@@ -28,13 +28,13 @@ pub fn report_and_exit() {
 }
 
 fn sentence(panic: &PanicHookInfo<'_>) -> String {
-    let place = panic.location().map_or_else(
+    let location = panic.location().map_or_else(
         || "an unknown location".to_owned(),
-        |place| format!("{}:{}", file_in_crate(place.file()), place.line()),
+        |location| format!("{}:{}", file_in_crate(location.file()), location.line()),
     );
     let version = env!("CARGO_PKG_VERSION");
     format!(
-        "error: Hoist crashed at {place}. This is a bug: please report this line, the command and the input \
+        "error: Hoist crashed at {location}. This is a bug: please report this line, the command and the input \
          (hoist {version})"
     )
 }

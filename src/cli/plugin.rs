@@ -15,7 +15,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use super::error::CliError;
 use crate::ui::output::Output;
 
-type Variables = Vec<(String, String)>;
+type EnvironmentPairs = Vec<(String, String)>;
 
 /// The options of `docker` itself.
 #[derive(Parser)]
@@ -41,16 +41,16 @@ struct DockerArguments {
     #[arg(long)]
     tlskey: Option<PathBuf>,
     #[command(subcommand)]
-    rest: Rest,
+    rest: PluginCommand,
 }
 
 #[derive(Subcommand)]
-enum Rest {
+enum PluginCommand {
     #[command(external_subcommand)]
     Words(Vec<OsString>),
 }
 
-/// Prints what `docker` needs to accept the plugin.
+/// Prints the plugin metadata that `docker` requires.
 pub fn metadata(output: &Output) -> Result<(), CliError> {
     let metadata = serde_json::json!({
         "SchemaVersion": "0.1.0",
@@ -67,8 +67,8 @@ pub fn metadata(output: &Output) -> Result<(), CliError> {
 ///
 /// # Errors
 ///
-/// `docker` has an option that Hoist cannot follow.
-pub fn split(words: Vec<OsString>) -> Result<(Vec<OsString>, Variables), clap::Error> {
+/// `docker` has an option that Hoist does not support.
+pub fn split(words: Vec<OsString>) -> Result<(Vec<OsString>, EnvironmentPairs), clap::Error> {
     let is_plugin = words
         .first()
         .is_some_and(|program| Path::new(program).ends_with("docker-hoist"))
@@ -84,14 +84,14 @@ pub fn split(words: Vec<OsString>) -> Result<(Vec<OsString>, Variables), clap::E
     }
     let docker = DockerArguments::try_parse_from(words)?;
     let variables = docker.variables()?;
-    let Rest::Words(mut words) = docker.rest;
+    let PluginCommand::Words(mut words) = docker.rest;
     words[0] = "docker hoist".into();
     end_with_docker();
     Ok((words, variables))
 }
 
 impl DockerArguments {
-    fn variables(&self) -> Result<Variables, clap::Error> {
+    fn variables(&self) -> Result<EnvironmentPairs, clap::Error> {
         let debug = self.debug || self.log_level.as_deref() == Some("debug");
         // `-H` overrides a context of the environment.
         let context = self

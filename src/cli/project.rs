@@ -14,7 +14,7 @@ use crate::ui::diagnostics;
 use crate::ui::output::Output;
 use hoist_compose::load::LoadedModel;
 use hoist_compose::model::DockerApi;
-use hoist_compose::{Diagnostic, Loaded, Project, Request, Stages};
+use hoist_compose::{Diagnostic, LoadRequest, Loaded, Project, Stages};
 
 /// Loads the project and shows its warnings.
 ///
@@ -77,12 +77,12 @@ pub fn load_to_deploy_with(
 ///
 /// As for [`load`].
 pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let said = settings.project_name.as_deref().filter(|_| settings.files.is_empty());
-    let known = said.and_then(|name| Some((name, known_projects::recall(&settings.state, name)?)));
+    let given = settings.project_name.as_deref().filter(|_| settings.files.is_empty());
+    let known = given.and_then(|name| Some((name, known_projects::recall(&settings.state, name)?)));
     match known {
         Some((name, known)) => recalled(name, known, settings, output),
-        None => match (load_with(&[], settings, output), said) {
-            (Err(CliError::NoFile { .. }), Some(name)) => at_hand(name, settings, output),
+        None => match (load_with(&[], settings, output), given) {
+            (Err(CliError::NoFile { .. }), Some(name)) => project_on_current_engine(name, settings, output),
             (outcome, _) => outcome,
         },
     }
@@ -124,8 +124,8 @@ pub fn load_running(
     settings: &Settings,
     output: &Output,
 ) -> Result<(Arc<Project>, bool), CliError> {
-    let said = settings.project_name.as_deref();
-    let Some(name) = said.filter(|name| !name.is_empty() && settings.files.is_empty()) else {
+    let given = settings.project_name.as_deref();
+    let Some(name) = given.filter(|name| !name.is_empty() && settings.files.is_empty()) else {
         let loaded = load_with(services, settings, output);
         if let Err(CliError::NoFile { .. }) = loaded
             && let Some(name) = discovery::own_variables(settings).get("COMPOSE_PROJECT_NAME")
@@ -133,7 +133,7 @@ pub fn load_running(
         {
             return Ok(match known_projects::recall(&settings.state, name) {
                 Some(known) => (recalled(name, known, settings, output)?, true),
-                None => (at_hand(name, settings, output)?, true),
+                None => (project_on_current_engine(name, settings, output)?, true),
             });
         }
         return Ok((loaded?, false));
@@ -143,7 +143,7 @@ pub fn load_running(
     let project = match (load_with(services, settings, output), known) {
         (Ok(found), Some(known)) if found.hosts.is_empty() && !known.hosts.is_empty() => known,
         (Err(_), Some(known)) => known,
-        (Err(CliError::NoFile { .. }), None) => at_hand(name, settings, output)?,
+        (Err(CliError::NoFile { .. }), None) => project_on_current_engine(name, settings, output)?,
         (outcome, _) => outcome?,
     };
     Ok((project, true))
@@ -151,7 +151,7 @@ pub fn load_running(
 
 /// Returns a project of which only the name is known. It uses the engine of the current Docker
 /// context.
-fn at_hand(name: &str, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+fn project_on_current_engine(name: &str, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let directory = settings.environment.directory.clone();
     let compose = format!("name: {name:?}\n");
     recalled(name, KnownProject { directory, compose }, settings, output)
@@ -164,7 +164,7 @@ pub(super) fn recalled(
     settings: &Settings,
     output: &Output,
 ) -> Result<Arc<Project>, CliError> {
-    let request = Request {
+    let request = LoadRequest {
         files: vec![(PathBuf::from(format!("stored project `{name}`")), known.compose)],
         directory: known.directory,
         name: Some(name.to_owned()),
@@ -185,7 +185,7 @@ fn load_all(services: &[String], stages: Stages, settings: &Settings, output: &O
         unnamed_left_out: false,
         ..stages
     };
-    let mut loaded = Files::read(settings, output)?.load(services, stages)?;
+    let mut loaded = ProjectTexts::read(settings, output)?.load(services, stages)?;
     // Labels name the files for commands that run in other folders.
     for file in loaded.project.files.iter_mut().filter(|file| !is_stdin(file)) {
         let absolute = settings.environment.directory.join(&*file);
@@ -195,14 +195,14 @@ fn load_all(services: &[String], stages: Stages, settings: &Settings, output: &O
 }
 
 /// The texts of a project's files, with the settings that belong to them.
-pub struct Files {
+pub struct ProjectTexts {
     found: ProjectFiles,
     texts: Vec<(PathBuf, String)>,
     strict: bool,
     output: Output,
 }
 
-impl Files {
+impl ProjectTexts {
     /// Finds and reads the files, and shows warnings about their choice.
     ///
     /// # Errors
@@ -218,7 +218,7 @@ impl Files {
             .map(|file| read(here, file))
             .collect::<Result<_, _>>()?;
         let strict = settings.strict;
-        Ok(Files {
+        Ok(ProjectTexts {
             found,
             texts,
             strict,
@@ -262,8 +262,8 @@ impl Files {
         hoist_compose::load::load_model(&self.request(&[], stages)).map_err(CliError::Compose)
     }
 
-    fn request(&self, services: &[String], stages: Stages) -> Request<'_> {
-        Request {
+    fn request(&self, services: &[String], stages: Stages) -> LoadRequest<'_> {
+        LoadRequest {
             files: self.texts.clone(),
             directory: self.found.directory.clone(),
             name: self.found.name.clone(),

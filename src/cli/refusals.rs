@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ErrorKind};
 use clap::{ArgMatches, Command};
 
 /// A command, or some of its options.
-pub struct Refusal {
+pub struct UnsupportedUsage {
     pub command: &'static str,
     /// Empty means the whole command.
     pub options: &'static [&'static str],
@@ -15,20 +15,20 @@ pub struct Refusal {
 }
 
 /// All refusals. `docs/compose-parity.md` is generated from them.
-pub const REFUSALS: &[Refusal] = &[
-    Refusal {
+pub const REFUSALS: &[UnsupportedUsage] = &[
+    UnsupportedUsage {
         command: "bridge",
         options: &[],
         reason: "it converts projects for Kubernetes, and Hoist deploys to Docker Engines",
         hint: "run `docker compose bridge` on the same files",
     },
-    Refusal {
+    UnsupportedUsage {
         command: "build",
         options: &["--builder", "--check", "--print", "--provenance", "--sbom", "--ssh"],
         reason: "it needs BuildKit, and Hoist uses the classic builder",
         hint: "build with `docker compose build`; `hoist up` then deploys these images",
     },
-    Refusal {
+    UnsupportedUsage {
         command: "publish",
         options: &[],
         reason: "Hoist reads Compose files from this machine, not from registries",
@@ -37,7 +37,7 @@ pub const REFUSALS: &[Refusal] = &[
 ];
 
 /// Returns the refusal of a command or of one of its options.
-pub fn find(command: &str, option: Option<&str>) -> Option<&'static Refusal> {
+pub fn find(command: &str, option: Option<&str>) -> Option<&'static UnsupportedUsage> {
     let covers = |options: &[&str]| options.is_empty() || option.is_some_and(|option| options.contains(&option));
     REFUSALS
         .iter()
@@ -46,9 +46,9 @@ pub fn find(command: &str, option: Option<&str>) -> Option<&'static Refusal> {
 
 /// Replaces the error about an unknown word with the reason, if Docker Compose knows the word.
 pub(super) fn explain(root: &Command, words: &[OsString], error: clap::Error) -> clap::Error {
-    let said = |kind| error.get(kind).map(ToString::to_string);
+    let context_value = |kind| error.get(kind).map(ToString::to_string);
     let (command, option) = match error.kind() {
-        ErrorKind::InvalidSubcommand => (said(ContextKind::InvalidSubcommand), None),
+        ErrorKind::InvalidSubcommand => (context_value(ContextKind::InvalidSubcommand), None),
         ErrorKind::UnknownArgument => {
             let matches = root
                 .clone()
@@ -57,12 +57,12 @@ pub(super) fn explain(root: &Command, words: &[OsString], error: clap::Error) ->
                 .unwrap_or_default();
             (
                 matches.subcommand_name().map(str::to_owned),
-                said(ContextKind::InvalidArg),
+                context_value(ContextKind::InvalidArg),
             )
         }
         _ => return error,
     };
-    let Some(Refusal {
+    let Some(UnsupportedUsage {
         command, reason, hint, ..
     }) = command.and_then(|command| find(&command, option.as_deref()))
     else {

@@ -39,17 +39,18 @@ impl Environment {
         let here = std::env::current_dir().unwrap_or_default();
         // If the shell entered the folder through a symbolic link, `PWD` has the link's name. Use
         // it, because the user knows the folder by this name.
-        let said = variables
+        let given = variables
             .get("PWD")
             .map(PathBuf::from)
-            .filter(|said| said.is_absolute());
-        let same = |said: &PathBuf| {
-            said.canonicalize()
+            .filter(|given| given.is_absolute());
+        let same = |given: &PathBuf| {
+            given
+                .canonicalize()
                 .ok()
-                .is_some_and(|said| here.canonicalize().ok() == Some(said))
+                .is_some_and(|given| here.canonicalize().ok() == Some(given))
         };
         Environment {
-            directory: said.filter(same).unwrap_or(here),
+            directory: given.filter(same).unwrap_or(here),
             variables,
         }
     }
@@ -109,8 +110,9 @@ impl Settings {
         // An environment file cannot set this variable, because the variable selects the
         // environment files.
         let env_files = if arguments.env_files.is_empty() {
-            let said = environment.get("COMPOSE_ENV_FILES").unwrap_or_default();
-            said.split(',')
+            let given = environment.get("COMPOSE_ENV_FILES").unwrap_or_default();
+            given
+                .split(',')
                 .filter(|file| !file.is_empty())
                 .map(PathBuf::from)
                 .collect()
@@ -284,13 +286,13 @@ pub(super) fn is_true(value: &str) -> bool {
 }
 
 /// Returns how many steps may run at the same time.
-fn parallel(said: Option<i64>) -> usize {
+fn parallel(given: Option<i64>) -> usize {
     // Engines answer no faster with more requests.
     const DEFAULT: usize = 24;
-    said.map_or(DEFAULT, |said| {
-        usize::try_from(said)
+    given.map_or(DEFAULT, |given| {
+        usize::try_from(given)
             .ok()
-            .filter(|said| *said > 0)
+            .filter(|given| *given > 0)
             .unwrap_or(usize::MAX)
     })
 }
@@ -307,8 +309,9 @@ fn state_directory(environment: &Environment, home: &Path) -> PathBuf {
 
 /// Returns the user's login name.
 fn user(environment: &Environment) -> String {
-    let said = environment.get("USER").or_else(|| environment.get("LOGNAME"));
-    said.map(str::to_owned)
+    let given = environment.get("USER").or_else(|| environment.get("LOGNAME"));
+    given
+        .map(str::to_owned)
         .or_else(|| {
             let id = std::fs::metadata("/proc/self").ok()?.uid();
             name_of_user(&std::fs::read_to_string("/etc/passwd").ok()?, id)
@@ -327,8 +330,9 @@ fn name_of_user(accounts: &str, id: u32) -> Option<String> {
 /// Returns the machine's host name, as `hostname` prints it.
 fn machine(environment: &Environment) -> String {
     let kernel = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let said = Some(kernel.trim()).filter(|name| !name.is_empty());
-    said.or_else(|| environment.get("HOSTNAME"))
+    let given = Some(kernel.trim()).filter(|name| !name.is_empty());
+    given
+        .or_else(|| environment.get("HOSTNAME"))
         .unwrap_or("this machine")
         .to_owned()
 }

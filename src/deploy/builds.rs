@@ -1,4 +1,4 @@
-//! Builds the images of several services, each after those that it may be based on.
+//! Builds the images of several services, base images first.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ fn steps(project: &Project, services: &[&Service]) -> Vec<Step> {
     let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
     let mut steps: IndexMap<ImageName, Step> = IndexMap::new();
     let ordered = order::reachable(project, &names, &possible_bases);
-    // Additional contexts come first even if `depends_on` says the opposite.
+    // Additional contexts come first even if `depends_on` has the opposite order.
     let ordered: Vec<&str> = ordered.iter().map(|service| service.name.as_str()).collect();
     for service in order::reachable(project, &ordered, &images::context_services) {
         if !names.contains(&service.name.as_str()) {
@@ -63,7 +63,7 @@ pub(super) async fn in_order(
             Err(error) => error,
             Ok(engine) => match engine.ping().await {
                 Err(error) => error,
-                // It answers now, so the next run can build.
+                // The engine answers now, so the next run can build.
                 Ok(()) => EngineError::Unreachable {
                     engine: engine.name.clone(),
                     endpoint: engine.endpoint().to_owned(),

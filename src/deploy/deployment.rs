@@ -31,7 +31,7 @@ pub struct Deployment {
     pub timeout: Duration,
     /// How many steps may run at the same time.
     pub parallel: usize,
-    /// Images that earlier steps made available: the name in the Compose file and the reference
+    /// Images that earlier steps provided: the name in the Compose file and the image reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
     pub(super) secret_folders: Arc<super::steps::container_files::locks::FolderLocks>,
@@ -119,7 +119,7 @@ impl Deployment {
     }
 
     /// Reports the progress of a service.
-    pub(super) fn tell(&self, service: &str, progress: ServiceProgress) {
+    pub(super) fn report_progress(&self, service: &str, progress: ServiceProgress) {
         self.events.emit(Event::Service {
             service: service.to_owned(),
             progress,

@@ -11,7 +11,7 @@ use crate::bootstrap::BootstrapError;
 use crate::bootstrap::recovery::NoRecovery;
 use crate::hosts::HostError;
 use crate::plan::PlanError;
-use crate::plan::operations::in_service::{Decision, State};
+use crate::plan::operations::in_service::{Decision, UpgradeState};
 use crate::plan::operations::rolling::{Scales, UpgradeError};
 use crate::plan::operations::volume_move::VolumeMoveError;
 use hoist_compose::{Place, Project};
@@ -45,7 +45,7 @@ pub enum LeaderLoss {
     /// A manager waits for the cluster's unlock key.
     Locked,
     /// Some hosts do not answer and may be managers.
-    HostsAway,
+    HostsUnreachable,
     /// All hosts answer, but too few of them are managers that can lead.
     ManagersGone,
 }
@@ -61,10 +61,10 @@ impl LeaderLoss {
                 "run `hoist hosts ssh HOST sudo docker swarm unlock` and enter the unlock key of the cluster \
                  (docs/recovery.md); running replicas are not affected"
             }
-            LeaderLoss::HostsAway => {
+            LeaderLoss::HostsUnreachable => {
                 "start or reconnect the missing managers: more than half of all managers must answer. Running replicas are not \
                  affected. Do not remove hosts: one of them may have the only copy of the cluster state. If the missing \
-                 managers are lost for good, run `hoist recover` to see the recovery steps"
+                 managers are permanently lost, run `hoist recover` to see the recovery steps"
             }
             LeaderLoss::ManagersGone => {
                 "run `hoist recover` to see the recovery steps: the remaining hosts cannot elect a leader by themselves. Running \
@@ -115,7 +115,7 @@ pub enum DeployError {
     NotUpgraded {
         service: String,
         decision: Decision,
-        state: Option<State>,
+        state: Option<UpgradeState>,
         runs: bool,
     },
     /// Some steps failed. The steps that depend on them were skipped.
@@ -216,7 +216,7 @@ pub enum DeployError {
     #[error("services of project `{project}` that are not in the file still run on the hosts: {}", services.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "))]
     ServicesLeft { project: String, services: Vec<String> },
     /// Hosts that are to be removed hold data or may hold data. Each has a reason.
-    #[error("{}", hosts.iter().map(|(host, objection)| format!("host `{host}`: {objection}")).collect::<Vec<_>>().join("; "))]
+    #[error("{}", hosts.iter().map(|(host, blocker)| format!("host `{host}`: {blocker}")).collect::<Vec<_>>().join("; "))]
     HostsHoldData { hosts: Vec<(String, String)> },
     /// The Compose file defines no hosts, so there is no pool.
     #[error("project `{project}` has no `x-hosts`, and so no pool of hosts")]
@@ -226,7 +226,7 @@ pub enum DeployError {
     WholePool { pool: String },
     /// The operator must not set or remove this label by hand.
     #[error("the label `{key}` of host `{host}` {reason}")]
-    LabelNotFree { host: String, key: String, reason: String },
+    LabelReserved { host: String, key: String, reason: String },
     /// Some hosts did not answer a read-only command. The others did.
     #[error("{} of the pool's hosts did not answer", silent.len())]
     Silent { silent: Vec<EngineError> },
@@ -251,7 +251,7 @@ fn where_to(holder: Option<&Holder>) -> String {
     holder.map_or_else(|| "was removed".to_owned(), |holder| format!("was taken by {holder}"))
 }
 
-fn not_upgraded(service: &str, decision: Decision, state: Option<State>, runs: bool) -> String {
+fn not_upgraded(service: &str, decision: Decision, state: Option<UpgradeState>, runs: bool) -> String {
     let nothing = match decision {
         Decision::Confirm => "there is nothing to confirm",
         Decision::RollBack => "there is nothing to roll back to",
@@ -284,7 +284,7 @@ pub enum HostFailureCause {
     NotEmpty { host: String, reason: String },
     /// Replicas of the host fit on no other host.
     #[error("without host `{host}`, service `{service}` runs {running} of {wanted} replicas: {reason}")]
-    NoPlace {
+    ReplicasDoNotFit {
         host: String,
         service: String,
         running: u64,
@@ -297,10 +297,10 @@ pub enum HostFailureCause {
     NotUpdated { host: String, reason: String },
     /// The hosts were updated, but something does not run or answer as before.
     #[error("the cluster did not return to its former state after the update of {}: {reason}", hosts.join(", "))]
-    NotAsBefore { hosts: Vec<String>, reason: String },
+    NotRecovered { hosts: Vec<String>, reason: String },
     /// The host is not replaced because it holds data.
-    #[error("host `{host}` is not replaced: {objection}")]
-    HoldsData { host: String, objection: String },
+    #[error("host `{host}` is not replaced: {blocker}")]
+    HoldsData { host: String, blocker: String },
     /// No other host can keep the cluster running in the meantime.
     #[error("host `{host}` is not replaced: it is the only host of the pool")]
     OnlyHost { host: String },
@@ -318,10 +318,10 @@ impl HostFailureCause {
             HostFailureCause::NotEmpty { .. } => {
                 "check `hoist hosts ls`, then run the same command again to continue".into()
             }
-            HostFailureCause::NoPlace { service, .. } => format!(
+            HostFailureCause::ReplicasDoNotFit { service, .. } => format!(
                 "lower `deploy.replicas` of `{service}`, relax its `deploy.placement` or `deploy.resources`, or add a host first"
             ),
-            HostFailureCause::NotUpdated { .. } | HostFailureCause::NotAsBefore { .. } => {
+            HostFailureCause::NotUpdated { .. } | HostFailureCause::NotRecovered { .. } => {
                 "check `hoist ps` and `hoist hosts ls`; no further host is updated".into()
             }
             HostFailureCause::HoldsData { host, .. } => {

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::bootstrap;
-use crate::hosts::MakeProgress;
+use crate::hosts::CreateProgress;
 use crate::plan::Difference;
 use crate::plan::operations::rolling::Scales;
 use hoist_compose::Place;
@@ -56,7 +56,7 @@ pub enum Event {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum HostProgress {
-    Make(MakeProgress),
+    Create(CreateProgress),
     Bootstrap(bootstrap::BootstrapProgress),
     /// The host is ready and needs no change.
     UpToDate,
@@ -220,15 +220,15 @@ pub enum ContainerProgress {
     Error,
 }
 
-/// A handle that passes events to a reader. Clones share the reader.
+/// A handle that passes events to a handler. Clones share the handler.
 #[derive(Clone)]
 pub struct Events {
-    reader: Reader<Event>,
+    reader: EventHandler<Event>,
     /// Output of hooks is no progress: it may be secret, so only an attached `up` shows it.
-    hook_reader: Option<Reader<HookLine>>,
+    hook_reader: Option<EventHandler<HookLine>>,
 }
 
-type Reader<T> = std::sync::Arc<dyn Fn(T) + Send + Sync>;
+type EventHandler<T> = std::sync::Arc<dyn Fn(T) + Send + Sync>;
 
 /// A line of output of a `post_start` or `pre_stop` hook.
 #[derive(Debug, Clone)]
@@ -253,7 +253,7 @@ impl Events {
         }
     }
 
-    /// Returns a handle that also passes the output of hooks to a reader.
+    /// Returns a handle that also passes the output of hooks to a handler.
     pub fn with_hook_reader(self, reader: impl Fn(HookLine) + Send + Sync + 'static) -> Self {
         Events {
             hook_reader: Some(std::sync::Arc::new(reader)),

@@ -40,7 +40,7 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
     }
     host_paths::prepare(plan, deployment).await?;
     for service in &plan.unchanged {
-        deployment.tell(service, ServiceProgress::UpToDate);
+        deployment.report_progress(service, ServiceProgress::UpToDate);
     }
     for (name, host) in &plan.running {
         deployment.events.container(name, host, ContainerProgress::Running);
@@ -57,7 +57,7 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
     // never reported as skipped.
     let mut begun: BTreeSet<String> = BTreeSet::new();
     let mut running = FuturesUnordered::new();
-    tell_waiting_services(plan, deployment);
+    report_waiting_services(plan, deployment);
     loop {
         let unreachable: Vec<usize> = waiting
             .iter()
@@ -77,7 +77,7 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
             if let Some(service) = service_of(action)
                 && !begun.contains(service)
             {
-                deployment.tell(service, ServiceProgress::Skipped);
+                deployment.report_progress(service, ServiceProgress::Skipped);
             }
         }
         if !unreachable.is_empty() {
@@ -117,7 +117,7 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
             }
             Ok(Err(error)) => {
                 lost.insert(index);
-                tell_failure(action, &error, deployment);
+                report_failure(action, &error, deployment);
                 let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
                 if let Some(service) = later.find_map(|step| optional_dependency(deployment, &step.action, action)) {
                     dependencies::warn_of_optional(deployment, service, &error.reason());
@@ -144,7 +144,8 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
     Ok(plan.changes())
 }
 
-/// Returns the service of the step `before` if that of `action` depends on it with `required: false`.
+/// Returns the service of the step `before` if that of `action` depends on it with
+/// `required: false`.
 fn optional_dependency<'a>(deployment: &Deployment, action: &Action, before: &'a Action) -> Option<&'a str> {
     if is_removal(action) || is_removal(before) {
         return None;
@@ -174,7 +175,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
     };
     match action {
         // `make_ready` changes the hosts before services are planned.
-        Action::MakeHost { .. }
+        Action::CreateHost { .. }
         | Action::StartHost { .. }
         | Action::BootstrapHost { .. }
         | Action::RemoveHost { .. }
@@ -220,11 +221,11 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             resource(kind, &object.name, ResourceProgress::Creating);
             let content = deployment.contents.get(object.kind, &object.key).unwrap_or_default();
             let manager = deployment.manager()?;
-            let made = match object.kind {
+            let created = match object.kind {
                 ObjectKind::Config => manager.create_config(&object.name, &object.labels, content).await,
                 ObjectKind::Secret => manager.create_secret(&object.name, &object.labels, content).await,
             };
-            match made {
+            match created {
                 // The name contains the digest of the content, so an existing object is the same.
                 Err(error) if error.is_conflict() => {}
                 other => drop(other?),
@@ -266,8 +267,8 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             restart,
         } => {
             if restart {
-                let tell = |progress| deployment.events.container(&name, &host, progress);
-                containers::stop(deployment, deployment.engine(&host)?, &id, None, tell).await?;
+                let report_progress = |progress| deployment.events.container(&name, &host, progress);
+                containers::stop(deployment, deployment.engine(&host)?, &id, None, report_progress).await?;
             }
             containers::start(
                 deployment,
@@ -287,9 +288,9 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             grace,
             ..
         } => {
-            deployment.tell(&service, ServiceProgress::Removing);
+            deployment.report_progress(&service, ServiceProgress::Removing);
             containers::remove(deployment, deployment.engine(&host)?, &id, grace).await?;
-            deployment.tell(&service, ServiceProgress::Removed);
+            deployment.report_progress(&service, ServiceProgress::Removed);
             Ok(())
         }
         Action::SetAsideContainer {
@@ -299,9 +300,9 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             id,
             grace,
         } => {
-            deployment.tell(&service, ServiceProgress::Removing);
+            deployment.report_progress(&service, ServiceProgress::Removing);
             containers::set_aside(deployment, deployment.engine(&host)?, &id, &name, grace).await?;
-            deployment.tell(&service, ServiceProgress::Removed);
+            deployment.report_progress(&service, ServiceProgress::Removed);
             Ok(())
         }
         Action::RemoveService { service, id, .. } => services::remove(deployment, &service, &id).await,
@@ -344,7 +345,7 @@ fn resource_kind(kind: ObjectKind) -> ResourceKind {
 }
 
 /// Reports which services wait for others, before any step starts.
-fn tell_waiting_services(plan: &Plan, deployment: &Deployment) {
+fn report_waiting_services(plan: &Plan, deployment: &Deployment) {
     for step in &plan.steps {
         let Some(service) = service_of(&step.action) else {
             continue;
@@ -359,7 +360,7 @@ fn tell_waiting_services(plan: &Plan, deployment: &Deployment) {
         services.sort();
         services.dedup();
         if !services.is_empty() && !is_removal(&step.action) && !plan.unchanged.iter().any(|name| name == service) {
-            deployment.tell(service, ServiceProgress::Waiting { services });
+            deployment.report_progress(service, ServiceProgress::Waiting { services });
         }
     }
 }
@@ -380,10 +381,10 @@ fn service_of(action: &Action) -> Option<&str> {
     }
 }
 
-fn tell_failure(action: &Action, error: &StepError, deployment: &Deployment) {
+fn report_failure(action: &Action, error: &StepError, deployment: &Deployment) {
     let reason = error.reason();
     if let Some(service) = service_of(action) {
-        deployment.tell(
+        deployment.report_progress(
             service,
             ServiceProgress::Failed {
                 reason,
@@ -413,7 +414,7 @@ fn tell_failure(action: &Action, error: &StepError, deployment: &Deployment) {
             fail_resource(deployment, resource_kind(object.kind), &object.name, reason)
         }
         Action::RemoveObject { kind, name, .. } => fail_resource(deployment, resource_kind(*kind), name, reason),
-        Action::SettleIngress { .. } => deployment.tell(
+        Action::SettleIngress { .. } => deployment.report_progress(
             crate::plan::ingress::NAME,
             ServiceProgress::Failed {
                 reason,
@@ -438,7 +439,7 @@ pub(super) fn subject(action: &Action) -> String {
         return format!("service `{service}`");
     }
     match action {
-        Action::MakeHost { host, .. }
+        Action::CreateHost { host, .. }
         | Action::StartHost { host }
         | Action::BootstrapHost { host }
         | Action::RemoveHost { host }

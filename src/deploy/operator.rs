@@ -116,7 +116,7 @@ impl Operator {
     }
 
     /// Reports the progress of a host.
-    pub(super) fn tell_host(&self, host: &str, progress: HostProgress) {
+    pub(super) fn report_host(&self, host: &str, progress: HostProgress) {
         self.events.emit(Event::Host {
             host: host.to_owned(),
             progress,

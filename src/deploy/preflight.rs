@@ -1,7 +1,7 @@
-//! Queries hosts and registries for what a plan newly needs, before its first step.
+//! Queries hosts and registries for the new requirements of a plan, before its first step.
 //!
-//! `plan::preflight::hosts` judges the answers. A query that fails or takes too long only skips its
-//! check: the steps report the problem if there is one.
+//! `plan::preflight::hosts` evaluates the answers. A query that fails or takes too long only skips
+//! its check: the steps report the problem if there is one.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 
 use super::error::{DeployError, LocatedError};
 use super::operator::Operator;
-use crate::bootstrap::Session;
+use crate::bootstrap::SshSession;
 use crate::hosts::Host;
 use crate::plan::Plan;
 use crate::plan::preflight::hosts::{self, HostReport, Reports};
@@ -35,7 +35,8 @@ pub struct Preflight<'a> {
 }
 
 impl Preflight<'_> {
-    /// Checks the requirements of a plan, and returns it with notes about those that may not be met.
+    /// Checks the requirements of a plan, and returns it with notes about those that may not be
+    /// met.
     ///
     /// # Errors
     ///
@@ -78,10 +79,10 @@ impl Preflight<'_> {
         Some(report)
     }
 
-    /// Runs the script that prints what the Engine API does not report.
+    /// Runs the script that reports host details that the Engine API lacks.
     async fn usage(&self, name: &str, engine: &Engine) -> Option<String> {
         let host = self.hosts.iter().find(|host| host.name == name)?;
-        let connecting = Session::connect(host, &self.operator.runtime, ANSWER_LIMIT, &|_| ());
+        let connecting = SshSession::connect(host, &self.operator.runtime, ANSWER_LIMIT, &|_| ());
         let (session, info) = tokio::join!(answer(connecting), answer(engine.info()));
         let root = info.and_then(|info| info.docker_root_dir).unwrap_or_default();
         let script = format!("root={}\n{USAGE}", shlex::try_quote(&root).ok()?);

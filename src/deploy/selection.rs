@@ -36,7 +36,7 @@ pub struct Replica {
 }
 
 /// The containers of a selection.
-pub struct Found {
+pub struct SelectedContainers {
     /// In any state, sorted by service and number. Running containers come before ended ones with
     /// the same number.
     pub replicas: Vec<Replica>,
@@ -97,7 +97,7 @@ impl Selection {
     /// # Errors
     ///
     /// No engine answers, or the project lacks one of the named services.
-    pub async fn find(&self, pool: &Pool) -> Result<Found, DeployError> {
+    pub async fn find(&self, pool: &Pool) -> Result<SelectedContainers, DeployError> {
         let mut engines = pool.engines.clone();
         engines.hosts.retain(|host, _| self.has_host(host));
         let (mut containers, mut silent) = observe::containers_by_engine(&engines, &[&self.label()]).await;
@@ -110,14 +110,14 @@ impl Selection {
         self.check_services(pool, &containers).await?;
         containers.retain(|container| self.has(container));
         containers.sort_by_cached_key(|found| {
-            let place = (found.service().to_owned(), found.is_one_off(), found.number());
-            (place, !found.is_running(), found.host.clone(), -found.created)
+            let replica_key = (found.service().to_owned(), found.is_one_off(), found.number());
+            (replica_key, !found.is_running(), found.host.clone(), -found.created)
         });
         let replicas = containers.into_iter().filter_map(|container| {
             let engine = engines.hosts.get(&container.host)?.clone();
             Some(Replica { container, engine })
         });
-        Ok(Found {
+        Ok(SelectedContainers {
             replicas: replicas.collect(),
             silent,
         })
@@ -129,7 +129,7 @@ impl Selection {
     ///
     /// As for [`Self::find`], or no replica runs.
     pub async fn first_running(&self, pool: &Pool) -> Result<Replica, DeployError> {
-        let Found { replicas, silent } = self.find(pool).await?;
+        let SelectedContainers { replicas, silent } = self.find(pool).await?;
         match replicas.into_iter().find(|replica| replica.container.is_running()) {
             Some(replica) => Ok(replica),
             None if silent.is_empty() => Err(self.not_running()),

@@ -20,7 +20,7 @@ use super::preflight::Preflight;
 use super::state::contents::Contents;
 use super::state::digest_key;
 use super::steps::mirror;
-use super::wait::address_probe::{self, Outcome};
+use super::wait::address_probe::{self, ProbeOutcome};
 use super::wait::published;
 use crate::plan::operations::revision::Digests;
 use crate::plan::preflight::external;
@@ -145,7 +145,7 @@ impl<'a> DeploymentSession<'a> {
             .map_err(|errors| LocatedError::all(self.project, errors))
     }
 
-    /// Plans the changes, and checks that the hosts have what they newly need.
+    /// Plans the changes, and checks that the hosts meet their new requirements.
     pub(super) async fn checked_plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
         let preflight = Preflight {
             operator: self.operator,
@@ -165,7 +165,7 @@ impl<'a> DeploymentSession<'a> {
     }
 
     /// Probes the project's published addresses and reports which of them answer.
-    pub(super) async fn tell_addresses(&self, observed: &Observation) {
+    pub(super) async fn report_addresses(&self, observed: &Observation) {
         for (service, outcome) in self.probe_addresses(observed).await {
             for (reason, addresses) in outcome.silent {
                 let waits = self
@@ -184,24 +184,24 @@ impl<'a> DeploymentSession<'a> {
                     hint: Some(hint),
                 });
             }
-            self.tell_answering(service, outcome.answering);
+            self.report_answering(service, outcome.answering);
         }
     }
 
     /// Reports the published addresses that still answer after a failed change. The others are part
     /// of the reported failure.
-    pub(super) async fn tell_what_still_answers(&self) {
+    pub(super) async fn report_remaining_addresses(&self) {
         let Ok(observed) = self.observe().await else { return };
         for (service, outcome) in self.probe_addresses(&observed).await {
-            self.tell_answering(service, outcome.answering);
+            self.report_answering(service, outcome.answering);
         }
     }
 
-    async fn probe_addresses(&self, observed: &Observation) -> Vec<(String, Outcome)> {
+    async fn probe_addresses(&self, observed: &Observation) -> Vec<(String, ProbeOutcome)> {
         address_probe::run(published::addresses(self.project, observed, &self.pool.hosts)).await
     }
 
-    fn tell_answering(&self, service: String, addresses: Vec<String>) {
+    fn report_answering(&self, service: String, addresses: Vec<String>) {
         if !addresses.is_empty() {
             self.operator.events.emit(Event::Published { service, addresses });
         }

@@ -29,7 +29,7 @@ const WORDS: [&str; 21] = [
 
 /// Returns whether an attribute may have a secret value, by its name and its values.
 pub(crate) fn is_confidential<'a>(path: &str, values: impl IntoIterator<Item = &'a Value>) -> bool {
-    (has_secret_word(path) && path != "private_address") || values.into_iter().any(looks_secret)
+    (has_secret_word(path) && path != "private_address") || values.into_iter().any(seems_secret)
 }
 
 /// Returns whether a text, such as a command or a configuration file, may contain a secret value.
@@ -39,17 +39,17 @@ pub(crate) fn mentions_secret(text: &str) -> bool {
     has_password_in_url(&text) || (text.contains([' ', '=', ':', ',']) && has_secret_word(&text))
 }
 
-fn looks_secret(value: &Value) -> bool {
+fn seems_secret(value: &Value) -> bool {
     match value {
         Value::String(text) => has_password_in_url(text) || text.contains("PRIVATE KEY"),
         // An argument such as `--password=x`, or an option that another argument follows.
         Value::Array(items) => items.iter().any(|item| {
             let argument = item.as_str().filter(|text| text.starts_with('-') || text.contains('='));
-            argument.is_some_and(has_secret_word) || looks_secret(item)
+            argument.is_some_and(has_secret_word) || seems_secret(item)
         }),
         Value::Object(fields) => fields
             .iter()
-            .any(|(key, value)| has_secret_word(key) || looks_secret(value)),
+            .any(|(key, value)| has_secret_word(key) || seems_secret(value)),
         _ => false,
     }
 }
@@ -78,8 +78,8 @@ fn has_secret_word(text: &str) -> bool {
 /// Returns whether the text has a URL with a password: `postgres://user:password@db`.
 fn has_password_in_url(text: &str) -> bool {
     text.split("://").skip(1).any(|rest| {
-        let authority = rest.split(['/', '?', '#', ' ']).next().unwrap_or_default();
-        let login = authority.rsplit_once('@').map(|(login, _)| login);
+        let url_authority = rest.split(['/', '?', '#', ' ']).next().unwrap_or_default();
+        let login = url_authority.rsplit_once('@').map(|(login, _)| login);
         login.is_some_and(|login| login.contains(':'))
     })
 }

@@ -47,7 +47,7 @@ pub enum HostError {
     /// A program that Hoist needs is missing or failed.
     #[error("`{program}` failed: {reason}")]
     Program { program: String, reason: String },
-    /// Resources on the local engine look like those of the pool, but the operator has no record of
+    /// Resources on the local engine resemble those of the pool, but the operator has no record of
     /// them.
     #[error("pool `{pool}`: this machine has no record of {}, despite the pool's labels", resources.join(", "))]
     Unrecorded { pool: String, resources: Vec<String> },

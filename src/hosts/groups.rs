@@ -16,22 +16,22 @@ use hoist_compose::model::{CloudNetwork, GroupProvider, HostGroup, Pool};
 pub struct HostDifference {
     /// Hosts to create, in the file's order. Stopped hosts are among them: creating such a host
     /// starts it again.
-    pub make: Vec<HostRequest>,
-    /// Names of the hosts in [`Self::make`] that exist but are stopped.
+    pub create: Vec<HostRequest>,
+    /// Names of the hosts in [`Self::create`] that exist but are stopped.
     pub stopped: BTreeSet<String>,
     /// Hosts of this file's groups, in the file's order and with the file's current labels. They
     /// are followed by hosts of groups that only other projects of the pool define.
     pub keep: Vec<Host>,
-    /// Hosts beyond their group's count or no longer in its list, and hosts of a group whose provider
-    /// has changed.
+    /// Hosts beyond their group's count or no longer in its list, and hosts of a group whose
+    /// provider has changed.
     pub remove: Vec<Host>,
     /// Hosts of [`Self::keep`] whose creation settings differ from the file.
-    pub replace: Vec<Replacement>,
+    pub replace: Vec<HostReplacement>,
 }
 
 /// A host that no longer matches its group's settings.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Replacement {
+pub struct HostReplacement {
     pub host: Host,
     /// The request for the new host, with the same name.
     pub request: HostRequest,
@@ -65,8 +65,8 @@ pub fn host_name(group: &str, number: u32) -> String {
 }
 
 /// Returns the settings of a group that cannot change on an existing machine. If they differ from
-/// the machine's [`Host::shape`], the machine must be replaced.
-pub fn shape(settings: &GroupProvider) -> BTreeMap<String, String> {
+/// the machine's [`Host::creation_settings`], the machine must be replaced.
+pub fn creation_settings(settings: &GroupProvider) -> BTreeMap<String, String> {
     match settings {
         GroupProvider::Local(local) => [("image".to_owned(), local.image.clone())].into(),
         // Hoist does not create these machines, so it cannot replace them.
@@ -78,11 +78,14 @@ pub fn shape(settings: &GroupProvider) -> BTreeMap<String, String> {
 /// Describes how the host differs from its group's settings; `None` if nothing differs or the
 /// host's properties are unknown.
 fn differs(host: &Host, settings: &GroupProvider) -> Option<Reason> {
-    let wanted = shape(settings);
-    let compared = host.shape.iter().filter_map(|(key, old)| match wanted.get(key) {
-        Some(new) => Difference::between(key, old, new, Consequence::NeedsConsent),
-        None => Some(Difference::hidden(key, Consequence::NeedsConsent)),
-    });
+    let wanted = creation_settings(settings);
+    let compared = host
+        .creation_settings
+        .iter()
+        .filter_map(|(key, old)| match wanted.get(key) {
+            Some(new) => Difference::between(key, old, new, Consequence::NeedsConsent),
+            None => Some(Difference::hidden(key, Consequence::NeedsConsent)),
+        });
     let differences: Vec<Difference> = compared.collect();
     (!differences.is_empty()).then(|| differences.into())
 }
@@ -140,7 +143,7 @@ pub fn difference(groups: &IndexMap<String, HostGroup>, pool: &Pool, existing: &
                         ..host.clone()
                     };
                     if let Some(why) = differs(&host, &group.provider) {
-                        difference.replace.push(Replacement {
+                        difference.replace.push(HostReplacement {
                             host: host.clone(),
                             request,
                             why,
@@ -150,7 +153,7 @@ pub fn difference(groups: &IndexMap<String, HostGroup>, pool: &Pool, existing: &
                 }
                 found => {
                     difference.stopped.extend(found.map(|host| host.name.clone()));
-                    difference.make.push(request);
+                    difference.create.push(request);
                 }
             }
         }
@@ -209,7 +212,7 @@ pub fn wants_encryption(groups: &IndexMap<String, HostGroup>, pool: &Pool) -> bo
     let is_shared = |group: &HostGroup| match &group.provider {
         GroupProvider::Local(_) => false,
         GroupProvider::Ssh(_) => true,
-        GroupProvider::Openstack(settings) => !matches!(settings.network, Some(CloudNetwork::Made(_))),
+        GroupProvider::Openstack(settings) => !matches!(settings.network, Some(CloudNetwork::New(_))),
     };
     pool.encrypt.unwrap_or_else(|| groups.values().any(is_shared))
 }
@@ -260,7 +263,7 @@ mod tests {
             },
             private_address: None,
             labels: [].into(),
-            shape: [].into(),
+            creation_settings: [].into(),
             running: true,
         }
     }
@@ -270,14 +273,14 @@ mod tests {
     }
 
     fn wanted(difference: &HostDifference) -> Vec<&str> {
-        difference.make.iter().map(|request| request.name.as_str()).collect()
+        difference.create.iter().map(|request| request.name.as_str()).collect()
     }
 
     #[test]
     fn empty_pool_gets_all_hosts_in_file_order() {
         let difference = difference(&[group("web", 2), group("db", 1)].into(), &pool(), &[]);
         assert_eq!(wanted(&difference), ["web-1", "web-2", "db-1"]);
-        assert_eq!(difference.make[0].pool, "dev");
+        assert_eq!(difference.create[0].pool, "dev");
         assert!(difference.keep.is_empty() && difference.remove.is_empty());
     }
 
@@ -302,14 +305,14 @@ mod tests {
         let existing = [host("web", 1), host("web", 3)];
         let difference = difference(&[group("web", 2)].into(), &pool(), &existing);
         assert_eq!(names(&difference.keep), ["web-1", "web-3"]);
-        assert!(difference.make.is_empty() && difference.remove.is_empty());
+        assert!(difference.create.is_empty() && difference.remove.is_empty());
     }
 
     #[test]
     fn host_with_another_image_is_kept_and_listed_for_replacement() {
         let mut existing = [host("web", 1), host("web", 2), host("web", 3)];
-        existing[0].shape.insert("image".into(), "debian:13".into());
-        existing[1].shape.insert("image".into(), "debian:12".into());
+        existing[0].creation_settings.insert("image".into(), "debian:13".into());
+        existing[1].creation_settings.insert("image".into(), "debian:12".into());
         let difference = difference(&[group("web", 3)].into(), &pool(), &existing);
         assert_eq!(names(&difference.keep), ["web-1", "web-2", "web-3"]);
         let [replacement] = &difference.replace[..] else {

@@ -29,11 +29,11 @@ use super::groups::sort_hosts;
 use super::key_pair::KeyPair;
 use super::records::Records;
 use super::{
-    Host, HostChanges, HostError, HostRequest, MakeProgress, OnChange, OnProgress, Provider, ProviderKind,
+    CreateProgress, Host, HostChanges, HostError, HostRequest, OnChange, OnProviderProgress, Provider, ProviderKind,
     ResourceChange, Warn,
 };
 use addresses::Addresses;
-use container::{ADDRESS, AUTHORIZED_KEYS, HOST_KEY_FILE, LOGIN_USER_ID, Making, Privilege};
+use container::{ADDRESS, AUTHORIZED_KEYS, ContainerInputs, HOST_KEY_FILE, LOGIN_USER_ID, Privilege};
 use hoist_compose::model::GroupProvider;
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::error::{cause_chain, unless_missing};
@@ -77,7 +77,7 @@ impl LocalProvider {
         }
     }
 
-    /// Sets whether hosts without a record are adopted, and who hears about such containers.
+    /// Sets whether hosts without a record are adopted, and the receiver of warnings about them.
     pub fn adopting(self, adopt: bool, warn: Warn) -> LocalProvider {
         LocalProvider { adopt, warn, ..self }
     }
@@ -86,7 +86,7 @@ impl LocalProvider {
         let (containers, ignored) = self.sorted_containers(pool).await?;
         for name in ignored {
             self.warn.show(format!(
-                "ignoring container `{name}`: it has the labels of pool `{pool}`, but is no host"
+                "ignoring container `{name}`: it has the labels of pool `{pool}`, but is not a host"
             ));
         }
         self.check_existing_network(pool).await?;
@@ -94,13 +94,13 @@ impl LocalProvider {
         if !containers.is_empty() && !key.exists() {
             self.client_key(pool).await?;
         }
-        let hosts = containers.iter().filter(|container| is_whole(container));
+        let hosts = containers.iter().filter(|container| is_complete(container));
         let mut hosts: Vec<Host> = hosts.filter_map(|found| container::host_of(found, &key)).collect();
         sort_hosts(&mut hosts);
         Ok(hosts)
     }
 
-    async fn make_host(&self, request: &HostRequest, progress: OnProgress<'_>) -> Result<Host, HostError> {
+    async fn create_host(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<Host, HostError> {
         let GroupProvider::Local(settings) = &request.settings else {
             return Err(HostError::Unsupported {
                 group: request.group.clone(),
@@ -109,8 +109,8 @@ impl LocalProvider {
         };
         let key = self.client_key(&request.pool).await?;
         let found = match self.find(request).await? {
-            Some(half_made) if !is_whole(&half_made) => {
-                self.discard(&half_made.id, request).await?;
+            Some(incomplete) if !is_complete(&incomplete) => {
+                self.discard(&incomplete.id, request).await?;
                 None
             }
             found => found,
@@ -124,14 +124,15 @@ impl LocalProvider {
                     .ensure(&self.engine, &request.name, &settings.image, progress)
                     .await?;
                 let network = self.network(request, progress).await?;
-                progress(MakeProgress::Creating);
-                self.make_container(request, &image, &network, &key).await?;
-                progress(MakeProgress::Booting);
+                progress(CreateProgress::Creating);
+                self.create_container(request, &image, &network, &key).await?;
+                progress(CreateProgress::Booting);
                 self.watch_boot(request).await?;
             }
         }
-        let made = self.find(request).await?;
-        made.and_then(|made| container::host_of(&made, &key.file))
+        let created = self.find(request).await?;
+        created
+            .and_then(|created| container::host_of(&created, &key.file))
             .ok_or_else(|| HostError::Local {
                 host: request.name.clone(),
                 action: "finding its container".into(),
@@ -149,12 +150,12 @@ impl LocalProvider {
         &self,
         found: &ObservedContainer,
         request: &HostRequest,
-        progress: OnProgress<'_>,
+        progress: OnProviderProgress<'_>,
     ) -> Result<(), HostError> {
         let failed = |source| failed(&request.name, "starting its existing container", source);
         match found.state.as_str() {
             "exited" => {
-                progress(MakeProgress::Booting);
+                progress(CreateProgress::Booting);
                 self.engine.start_container(&found.id).await.map_err(failed)?;
                 self.watch_boot(request).await
             }
@@ -165,7 +166,7 @@ impl LocalProvider {
         }
     }
 
-    async fn make_container(
+    async fn create_container(
         &self,
         request: &HostRequest,
         image: &str,
@@ -181,11 +182,11 @@ impl LocalProvider {
         let mut tries = ADDRESS_TRIES;
         loop {
             tries -= 1;
-            let promise = self
+            let reserve = self
                 .addresses
-                .promise(&self.engine, &request.pool, &request.name, network);
-            let address = promise.await.map_err(failed)?;
-            let making = Making {
+                .reserve(&self.engine, &request.pool, &request.name, network);
+            let address = reserve.await.map_err(failed)?;
+            let inputs = ContainerInputs {
                 request,
                 image,
                 network: &network.name,
@@ -203,7 +204,7 @@ impl LocalProvider {
                 ),
                 authorized_keys(&format!("{}\n", key.public)),
             ];
-            match self.start_new(&making, &files).await {
+            match self.start_new(&inputs, &files).await {
                 Ok(()) => return Ok(()),
                 Err(error) if is_address_taken(&error) && tries > 0 => {
                     self.addresses.refuse(&request.pool, &request.name, address).await;
@@ -216,25 +217,25 @@ impl LocalProvider {
         }
     }
 
-    async fn network(&self, request: &HostRequest, progress: OnProgress<'_>) -> Result<PoolNetwork, HostError> {
+    async fn network(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<PoolNetwork, HostError> {
         let pool = &request.pool;
-        let making = || {
-            progress(MakeProgress::Preparing("network".into()));
+        let on_create = || {
+            progress(CreateProgress::Preparing("network".into()));
             self.change_records(pool, |records| records.put_new(&network::name(pool)))
         };
-        let network = self.addresses.network(&self.engine, pool, making).await?;
+        let network = self.addresses.network(&self.engine, pool, on_create).await?;
         self.check_network(pool, &network).map(|()| network)
     }
 
     /// Starts a new container. The first host of a run tries full privilege, and all others use the
     /// privilege that worked.
-    async fn start_new(&self, making: &Making<'_>, files: &[UploadedFile]) -> Result<(), HostError> {
+    async fn start_new(&self, inputs: &ContainerInputs<'_>, files: &[UploadedFile]) -> Result<(), HostError> {
         let mut known = self.privilege.lock().await;
         if let Some(privilege) = *known {
             drop(known);
-            return self.start_with(making, files, privilege).await;
+            return self.start_with(inputs, files, privilege).await;
         }
-        match self.start_with(making, files, Privilege::Full).await {
+        match self.start_with(inputs, files, Privilege::Full).await {
             Ok(()) => *known = Some(Privilege::Full),
             Err(error) if is_address_taken(&error) => return Err(error),
             Err(refused) => {
@@ -242,7 +243,7 @@ impl LocalProvider {
                     refused = cause_chain(&refused),
                     "cannot start a privileged container, trying without `SYS_RESOURCE`"
                 );
-                self.start_with(making, files, Privilege::ByParts).await?;
+                self.start_with(inputs, files, Privilege::ByParts).await?;
                 *known = Some(Privilege::ByParts);
             }
         }
@@ -251,26 +252,26 @@ impl LocalProvider {
 
     async fn start_with(
         &self,
-        making: &Making<'_>,
+        inputs: &ContainerInputs<'_>,
         files: &[UploadedFile],
         privilege: Privilege,
     ) -> Result<(), HostError> {
-        let name = container::container_name(&making.request.pool, &making.request.name);
-        let body = making.body(privilege);
-        let failed = |source| failed(&making.request.name, "creating its container", source);
+        let name = container::container_name(&inputs.request.pool, &inputs.request.name);
+        let body = inputs.body(privilege);
+        let failed = |source| failed(&inputs.request.name, "creating its container", source);
         let created = self.engine.create_container(&name, None, body).await.map_err(failed)?;
         let record = HostRecord {
-            name: making.request.name.clone(),
+            name: inputs.request.name.clone(),
             container: created.id.clone(),
-            host_key: making.host_key.to_owned(),
+            host_key: inputs.host_key.to_owned(),
         };
         let started = async {
-            self.change_records(&making.request.pool, |records| records.put(&created.id, &record))?;
+            self.change_records(&inputs.request.pool, |records| records.put(&created.id, &record))?;
             self.engine.upload(&created.id, "/", files).await.map_err(failed)?;
             self.engine.start_container(&created.id).await.map_err(failed)
         };
         if let Err(error) = started.await {
-            self.remove_container(&created.id, &making.request.name).await?;
+            self.remove_container(&created.id, &inputs.request.name).await?;
             return Err(error);
         }
         Ok(())
@@ -286,7 +287,7 @@ impl LocalProvider {
         }
         let pair = KeyPair::generate(&format!("hoist-{pool}")).await?;
         let (hosts, _) = self.sorted_containers(pool).await?;
-        let replaced = hosts.iter().filter(|host| is_whole(host)).map(|host| {
+        let replaced = hosts.iter().filter(|host| is_complete(host)).map(|host| {
             let name = host.labels.get(HOST).map_or(pool, String::as_str);
             self.admit(&host.id, name, &pair.public)
         });
@@ -310,11 +311,11 @@ impl LocalProvider {
         };
         let address = container.labels.get(ADDRESS).cloned().unwrap_or_default();
         match boot::watch(&self.engine, &container, &address).await {
-            Ok(boot::Outcome::Stopped { output }) => Err(HostError::StoppedAtBoot {
+            Ok(boot::BootOutcome::Stopped { output }) => Err(HostError::StoppedAtBoot {
                 host: request.name.clone(),
                 output,
             }),
-            Ok(boot::Outcome::Up | boot::Outcome::Slow) => Ok(()),
+            Ok(boot::BootOutcome::Up | boot::BootOutcome::Slow) => Ok(()),
             Err(source) => Err(failed(&request.name, "waiting for it to boot", source)),
         }
     }
@@ -384,7 +385,7 @@ impl LocalProvider {
 }
 
 /// Returns whether the container was started at least once and therefore has its keys.
-fn is_whole(container: &ObservedContainer) -> bool {
+fn is_complete(container: &ObservedContainer) -> bool {
     !matches!(container.state.as_str(), "created" | "dead" | "removing")
 }
 
@@ -450,12 +451,12 @@ impl Provider for LocalProvider {
         resources::missing(&self.engine, &self.state, pool, hosts).boxed()
     }
 
-    fn make<'a>(
+    fn create<'a>(
         &'a self,
         request: &'a HostRequest,
-        progress: OnProgress<'a>,
+        progress: OnProviderProgress<'a>,
     ) -> BoxFuture<'a, Result<Host, HostError>> {
-        self.make_host(request, progress).boxed()
+        self.create_host(request, progress).boxed()
     }
 
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {

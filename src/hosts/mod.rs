@@ -21,11 +21,11 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, ready};
 
 pub use error::HostError;
-pub use groups::{HostDifference, Replacement, difference};
+pub use groups::{HostDifference, HostReplacement, difference};
 pub use local::LocalProvider;
 pub use openstack::OpenstackProvider;
 pub use providers::Providers;
-pub use resources::{Change, HostChanges, OnChange, ResourceChange};
+pub use resources::{HostChanges, OnChange, ResourceAction, ResourceChange};
 pub use ssh::{SshProvider, UnknownHostKeys};
 
 /// One machine of a pool.
@@ -46,12 +46,12 @@ pub struct Host {
     /// The group's labels. Placement constraints can use them as `node.labels.KEY`.
     pub labels: BTreeMap<String, String>,
     /// The properties that the machine was created with and that cannot change (`image`, `flavor`),
-    /// as written in the file; empty if the file did not set them. They are compared with the result
-    /// of [`groups::shape`] for the group. A missing key is not compared. A key that only this map
-    /// has names a file whose content has changed (`user_data`).
-    pub shape: BTreeMap<String, String>,
-    /// Whether the machine is running, according to the provider. Always true for `ssh` hosts that the
-    /// file lists.
+    /// as written in the file; empty if the file did not set them. They are compared with the
+    /// result of [`groups::creation_settings`] for the group. A missing key is not compared. A key
+    /// that only this map has names a file whose content has changed (`user_data`).
+    pub creation_settings: BTreeMap<String, String>,
+    /// Whether the machine is running, according to the provider. Always true for `ssh` hosts that
+    /// the file lists.
     pub running: bool,
 }
 
@@ -78,7 +78,8 @@ pub struct Login {
 /// How the host's key is verified. It is always verified.
 #[derive(Debug, Clone, PartialEq)]
 pub enum HostKey {
-    /// Accept only this key (`ssh-ed25519 AAAA…`). While a key is replaced, a second line has the next.
+    /// Accept only this key (`ssh-ed25519 AAAA…`). While a key is replaced, a second line has the
+    /// next.
     Pinned(String),
     /// Accept only keys in the user's `known_hosts`.
     KnownHosts,
@@ -87,7 +88,8 @@ pub enum HostKey {
     AcceptNew(Warn),
 }
 
-/// Shows a warning to the operator. All values are equal, because they describe no host.
+/// Shows a warning to the operator. All values compare as equal, because they are not part of a
+/// host's identity.
 #[derive(Clone)]
 pub struct Warn(Arc<dyn Fn(String) + Send + Sync>);
 
@@ -132,7 +134,7 @@ pub struct HostRequest {
 
 /// A step in the creation of a host. `deploy` forwards it as an event.
 #[derive(Debug, Clone, PartialEq)]
-pub enum MakeProgress {
+pub enum CreateProgress {
     /// Preparing a shared resource, such as the network or the host image. Contains a short
     /// description.
     Preparing(String),
@@ -143,7 +145,7 @@ pub enum MakeProgress {
 }
 
 /// Receives each progress message of a provider.
-pub type OnProgress<'a> = &'a (dyn Fn(MakeProgress) + Send + Sync);
+pub type OnProviderProgress<'a> = &'a (dyn Fn(CreateProgress) + Send + Sync);
 
 /// Lists, creates and removes hosts. Every resource that a provider creates is marked with the
 /// pool's name, so that later runs find it.
@@ -151,18 +153,18 @@ pub type OnProgress<'a> = &'a (dyn Fn(MakeProgress) + Send + Sync);
 /// A provider makes no decisions: [`difference`] determines which hosts to create, remove or
 /// replace. Before a caller uses [`Self::remove`], it has drained the host and removed it from the
 /// cluster. A provider only has to report the properties that each host was created with
-/// ([`Host::shape`]).
+/// ([`Host::creation_settings`]).
 pub trait Provider: Send + Sync {
     fn kind(&self) -> ProviderKind;
 
-    /// Lists the pool's existing hosts by name, each with its [`Host::shape`].
+    /// Lists the pool's existing hosts by name, each with its [`Host::creation_settings`].
     ///
     /// The provider stores these properties with the machine when it creates it (as labels or
     /// metadata), as written in the file. Comparing it therefore needs no further call.
     fn list<'a>(&'a self, pool: &'a str) -> BoxFuture<'a, Result<Vec<Host>, HostError>>;
 
-    /// Returns the resources to create, change and remove besides the hosts themselves, for display
-    /// in the plan. Changes nothing.
+    /// Returns the resources to create, change and remove in addition to the hosts, for display in
+    /// the plan. Changes nothing.
     ///
     /// This covers shared resources (network, rules, keys) and those of single hosts (ports,
     /// addresses). The result is empty if everything matches the file. Fails if one of the changes
@@ -188,8 +190,11 @@ pub trait Provider: Send + Sync {
 
     /// Creates one host, or reuses what an interrupted run has left of it. Callers may create
     /// several hosts in parallel.
-    fn make<'a>(&'a self, request: &'a HostRequest, progress: OnProgress<'a>)
-    -> BoxFuture<'a, Result<Host, HostError>>;
+    fn create<'a>(
+        &'a self,
+        request: &'a HostRequest,
+        progress: OnProviderProgress<'a>,
+    ) -> BoxFuture<'a, Result<Host, HostError>>;
 
     /// Returns the host's public SSH key if others may know the private one, so that it must be
     /// replaced.
@@ -212,8 +217,8 @@ pub trait Provider: Send + Sync {
     /// exists is no error. A replacement can then use the same name.
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>>;
 
-    /// Removes the machine of a host that [`Self::make`] creates again. The host keeps its addresses
-    /// if the provider can reserve them.
+    /// Removes the machine of a host that [`Self::create`] creates again. The host keeps its
+    /// addresses if the provider can reserve them.
     fn remove_machine<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
         self.remove(host)
     }

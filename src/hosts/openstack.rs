@@ -6,7 +6,8 @@
 //! therefore be read and checked without access to the cloud.
 //!
 //! The provider uses `openstack_sdk` for the login. It defines the API calls itself
-//! (`openstack/request.rs`), because the SDK's thousand generated calls would double the build time.
+//! (`openstack/request.rs`), because the SDK's thousand generated calls would double the build
+//! time.
 
 mod apply;
 mod caller;
@@ -44,16 +45,16 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, OnceCell};
 
 use super::groups::sort_hosts;
-use super::providers::Machine;
+use super::providers::OperatorMachine;
 use super::{
-    Host, HostChanges, HostError, HostKey, HostRequest, Login, MakeProgress, OnChange, OnProgress, Provider,
+    CreateProgress, Host, HostChanges, HostError, HostKey, HostRequest, Login, OnChange, OnProviderProgress, Provider,
     ProviderKind, ResourceChange,
 };
 pub use caller::Caller;
 use change::CloudChange;
-pub use cloud_spec::Asked;
 use cloud_spec::CloudSpec;
-pub use cloud_spec::Published;
+pub use cloud_spec::PublishedHostPort;
+pub use cloud_spec::SpecInputs;
 pub use configuration::CloudInputs;
 use difference::CloudDifference;
 pub use error::CloudError;
@@ -61,15 +62,15 @@ use group_inputs::GroupInputs;
 use hoist_compose::model::GroupProvider;
 use location::LocationRecord;
 use login_key::{identity_file, login_key};
-use observed::{Observed, Server};
+use observed::{ObservedCloud, Server};
 use ownership::Ownership;
-use quota::Demand;
-use request::{Request, Service};
+use quota::AddedUsage;
+use request::{CloudRequest, CloudService};
 use resource_creator::ResourceCreator;
 use server_body::ServerInputs;
 pub(super) use server_settings::creation_settings;
-use session::Session;
-use watch::Watch;
+use session::CloudSession;
+use watch::ServerPoller;
 
 /// The servers of one pool in one cloud.
 #[derive(Debug)]
@@ -80,7 +81,7 @@ pub struct OpenstackProvider {
     creator: OnceCell<ResourceCreator>,
     /// The last list of servers. Queries of shared resources reuse it.
     listed: Mutex<Vec<Server>>,
-    watch: Watch,
+    watch: ServerPoller,
     caller: Caller,
     location: LocationRecord,
     ownership: Ownership,
@@ -90,7 +91,7 @@ pub struct OpenstackProvider {
 
 /// The checked changes of one run.
 struct CloudPlan {
-    there: Observed,
+    cloud: ObservedCloud,
     difference: CloudDifference,
     group_inputs: BTreeMap<String, GroupInputs>,
     keypair: Option<String>,
@@ -107,7 +108,7 @@ impl CloudPlan {
             .difference
             .hosts
             .iter()
-            .filter(|(host, _)| Server::of_host(&self.there.servers, host).is_some());
+            .filter(|(host, _)| Server::of_host(&self.cloud.servers, host).is_some());
         let mut changes = existing
             .flat_map(|(_, changes)| changes)
             .chain(&self.difference.detached);
@@ -121,7 +122,7 @@ impl OpenstackProvider {
     /// # Errors
     ///
     /// The file's settings are incomplete or contradict each other.
-    pub fn new(asked: Asked<'_>, machine: Machine<'_>) -> Result<Option<OpenstackProvider>, CloudError> {
+    pub fn new(asked: SpecInputs<'_>, machine: OperatorMachine<'_>) -> Result<Option<OpenstackProvider>, CloudError> {
         let Some(mut cloud_spec) = cloud_spec::read(asked)? else {
             return Ok(None);
         };
@@ -139,7 +140,7 @@ impl OpenstackProvider {
             caller: machine.caller.clone(),
             creator: OnceCell::new(),
             listed: Mutex::default(),
-            watch: Watch::default(),
+            watch: ServerPoller::default(),
             server_inputs: Mutex::default(),
         }))
     }
@@ -149,7 +150,7 @@ impl OpenstackProvider {
             .get_or_try_init(|| async {
                 let access = self.inputs.access(self.cloud_spec.first())?;
                 Ok(ResourceCreator::new(
-                    Session::open(&access, self.caller.clone()).await?,
+                    CloudSession::open(&access, self.caller.clone()).await?,
                     &self.cloud_spec.pool,
                     self.ownership.clone(),
                 ))
@@ -183,7 +184,7 @@ impl OpenstackProvider {
 
     /// Converts a server to a host; `None` if Hoist did not create the server for this pool.
     fn host_of(&self, server: &Server) -> Option<Host> {
-        let said = |key: &str| server.metadata.get(key).cloned();
+        let value_of = |key: &str| server.metadata.get(key).cloned();
         // A server that has lost its port gets its former address back.
         let fixed = server
             .fixed_address(self.cloud_spec.ip_version())
@@ -192,34 +193,34 @@ impl OpenstackProvider {
             6 => fixed,
             _ => server.floating_address().or(fixed),
         };
-        let mut host_keys = vec![said(mark::HOST_KEY)?];
-        host_keys.extend(said(mark::NEXT_HOST_KEY));
+        let mut host_keys = vec![value_of(mark::HOST_KEY)?];
+        host_keys.extend(value_of(mark::NEXT_HOST_KEY));
         host_keys.dedup();
         Some(Host {
-            name: said(mark::HOST)?,
-            group: said(mark::GROUP)?,
-            pool: said(mark::POOL).filter(|pool| *pool == self.cloud_spec.pool)?,
+            name: value_of(mark::HOST)?,
+            group: value_of(mark::GROUP)?,
+            pool: value_of(mark::POOL).filter(|pool| *pool == self.cloud_spec.pool)?,
             provider: ProviderKind::Openstack,
             id: server.id.clone(),
             login: Login {
                 address: reached.unwrap_or_default().to_owned(),
-                port: said(mark::PORT)
+                port: value_of(mark::PORT)
                     .and_then(|port| port.parse().ok())
                     .filter(|port| *port != 22),
-                user: said(mark::USER),
+                user: value_of(mark::USER),
                 identity_file: identity_file(self.cloud_spec.first(), &self.home()),
                 host_key: HostKey::Pinned(host_keys.join("\n")),
             },
             private_address: fixed.map(str::to_owned),
-            labels: said(mark::LABELS)
+            labels: value_of(mark::LABELS)
                 .and_then(|json| serde_json::from_str(&json).ok())
                 .unwrap_or_default(),
-            shape: server_settings::outdated(&self.cloud_spec, &said(mark::GROUP)?, server),
+            creation_settings: server_settings::outdated(&self.cloud_spec, &value_of(mark::GROUP)?, server),
             running: server.is_running() && reached.is_some(),
         })
     }
 
-    async fn observe(&self) -> Result<Observed, CloudError> {
+    async fn observe(&self) -> Result<ObservedCloud, CloudError> {
         let listed = self.listed.lock().await.clone();
         Box::pin(survey::resources(&self.creator().await?.session, listed)).await
     }
@@ -232,23 +233,23 @@ impl OpenstackProvider {
             .groups
             .values()
             .try_for_each(|settings| group_inputs::read_user_data(settings).map(drop))?;
-        let there = self.observe().await?;
-        let new = difference::new_servers(cloud_spec, &there, hosts);
+        let cloud = self.observe().await?;
+        let new = difference::new_servers(cloud_spec, &cloud, hosts);
         let key = (!new.is_empty()).then(|| login_key(cloud_spec.first(), &cloud_spec.pool, &self.home()));
         let key = key.transpose()?;
-        let difference = difference::compare(cloud_spec, &there, hosts, key.as_ref())?;
-        let mut demand = Demand::of(&difference);
+        let difference = difference::compare(cloud_spec, &cloud, hosts, key.as_ref())?;
+        let mut demand = AddedUsage::of(&difference);
         let mut group_inputs = BTreeMap::new();
         for request in new {
             let group = &request.group;
             if !group_inputs.contains_key(group) {
                 group_inputs.insert(group.clone(), group_inputs::find(session, cloud_spec, group).await?);
             }
-            demand.add_server(&group_inputs[group], Server::of_host(&there.servers, &request.name));
+            demand.add_server(&group_inputs[group], Server::of_host(&cloud.servers, &request.name));
         }
         demand.check(session).await?;
         Ok(CloudPlan {
-            there,
+            cloud,
             difference,
             group_inputs,
             keypair: key.map(|key| key.name),
@@ -259,7 +260,7 @@ impl OpenstackProvider {
         let creator = self.creator().await?;
         let plan = self.plan(hosts).await?;
         self.location.store(&location::of(&creator.session)?)?;
-        let references = apply::apply(creator, &self.cloud_spec, &plan.there, &plan.difference, done).await?;
+        let references = apply::apply(creator, &self.cloud_spec, &plan.cloud, &plan.difference, done).await?;
         if plan.changes_addresses() {
             servers::wait_for_addresses(
                 creator,
@@ -279,7 +280,7 @@ impl OpenstackProvider {
         Ok(shown)
     }
 
-    async fn make_host(&self, request: &HostRequest, progress: OnProgress<'_>) -> Result<Host, HostError> {
+    async fn create_host(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<Host, HostError> {
         if !is_openstack(request) || !self.cloud_spec.groups.contains_key(&request.group) {
             return Err(HostError::Unsupported {
                 group: request.group.clone(),
@@ -288,9 +289,9 @@ impl OpenstackProvider {
         }
         let server_inputs = self.server_inputs.lock().await.clone();
         let server_inputs = server_inputs.ok_or_else(|| server_body::unplanned(request))?;
-        progress(MakeProgress::Creating);
-        let booting = || progress(MakeProgress::Booting);
-        let server = servers::make(self.creator().await?, &server_inputs, &self.watch, request, booting).await?;
+        progress(CreateProgress::Creating);
+        let booting = || progress(CreateProgress::Booting);
+        let server = servers::create(self.creator().await?, &server_inputs, &self.watch, request, booting).await?;
         let host = self.host_of(&server).ok_or_else(|| CloudError::Answer {
             action: format!("create server `{}`", server.name),
             reason: "the server lacks the metadata that it was created with".into(),
@@ -306,7 +307,12 @@ impl OpenstackProvider {
         let creator = self.creator().await?;
         let body = serde_json::json!({"metadata": {mark::HOST_KEY: current, mark::NEXT_HOST_KEY: next}});
         let action = format!("store the SSH host key of host `{}`", host.name);
-        let request = Request::post(Service::Compute, format!("servers/{}/metadata", host.id), body, action);
+        let request = CloudRequest::post(
+            CloudService::Compute,
+            format!("servers/{}/metadata", host.id),
+            body,
+            action,
+        );
         // The call can be repeated after a lost answer.
         creator.session.create(&request, || async { Ok(None) }).await?;
         self.ownership.pin(&host.id, current, next)
@@ -314,8 +320,8 @@ impl OpenstackProvider {
 
     async fn withdraw(&self, project: &str) -> Result<usize, CloudError> {
         let creator = self.creator().await?;
-        let there = self.observe().await?;
-        apply::withdraw(creator, &there.security_groups, project).await
+        let cloud = self.observe().await?;
+        apply::withdraw(creator, &cloud.security_groups, project).await
     }
 }
 
@@ -349,12 +355,12 @@ impl Provider for OpenstackProvider {
         async move { Ok(self.update(hosts, done).await?) }.boxed()
     }
 
-    fn make<'a>(
+    fn create<'a>(
         &'a self,
         request: &'a HostRequest,
-        progress: OnProgress<'a>,
+        progress: OnProviderProgress<'a>,
     ) -> BoxFuture<'a, Result<Host, HostError>> {
-        self.make_host(request, progress).boxed()
+        self.create_host(request, progress).boxed()
     }
 
     fn exposed_host_key(&self, host: &Host) -> Option<String> {

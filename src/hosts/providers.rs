@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::groups::sort_hosts;
 use super::local::LocalProvider;
-use super::openstack::{Asked, Caller, CloudInputs, OpenstackProvider};
+use super::openstack::{Caller, CloudInputs, OpenstackProvider, SpecInputs};
 use super::ssh::{SshProvider, UnknownHostKeys};
 use super::{Host, HostError, Provider, ProviderKind};
 use hoist_compose::model::HostGroup;
@@ -21,7 +21,7 @@ pub struct Providers {
 
 /// The operator's machine, as far as providers need it.
 #[derive(Debug, Clone, Copy)]
-pub struct Machine<'a> {
+pub struct OperatorMachine<'a> {
     /// Hoist's state directory.
     pub state: &'a Path,
     pub unknown_host_keys: &'a UnknownHostKeys,
@@ -39,11 +39,11 @@ impl Providers {
     ///
     /// The local engine is unavailable, or a provider cannot fulfil a group's settings.
     pub fn new(
-        asked: Asked<'_>,
-        machine: Machine<'_>,
+        asked: SpecInputs<'_>,
+        machine: OperatorMachine<'_>,
         local_engine: impl FnOnce() -> Result<Engine, EngineError>,
     ) -> Result<Providers, HostError> {
-        let Asked { groups, pool, .. } = asked;
+        let SpecInputs { groups, pool, .. } = asked;
         let has = |kind| groups.values().any(|group| ProviderKind::of(&group.provider) == kind);
         let mut by_kind: Vec<Arc<dyn Provider>> = Vec::new();
         if has(ProviderKind::Local) {
@@ -134,13 +134,13 @@ mod tests {
             networks: None,
             host_updates: Default::default(),
         };
-        let asked = Asked {
+        let asked = SpecInputs {
             groups: &[(group.name.clone(), group.clone())].into(),
             pool: &pool,
             project: "shop",
             published: &[],
         };
-        let machine = Machine {
+        let machine = OperatorMachine {
             state: Path::new("."),
             unknown_host_keys: &UnknownHostKeys::Refuse,
             adopt: false,

@@ -1,5 +1,5 @@
-//! Describes the resources that providers manage besides hosts, as shown in plans: networks, rules,
-//! keys and addresses.
+//! Describes the resources that providers manage in addition to hosts, as shown in plans: networks,
+//! rules, keys and addresses.
 //!
 //! Plain data: providers return it, and `plan` turns it into steps.
 
@@ -13,7 +13,7 @@ pub(super) const NO_HOSTS: &str = "the pool has no hosts";
 #[derive(Debug, Clone, Default)]
 pub struct HostChanges {
     /// Hosts to create or to start.
-    pub make: Vec<HostRequest>,
+    pub create: Vec<HostRequest>,
     /// Existing hosts that get a new machine.
     pub replace: Vec<HostRequest>,
     pub remove: Vec<Host>,
@@ -30,7 +30,7 @@ pub struct ResourceChange {
     /// The provider's name of the resource. If the name is only known after creation, the name of
     /// the resource's host.
     pub name: String,
-    pub change: Change,
+    pub change: ResourceAction,
     /// A short reason, such as what is missing or different.
     pub why: Reason,
 }
@@ -41,7 +41,7 @@ impl ResourceChange {
         ResourceChange {
             kind,
             name: name.to_owned(),
-            change: Change::Remove,
+            change: ResourceAction::Remove,
             why: NO_HOSTS.into(),
         }
     }
@@ -49,8 +49,8 @@ impl ResourceChange {
 
 /// The action on a resource.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Change {
-    Make,
+pub enum ResourceAction {
+    Create,
     Change,
     Remove,
 }

@@ -12,7 +12,7 @@ use indexmap::IndexMap;
 
 use super::groups::host_name;
 use super::{
-    Host, HostChanges, HostError, HostKey, HostRequest, Login, MakeProgress, OnChange, OnProgress, Provider,
+    CreateProgress, Host, HostChanges, HostError, HostKey, HostRequest, Login, OnChange, OnProviderProgress, Provider,
     ProviderKind, ResourceChange, Warn,
 };
 use hoist_compose::model::{GroupProvider, HostGroup, Pool, SshHost};
@@ -100,7 +100,7 @@ fn host(
         },
         private_address: machine.private_address.clone(),
         labels: labels.clone(),
-        shape: BTreeMap::new(),
+        creation_settings: BTreeMap::new(),
         running: true,
     }
 }
@@ -136,15 +136,15 @@ impl Provider for SshProvider {
     }
 
     /// Returns the existing machine.
-    fn make<'a>(
+    fn create<'a>(
         &'a self,
         request: &'a HostRequest,
-        progress: OnProgress<'a>,
+        progress: OnProviderProgress<'a>,
     ) -> BoxFuture<'a, Result<Host, HostError>> {
         let named = |host: &&Host| host.pool == request.pool && host.name == request.name;
         let found = self.hosts.iter().find(named).cloned();
         if found.is_some() {
-            progress(MakeProgress::Booting);
+            progress(CreateProgress::Booting);
         }
         ready(found.ok_or_else(|| HostError::NotInFile {
             host: request.name.clone(),
@@ -263,12 +263,12 @@ mod tests {
             labels: [].into(),
             settings: GroupProvider::Ssh(Vec::new()),
         };
-        let host = provider.make(&request, &|_| {}).await.unwrap();
+        let host = provider.create(&request, &|_| {}).await.unwrap();
         assert_eq!(host, provider.list("dev").await.unwrap()[0]);
         provider.remove(&host).await.unwrap();
         assert_eq!(provider.list("dev").await.unwrap().len(), 1);
         request.name = "db-2".into();
-        let error = provider.make(&request, &|_| {}).await.unwrap_err();
+        let error = provider.create(&request, &|_| {}).await.unwrap_err();
         assert_eq!(error.to_string(), "host `db-2` is not in the file");
     }
 }

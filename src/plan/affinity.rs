@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::PlanError;
 use super::placement::{self, HostAffinity};
 use super::plan_builder::PlanBuilder;
-use hoist_compose::model::{Service, Who};
+use hoist_compose::model::{AffinityTarget, Service};
 use hoist_engine::labels;
 use hoist_engine::observation::{Cluster, TaskState};
 
@@ -17,7 +17,7 @@ use hoist_engine::observation::{Cluster, TaskState};
 ///
 /// # Errors
 ///
-/// [`PlanError::NobodyNear`] if a hard affinity matches no container.
+/// [`PlanError::AffinityUnmet`] if a hard affinity matches no container.
 pub(super) fn affinity(
     builder: &PlanBuilder<'_>,
     service: &Service,
@@ -35,21 +35,21 @@ pub(super) fn affinity(
         }
     }
     for rule in &service.affinity.containers {
-        let with = hosts_with(builder, cluster, &rule.who);
+        let with = hosts_with(builder, cluster, &rule.target);
         if rule.hard && rule.near && with.is_empty() {
-            return Err(PlanError::NobodyNear {
+            return Err(PlanError::AffinityUnmet {
                 service: service.name.clone(),
-                who: rule.who.to_string(),
+                who: rule.target.to_string(),
             });
         }
         for host in hosts().filter(|host| with.contains(*host) != rule.near) {
             match rule.hard {
                 true => {
-                    let said = match rule.near {
-                        true => format!("affinity requires {} on the same host", rule.who),
-                        false => format!("anti-affinity excludes the hosts of {}", rule.who),
+                    let reason = match rule.near {
+                        true => format!("affinity requires {} on the same host", rule.target),
+                        false => format!("anti-affinity excludes the hosts of {}", rule.target),
                     };
-                    affinity.never.insert(host.to_owned(), said);
+                    affinity.never.insert(host.to_owned(), reason);
                 }
                 false => *affinity.broken.entry(host.to_owned()).or_default() += 1,
             }
@@ -59,12 +59,12 @@ pub(super) fn affinity(
 }
 
 /// Returns the names of the hosts that have a matching container.
-fn hosts_with(builder: &PlanBuilder<'_>, cluster: &Cluster, who: &Who) -> BTreeSet<String> {
+fn hosts_with(builder: &PlanBuilder<'_>, cluster: &Cluster, who: &AffinityTarget) -> BTreeSet<String> {
     let observed = builder.situation.observed;
     let is = |name: &str, own: &BTreeMap<String, String>| match who {
-        Who::Service(service) => own.get(labels::SERVICE) == Some(service),
-        Who::Label { key, value } => own.get(key) == Some(value),
-        Who::Name(wanted) => name == wanted,
+        AffinityTarget::Service(service) => own.get(labels::SERVICE) == Some(service),
+        AffinityTarget::Label { key, value } => own.get(key) == Some(value),
+        AffinityTarget::Name(wanted) => name == wanted,
     };
     let planned = builder.plan.steps.iter().flat_map(|step| step.action.containers());
     let planned = planned.filter_map(|container| {

@@ -1,8 +1,8 @@
-//! Compares definitions attribute by attribute: what the Compose file asks for, with what the
-//! engines report.
+//! Compares the definitions in the Compose file with those that the engines report, attribute by
+//! attribute.
 //!
-//! Both sides are objects of the Engine API. For each kind of object, a table says which attribute
-//! of the Compose file a field belongs to, and what happens if it differs: [`service`],
+//! Both sides are objects of the Engine API. For each kind of object, a table maps each field to an
+//! attribute of the Compose file and to the consequence of a difference: [`service`],
 //! [`container`], [`network`], [`volume`]. A field that is in no table is compared too, under its
 //! name in the Engine API, so that no change on an engine goes unnoticed.
 

@@ -71,10 +71,10 @@ pub enum PlanError {
     },
     /// A hard affinity requires containers that are on no host yet.
     #[error("service `{service}` has an affinity to {who}, but no matching container is running")]
-    NobodyNear { service: String, who: String },
+    AffinityUnmet { service: String, who: String },
     /// An interrupted move left the volume on two hosts.
     #[error("service `{service}`: the move of its volume `{volume}` from `{from}` to `{to}` was interrupted")]
-    VolumeHalfway {
+    VolumeMoveInterrupted {
         service: String,
         volume: String,
         from: String,
@@ -94,10 +94,12 @@ pub enum PlanError {
         key: String,
         name: String,
     },
-    /// A network has the name of one in the file, but neither Hoist nor Compose created it for that.
+    /// A network has the name of one in the file, but neither Hoist nor Compose created it for
+    /// that.
     #[error("network `{name}` exists, but does not belong to this project")]
     ForeignNetwork { key: String, name: String },
-    /// The service shares something with one that has no container, and that the command leaves out.
+    /// The service shares something with one that has no container, and that the command leaves
+    /// out.
     #[error("cannot share {shared} with service {partner}: container missing")]
     PartnerMissing {
         service: String,
@@ -144,9 +146,9 @@ impl PlanError {
             PlanError::TooFewHostsForPort { service, .. } => (service, "ports"),
             PlanError::VolumesApart { service, .. }
             | PlanError::VolumeElsewhere { service, .. }
-            | PlanError::VolumeHalfway { service, .. }
+            | PlanError::VolumeMoveInterrupted { service, .. }
             | PlanError::PathMissing { service, .. } => (service, "volumes"),
-            PlanError::NobodyNear { service, .. } => (service, "labels"),
+            PlanError::AffinityUnmet { service, .. } => (service, "labels"),
             PlanError::RuntimeImpossible { service, .. } => (service, "x-runtime"),
             PlanError::DependencyCycle { path } => (path.first()?, "depends_on"),
             PlanError::PartnerMissing { service, attribute, .. } => (service, *attribute),
@@ -180,10 +182,10 @@ impl PlanError {
             PlanError::VolumeElsewhere { volume, .. } => {
                 format!("change the constraint, or run `hoist volumes move {volume} HOST` to move the data to a host that meets it")
             }
-            PlanError::NobodyNear { .. } => {
+            PlanError::AffinityUnmet { .. } => {
                 "add the other service to `depends_on` and set `x-runtime: container` for it, or start it first".into()
             }
-            PlanError::VolumeHalfway { volume, to, .. } => format!("run `hoist volumes move {volume} {to}` to continue"),
+            PlanError::VolumeMoveInterrupted { volume, to, .. } => format!("run `hoist volumes move {volume} {to}` to continue"),
             PlanError::DependencyCycle { .. } => "remove one of the `depends_on` entries".into(),
             PlanError::RuntimeImpossible { .. } => "use `x-runtime: container`, or remove `x-runtime`".into(),
             PlanError::Ingress(error) => error.hint(),

@@ -1,4 +1,4 @@
-//! Defines what a command asks the planner for.
+//! Defines the change that a command requests from the planner.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use hoist_engine::ImageName;
 /// The change that a command asks for, with the options that this command has.
 #[derive(Debug, Clone)]
 pub enum Intent {
-    /// `up`: run the services as the Compose file says.
+    /// `up`: run the services as the Compose file defines them.
     Apply(UpOptions),
     /// `scale`: change only the numbers of replicas.
     Scale {
@@ -175,7 +175,8 @@ impl Intent {
         }
     }
 
-    /// Returns whether running services keep their definition, even if the Compose file has changed.
+    /// Returns whether running services keep their definition, even if the Compose file has
+    /// changed.
     pub fn keeps_definitions(&self) -> bool {
         matches!(self, Intent::Scale { .. } | Intent::Move { .. }) || self.has(|options| options.no_recreate)
     }

@@ -38,7 +38,7 @@ pub use engine_types::compose_labels;
 pub use error::PlanError;
 pub use intent::{Intent, UpOptions};
 pub use one_off::OneOff;
-pub use operations::down::{DownOptions, down, left_running};
+pub use operations::down::{DownPlanOptions, down, left_running};
 pub use operations::up::up;
 pub use plan_builder::Situation;
 pub use swarm::update_pace::UpdatePace;
@@ -53,7 +53,7 @@ pub struct Plan {
     pub running: Vec<(String, String)>,
     /// Host paths that must exist before the first step runs.
     pub host_paths: Vec<host_paths::HostPath>,
-    /// What the plan newly needs from the hosts, and only they can confirm.
+    /// The new requirements of the plan that only the hosts can confirm.
     pub requirements: preflight::requirements::Requirements,
     /// Notes for the operator, such as a reason for a deviation from the Compose file.
     pub notes: Vec<Note>,
@@ -111,7 +111,7 @@ pub enum Action {
         host: String,
     },
     /// Creates a host. Includes bootstrap and joining the cluster.
-    MakeHost {
+    CreateHost {
         host: String,
         group: String,
         provider: &'static str,
@@ -187,7 +187,8 @@ pub enum Action {
         service: Box<ServicePlan>,
         id: String,
     },
-    /// Waits until the containers of the service `name` meet a condition in `depends_on` of `service`.
+    /// Waits until the containers of the service `name` meet a condition in `depends_on` of
+    /// `service`.
     AwaitDependency {
         service: String,
         name: String,

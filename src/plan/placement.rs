@@ -9,8 +9,8 @@ mod place;
 mod reservation;
 mod spread;
 
-pub use fitness::{broken, fitness, fitting, room_for_port};
-pub use place::{Count, Demand, HostAffinity, Placer, Port, Refusal};
+pub use fitness::{broken, check_hosts_for_port, fitness, fitting};
+pub use place::{ClaimedPort, HostAffinity, PlacementFailure, PlacementRequest, Placer, ReplicaCount};
 pub use reservation::Reservation;
 
 use hoist_engine::observation::ObservedNode;

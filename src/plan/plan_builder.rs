@@ -59,7 +59,7 @@ pub(super) struct PlanBuilder<'a> {
     /// Name of each removed orphan service to the steps that remove it.
     pub orphans: BTreeMap<String, Vec<usize>>,
     /// Service name to the steps that free a port, volume or name that it needs to start.
-    pub room: BTreeMap<String, Vec<usize>>,
+    pub freeing_steps: BTreeMap<String, Vec<usize>>,
     /// Chooses hosts for containers. `None` without a cluster.
     pub placer: Option<super::placement::Placer<'a>>,
 }
@@ -122,7 +122,7 @@ impl PlanBuilder<'_> {
             .chain(ingress.copied())
             .chain(self.objects.iter().copied())
             .chain(dependencies)
-            .chain(self.room.get(&service.name).into_iter().flatten().copied())
+            .chain(self.freeing_steps.get(&service.name).into_iter().flatten().copied())
             .collect();
         all.sort_unstable();
         all.dedup();
@@ -135,7 +135,7 @@ impl PlanBuilder<'_> {
     /// Either the operator asks for it, or a dependency with `restart: true` was replaced, by this
     /// plan or by an earlier run that was interrupted. `running`: the labels of the running
     /// service.
-    pub(super) fn why_replace_anyhow(&self, service: &str, running: &BTreeMap<String, String>) -> Option<String> {
+    pub(super) fn why_force_replace(&self, service: &str, running: &BTreeMap<String, String>) -> Option<String> {
         if let Some(stopped) = self.stopped.get(service) {
             return Some(stopped.because.clone());
         }
@@ -169,16 +169,16 @@ impl PlanBuilder<'_> {
         Some(format!("restarts with `{with}`"))
     }
 
-    /// Returns whether `depends_on.*.restart` keeps the containers of a service, as in Docker Compose.
-    /// Rolling updates and rollbacks need new ones.
+    /// Returns whether `depends_on.*.restart` keeps the containers of a service, as in Docker
+    /// Compose. Rolling updates and rollbacks need new ones.
     fn restarts_in_place(&self, service: &Service) -> bool {
         self.situation.observed.cluster.is_none()
             && service.deploy.update.is_none()
             && self.intent.in_service().is_none()
     }
 
-    /// Returns why a container must restart: a dependency was replaced after its start, in this plan
-    /// or by a run that was interrupted.
+    /// Returns why a container must restart: a dependency was replaced after its start, in this
+    /// plan or by a run that was interrupted.
     pub(super) fn why_restart(&self, service: &Service, container: &ObservedContainer) -> Option<String> {
         let started = container.definition.as_ref().and_then(|definition| definition.started);
         let is_newer = |other: &ObservedContainer| {
@@ -270,11 +270,11 @@ impl PlanBuilder<'_> {
 
     /// Adds a note if a service keeps a number of replicas that was set by hand, because the file
     /// has none.
-    pub(super) fn say_kept_replicas(&mut self, service: &Service, running: Option<u64>) {
-        let says_file = service.deploy.replicas.is_some() || self.intent.replicas(&service.name).is_some();
+    pub(super) fn note_kept_replicas(&mut self, service: &Service, running: Option<u64>) {
+        let is_specified = service.deploy.replicas.is_some() || self.intent.replicas(&service.name).is_some();
         let replicated = service.deploy.mode == DeployMode::Replicated;
         match running.filter(|_| !self.detaches()) {
-            Some(kept) if kept > 1 && replicated && !says_file && !self.intent.keeps_definitions() => {
+            Some(kept) if kept > 1 && replicated && !is_specified && !self.intent.keeps_definitions() => {
                 let message = format!(
                     "service `{}` keeps the {kept} replicas that it was scaled to: the file does not set a number",
                     service.name

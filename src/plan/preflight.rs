@@ -1,8 +1,8 @@
 //! Checks before the first change whether the engines and the cluster support what the file asks
 //! for.
 //!
-//! Engines silently ignore attributes that they do not know. The cluster refuses other things only
-//! when their step runs, after earlier steps have changed something.
+//! Engines silently ignore attributes that they do not know. The cluster refuses other settings
+//! only when their step runs, after earlier steps have changed something.
 
 pub mod engine_versions;
 mod error;
@@ -85,7 +85,7 @@ fn warn(builder: &mut PlanBuilder<'_>, service: &Service, error: PreflightError)
     None
 }
 
-/// Returns whether a Swarm service runs and keeps its definition, whatever the file says.
+/// Returns whether a Swarm service runs and keeps its definition, regardless of the file.
 fn keeps_definition(builder: &PlanBuilder<'_>, service: &Service) -> bool {
     let mut running = builder.situation.observed.services.iter();
     builder.intent.keeps_definitions() && running.any(|found| found.labels.get(labels::SERVICE) == Some(&service.name))

@@ -57,8 +57,8 @@ pub fn kept_labels(running: &BTreeMap<String, String>) -> BTreeMap<String, Strin
     kept.collect()
 }
 
-/// Returns the specification of a running service with fewer replicas. Removes the labels that say
-/// that it replaced another service.
+/// Returns the specification of a running service with fewer replicas. Removes the labels that mark
+/// it as the replacement of another service.
 pub fn scaled_down(running: &models::ServiceSpec, replicas: u64) -> models::ServiceSpec {
     let mut spec = running.clone();
     if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {

@@ -1,4 +1,4 @@
-//! Finds what runs of a service, on either runtime.
+//! Finds the running replicas of a service, on either runtime.
 
 use std::collections::BTreeMap;
 

@@ -2,10 +2,10 @@
 
 use super::tables::{self, Table};
 use super::text;
-use crate::deploy::state::audit::Record;
+use crate::deploy::state::audit::AuditRecord;
 
 /// Renders `hoist audit`.
-pub fn table(records: &[Record]) -> String {
+pub fn table(records: &[AuditRecord]) -> String {
     let mut table = Table::new([
         "RECORD",
         "WHEN",
@@ -33,7 +33,7 @@ pub fn table(records: &[Record]) -> String {
 }
 
 /// Renders `hoist audit --format json`: an array of the records with their hashes.
-pub fn json(records: &[Record]) -> String {
+pub fn json(records: &[AuditRecord]) -> String {
     tables::array(records.iter().map(|record| {
         let mut object = serde_json::json!(record);
         object["hash"] = record.hash().into();

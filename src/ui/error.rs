@@ -14,16 +14,16 @@ pub fn report(output: &Output, error: &(dyn Error + 'static), log: &[String], hi
 /// Renders an error as text: `error: …`, a `caused by:` line for each cause with new information,
 /// and the lines of the log. The hint follows after a blank line.
 pub fn render(error: &(dyn Error + 'static), log: &[String], hint: Option<&str>) -> String {
-    let mut said = error.to_string();
-    let mut text = labelled("", &style::paint(style::ERROR_WORD, "error:"), &said);
+    let mut previous = error.to_string();
+    let mut text = labelled("", &style::paint(style::ERROR_WORD, "error:"), &previous);
     let mut cause = error.source();
     while let Some(error) = cause {
         let message = error.to_string();
         // Many libraries repeat the message of the cause in their own one.
-        if !message.is_empty() && !said.contains(&message) {
+        if !message.is_empty() && !previous.contains(&message) {
             text.push('\n');
             text.push_str(&labelled("  ", &style::paint(style::BOLD, "caused by:"), &message));
-            said = message;
+            previous = message;
         }
         cause = error.source();
     }
@@ -53,21 +53,21 @@ mod tests {
 
     #[derive(Debug, thiserror::Error)]
     #[error("{message}")]
-    struct Link {
+    struct ChainedError {
         message: &'static str,
         #[source]
-        source: Option<Box<Link>>,
+        source: Option<Box<ChainedError>>,
     }
 
-    fn chain(messages: &[&'static str]) -> Link {
+    fn chain(messages: &[&'static str]) -> ChainedError {
         let (message, rest) = messages.split_first().unwrap();
-        Link {
+        ChainedError {
             message,
             source: (!rest.is_empty()).then(|| Box::new(chain(rest))),
         }
     }
 
-    fn plain(error: &Link, log: &[String], hint: Option<&str>) -> String {
+    fn plain(error: &ChainedError, log: &[String], hint: Option<&str>) -> String {
         anstream::adapter::strip_str(&render(error, log, hint)).to_string()
     }
 

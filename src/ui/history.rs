@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::tables::{self, Table};
 use super::{style, text};
-use crate::deploy::commands::history::{Comparison, History};
-use crate::plan::operations::revision::{FailedChange, Obsolete, Revision, Section};
+use crate::deploy::commands::history::{History, RevisionComparison};
+use crate::plan::operations::revision::{DiffSection, FailedChange, Obsolete, Revision};
 
 /// Renders `hoist history`, newest first. Failed changes have no number, because a rollback cannot
 /// restore them.
@@ -13,7 +13,7 @@ pub fn table(history: &History) -> String {
     let mut table = Table::new(["REVISION", "WHEN", "WHO", "COMMAND", "CHANGED", "RESULT"]);
     for entry in entries(history) {
         match entry {
-            Entry::Applied(revision) => table.row([
+            HistoryEntry::Applied(revision) => table.row([
                 revision.number.to_string(),
                 revision.at.clone(),
                 format!("{}@{}", revision.user, revision.machine),
@@ -21,7 +21,7 @@ pub fn table(history: &History) -> String {
                 revision.changed.join(", "),
                 APPLIED.to_owned(),
             ]),
-            Entry::Failed(change) => table.row([
+            HistoryEntry::Failed(change) => table.row([
                 "-".to_owned(),
                 change.at.clone(),
                 format!("{}@{}", change.user, change.machine),
@@ -41,7 +41,7 @@ pub fn table(history: &History) -> String {
 /// Renders `hoist history --format json`: an array of objects, newest first.
 pub fn json(history: &History) -> String {
     tables::array(entries(history).into_iter().map(|entry| match entry {
-        Entry::Applied(revision) => json!({
+        HistoryEntry::Applied(revision) => json!({
             "revision": revision.number,
             "at": revision.at,
             "user": revision.user,
@@ -53,7 +53,7 @@ pub fn json(history: &History) -> String {
             "changed": revision.changed,
             "services": revision.applied.services,
         }),
-        Entry::Failed(change) => json!({
+        HistoryEntry::Failed(change) => json!({
             "revision": null,
             "at": change.at,
             "user": change.user,
@@ -88,18 +88,21 @@ const APPLIED: &str = "applied";
 /// Maximum length of a reason in the table. The JSON output has the full reason.
 const LONGEST_REASON: usize = 100;
 
-enum Entry<'a> {
+enum HistoryEntry<'a> {
     Applied(&'a Revision),
     Failed(&'a FailedChange),
 }
 
 /// Returns all changes, newest first.
-fn entries(history: &History) -> Vec<Entry<'_>> {
+fn entries(history: &History) -> Vec<HistoryEntry<'_>> {
     let applied = history
         .revisions
         .iter()
-        .map(|revision| (&revision.at, Entry::Applied(revision)));
-    let failed = history.failed.iter().map(|change| (&change.at, Entry::Failed(change)));
+        .map(|revision| (&revision.at, HistoryEntry::Applied(revision)));
+    let failed = history
+        .failed
+        .iter()
+        .map(|change| (&change.at, HistoryEntry::Failed(change)));
     let mut all: Vec<_> = applied.chain(failed).collect();
     all.sort_by_key(|(at, _)| *at);
     all.into_iter().rev().map(|(_, entry)| entry).collect()
@@ -107,8 +110,8 @@ fn entries(history: &History) -> Vec<Entry<'_>> {
 
 /// Renders `hoist diff`: a heading for each side, then the attributes of each changed service,
 /// network and so on. `-` marks values of the older side, `+` those of the newer one.
-pub fn difference(comparison: &Comparison) -> String {
-    let Comparison { old, new, sections } = comparison;
+pub fn difference(comparison: &RevisionComparison) -> String {
+    let RevisionComparison { old, new, sections } = comparison;
     let newer = new.as_ref().map_or_else(|| "the current file".to_owned(), heading);
     if sections.is_empty() {
         return format!("no differences between {} and {newer}\n", heading(old));
@@ -146,7 +149,7 @@ fn heading(revision: &Revision) -> String {
 }
 
 /// Returns the title of a section: `service web`, `network back` or `project shop`.
-fn title(section: &Section) -> String {
+fn title(section: &DiffSection) -> String {
     let kind = match section.kind.as_str() {
         "" => "project",
         kind => kind.strip_suffix('s').unwrap_or(kind),
@@ -157,7 +160,7 @@ fn title(section: &Section) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::operations::revision::{Applied, Change, FailedResult};
+    use crate::plan::operations::revision::{Applied, FailedResult, ValueChange};
 
     fn revision(number: u64, command: &str, changed: &[&str]) -> Revision {
         Revision {
@@ -173,8 +176,8 @@ mod tests {
         }
     }
 
-    fn change(attribute: &str, value: &str, added: bool) -> Change {
-        Change {
+    fn change(attribute: &str, value: &str, added: bool) -> ValueChange {
+        ValueChange {
             attribute: attribute.to_owned(),
             value: value.to_owned(),
             added,
@@ -213,7 +216,7 @@ mod tests {
     #[test]
     fn comparison_lists_old_and_new_values_by_section() {
         let sections = vec![
-            Section {
+            DiffSection {
                 kind: "services".to_owned(),
                 name: "web".to_owned(),
                 changes: vec![
@@ -221,13 +224,13 @@ mod tests {
                     change("environment.MOOD", "merry", true),
                 ],
             },
-            Section {
+            DiffSection {
                 kind: "networks".to_owned(),
                 name: "back".to_owned(),
                 changes: vec![change("", "null", true)],
             },
         ];
-        let mut comparison = Comparison {
+        let mut comparison = RevisionComparison {
             old: revision(1, "up", &[]),
             new: None,
             sections,

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use super::words;
 use crate::bootstrap::BootstrapProgress as Bootstrap;
 use crate::deploy::event::{Event, HostProgress, ImageProgress, ResourceProgress, ServiceProgress};
-use crate::hosts::MakeProgress;
+use crate::hosts::CreateProgress;
 use hoist_compose::Place;
 
 /// Returns the JSON object of an event. `time` is in RFC 3339.
@@ -65,9 +65,9 @@ pub fn object(event: &Event, time: &str) -> Value {
 
 fn host_fields(progress: &HostProgress) -> Value {
     match progress {
-        HostProgress::Make(MakeProgress::Preparing(what)) => json!({"state": "preparing", "message": what}),
-        HostProgress::Make(MakeProgress::Creating) => json!({"state": "creating"}),
-        HostProgress::Make(MakeProgress::Booting) => json!({"state": "booting"}),
+        HostProgress::Create(CreateProgress::Preparing(what)) => json!({"state": "preparing", "message": what}),
+        HostProgress::Create(CreateProgress::Creating) => json!({"state": "creating"}),
+        HostProgress::Create(CreateProgress::Booting) => json!({"state": "booting"}),
         HostProgress::Bootstrap(progress) => bootstrap_fields(progress),
         HostProgress::UpToDate => json!({"state": "up_to_date"}),
         HostProgress::Draining { left } => json!({"state": "draining", "left": left}),
@@ -89,7 +89,7 @@ fn bootstrap_fields(progress: &Bootstrap) -> Value {
         Bootstrap::StartingDocker => json!({"state": "starting_docker"}),
         Bootstrap::ReloadingDocker => json!({"state": "reloading_docker"}),
         Bootstrap::Deferred { reason } => json!({"state": "deferred", "reason": reason}),
-        Bootstrap::ProvingApi => json!({"state": "proving_api"}),
+        Bootstrap::VerifyingApi => json!({"state": "proving_api"}),
         Bootstrap::StartingFirstContainer => json!({"state": "starting_first_container"}),
         Bootstrap::Ready {
             changed,

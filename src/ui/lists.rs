@@ -12,13 +12,13 @@ use crate::deploy::commands::inspect::LocatedVolume;
 use crate::deploy::commands::projects::ProjectStatus;
 use crate::plan::resources::images::short_id;
 use crate::visible;
-use hoist_engine::activity::{ContainerEvent, Process, Usage};
+use hoist_engine::activity::{ContainerEvent, ContainerUsage, ProcessColumns};
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{labels, models};
 
 /// Renders `hoist top`. Hosts may differ in the columns of their `ps`.
-pub fn processes(rows: &[(ObservedContainer, Vec<Process>)], on_pool: bool) -> (String, String) {
+pub fn processes(rows: &[(ObservedContainer, Vec<ProcessColumns>)], on_pool: bool) -> (String, String) {
     let columns = rows.iter().flat_map(|(_, processes)| processes).flatten();
     let titles: indexmap::IndexSet<&str> = columns.map(|(title, _)| title.as_str()).collect();
     let mut table = Table::new(["SERVICE", "#", "HOST"].into_iter().chain(titles.iter().copied())).spaced(2, 2);
@@ -51,7 +51,7 @@ pub fn processes(rows: &[(ObservedContainer, Vec<Process>)], on_pool: bool) -> (
 }
 
 /// Renders `hoist stats`. With `whole`, ids are not shortened.
-pub fn usage(rows: &[(ObservedContainer, Usage)], on_pool: bool, whole: bool) -> (String, String) {
+pub fn usage(rows: &[(ObservedContainer, ContainerUsage)], on_pool: bool, whole: bool) -> (String, String) {
     let mut table = Table::like_docker([
         "CONTAINER ID",
         "NAME",

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use indexmap::IndexMap;
 
 use super::output::{Output, Stream};
-use super::words::{self, Line, Section, Tone};
+use super::words::{self, Section, StatusLine, Tone};
 use super::{measure, plural, style, text};
 use crate::deploy::event::Event;
 
@@ -25,15 +25,15 @@ const LONGEST_NAME: usize = 40;
 /// All rows, in the order of their first events.
 #[derive(Debug, Default)]
 pub struct Board {
-    rows: IndexMap<(Section, &'static str, String), Row>,
+    rows: IndexMap<(Section, &'static str, String), BoardRow>,
     /// Messages that follow the rows at the end.
     closing: Vec<String>,
 }
 
 #[derive(Debug)]
-struct Row {
+struct BoardRow {
     /// The states by host, if there may be several at the same time; otherwise one entry.
-    parts: IndexMap<Option<String>, Line>,
+    parts: IndexMap<Option<String>, StatusLine>,
     /// Duration of earlier work. Pauses between two periods of work do not count.
     before: Duration,
     /// Start of the current work.
@@ -45,7 +45,7 @@ impl Board {
     pub fn apply(&mut self, event: &Event, now: Duration) -> Option<String> {
         if let Some(line) = words::line(event) {
             let key = (line.section, line.kind, line.name.clone());
-            let row = self.rows.entry(key).or_insert_with(|| Row {
+            let row = self.rows.entry(key).or_insert_with(|| BoardRow {
                 parts: IndexMap::new(),
                 before: Duration::ZERO,
                 since: None,
@@ -61,12 +61,12 @@ impl Board {
             }
             return None;
         }
-        let said = words::remark(event)?;
+        let status_text = words::remark(event)?;
         if matches!(event, Event::Published { .. } | Event::Finished { .. }) {
-            self.closing.push(said);
+            self.closing.push(status_text);
             return None;
         }
-        Some(said)
+        Some(status_text)
     }
 
     /// Renders the current rows. No line is wider than `width`, and there are fewer lines than
@@ -146,7 +146,7 @@ impl Board {
     }
 }
 
-impl Row {
+impl BoardRow {
     fn tone(&self) -> Tone {
         self.parts.values().map(|line| line.tone).max().unwrap_or(Tone::Waiting)
     }
@@ -157,10 +157,10 @@ impl Row {
 
     /// Returns the parts that determine the row's text: those in the most severe state. If all are
     /// good, those with a host.
-    fn leading(&self) -> Vec<&Line> {
+    fn leading(&self) -> Vec<&StatusLine> {
         let tone = self.tone();
-        let leading: Vec<&Line> = self.parts.values().filter(|line| line.tone == tone).collect();
-        let on_hosts: Vec<&Line> = leading.iter().copied().filter(|line| line.on.is_some()).collect();
+        let leading: Vec<&StatusLine> = self.parts.values().filter(|line| line.tone == tone).collect();
+        let on_hosts: Vec<&StatusLine> = leading.iter().copied().filter(|line| line.on.is_some()).collect();
         if tone == Tone::Good && !on_hosts.is_empty() {
             on_hosts
         } else {
@@ -169,7 +169,7 @@ impl Row {
     }
 
     /// Returns the state and the text that follows it.
-    fn said(&self) -> (String, String) {
+    fn status_text(&self) -> (String, String) {
         let leading = self.leading();
         let Some(line) = leading.first() else {
             return Default::default();
@@ -211,11 +211,11 @@ impl Row {
         };
         let name = text::pad(&text::cut(name, name_width), name_width);
         let before = format!("{glyph} {name} {elapsed:>9}  ");
-        let room = width.saturating_sub(text::width(&before) + 1);
-        let (state, more) = self.said();
-        let state = text::cut(&state, room);
-        let room = room.saturating_sub(text::width(&state) + 2);
-        let fits = text::width(&more) <= room;
+        let available = width.saturating_sub(text::width(&before) + 1);
+        let (state, more) = self.status_text();
+        let state = text::cut(&state, available);
+        let available = available.saturating_sub(text::width(&state) + 2);
+        let fits = text::width(&more) <= available;
 
         let mut line = format!(
             " {} {name} {}  {}",
@@ -224,8 +224,8 @@ impl Row {
             style::paint(tone.style(), &state)
         );
         let in_full_below = is_final && tone == Tone::Failed && !fits;
-        if !in_full_below && !more.is_empty() && room > 3 {
-            line.push_str(&format!("  {}", style::paint(style::DIM, &text::cut(&more, room))));
+        if !in_full_below && !more.is_empty() && available > 3 {
+            line.push_str(&format!("  {}", style::paint(style::DIM, &text::cut(&more, available))));
         }
         let mut lines = vec![line];
         if in_full_below {
@@ -273,26 +273,26 @@ fn fold_line(tones: impl Iterator<Item = Tone>, width: usize) -> Option<String> 
 
 /// Draws a [`Board`] on stderr until it is dropped. The final state stays on the terminal.
 pub struct Live {
-    shared: Arc<Shared>,
+    shared: Arc<SharedDisplay>,
     stop: Option<mpsc::Sender<()>>,
     drawer: Option<JoinHandle<()>>,
 }
 
-struct Shared {
+struct SharedDisplay {
     output: Output,
     began: Instant,
-    state: Mutex<State>,
+    state: Mutex<DisplayState>,
 }
 
 #[derive(Default)]
-struct State {
+struct DisplayState {
     board: Board,
     ended: bool,
 }
 
 impl Live {
     pub fn start(output: &Output) -> Self {
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(SharedDisplay {
             output: output.clone(),
             began: Instant::now(),
             state: Mutex::default(),
@@ -330,9 +330,9 @@ impl Drop for Live {
     }
 }
 
-impl Shared {
+impl SharedDisplay {
     fn take(&self, event: &Event) {
-        let said = {
+        let status_text = {
             let mut state = self.lock();
             if state.ended {
                 words::remark(event)
@@ -340,9 +340,9 @@ impl Shared {
                 state.board.apply(event, self.began.elapsed())
             }
         };
-        if let Some(said) = said {
+        if let Some(status_text) = status_text {
             let width = self.output.width(Stream::Stderr);
-            self.output.message(&text::hanging(&said, width));
+            self.output.message(&text::hanging(&status_text, width));
         }
     }
 
@@ -370,7 +370,7 @@ impl Shared {
         self.output.settle(&board.render_final(width, self.began.elapsed()));
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, DisplayState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

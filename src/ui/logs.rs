@@ -25,7 +25,7 @@ const COLOURS: [AnsiColor; 10] = [
 
 /// One line of a replica's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogLine {
+pub struct ReplicaLine {
     pub name: String,
     /// The text without its line break.
     pub text: String,
@@ -36,7 +36,7 @@ pub struct LogLine {
 
 /// Display options for log lines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogOptions {
+pub struct LogStyle {
     /// `false` with `--no-log-prefix`.
     pub prefix: bool,
     /// `false` with `--no-color`. If `true`, the stream must also support colours.
@@ -45,9 +45,9 @@ pub struct LogOptions {
     pub raw: bool,
 }
 
-impl Default for LogOptions {
+impl Default for LogStyle {
     fn default() -> Self {
-        LogOptions {
+        LogStyle {
             prefix: true,
             colour: true,
             raw: false,
@@ -58,7 +58,7 @@ impl Default for LogOptions {
 /// Prints log lines. Lines that a service wrote to stderr go to stderr.
 pub struct LogPrinter {
     output: Output,
-    options: LogOptions,
+    options: LogStyle,
     colours: HashMap<String, AnsiColor>,
     width: usize,
 }
@@ -66,7 +66,7 @@ pub struct LogPrinter {
 impl LogPrinter {
     /// Creates a printer. `names` are the names that are already known, so that the first line is
     /// aligned too.
-    pub fn new<'a>(output: &Output, options: LogOptions, names: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn new<'a>(output: &Output, options: LogStyle, names: impl IntoIterator<Item = &'a str>) -> Self {
         let mut printer = LogPrinter {
             output: output.clone(),
             options,
@@ -74,13 +74,13 @@ impl LogPrinter {
             width: 0,
         };
         for name in names {
-            printer.know(name);
+            printer.colour_of(name);
         }
         printer
     }
 
     /// Prints one line.
-    pub fn print(&mut self, line: &LogLine) {
+    pub fn print(&mut self, line: &ReplicaLine) {
         let stream = if line.stderr { Stream::Stderr } else { Stream::Stdout };
         let coloured = self.options.colour && self.output.has_colour(stream);
         let prefix = self.prefix(line, coloured);
@@ -94,12 +94,12 @@ impl LogPrinter {
         }
     }
 
-    fn prefix(&mut self, line: &LogLine, coloured: bool) -> String {
+    fn prefix(&mut self, line: &ReplicaLine, coloured: bool) -> String {
         let timestamp = line.timestamp.as_ref().map(|at| format!("{at} ")).unwrap_or_default();
         if !self.options.prefix {
             return timestamp;
         }
-        let colour = self.know(&line.name);
+        let colour = self.colour_of(&line.name);
         let mut prefix = format!("{}  | ", text::pad(&line.name, self.width));
         if coloured {
             prefix = style::paint(Style::new().fg_color(Some(Color::Ansi(colour))), &prefix);
@@ -107,7 +107,7 @@ impl LogPrinter {
         format!("{prefix}{timestamp}")
     }
 
-    fn know(&mut self, name: &str) -> AnsiColor {
+    fn colour_of(&mut self, name: &str) -> AnsiColor {
         self.width = self.width.max(text::width(name));
         let next = COLOURS[self.colours.len() % COLOURS.len()];
         *self.colours.entry(name.to_owned()).or_insert(next)
@@ -120,8 +120,8 @@ mod tests {
     use super::super::output::tests::{captured, plain};
     use super::*;
 
-    fn line(name: &str, text: &str) -> LogLine {
-        LogLine {
+    fn line(name: &str, text: &str) -> ReplicaLine {
+        ReplicaLine {
             name: name.to_owned(),
             text: text.to_owned(),
             stderr: false,
@@ -132,9 +132,9 @@ mod tests {
     #[test]
     fn prefixes_are_aligned_and_streams_stay_separate() {
         let (output, out, err) = captured(plain(), false);
-        let mut printer = LogPrinter::new(&output, LogOptions::default(), ["web-1", "database-1"]);
+        let mut printer = LogPrinter::new(&output, LogStyle::default(), ["web-1", "database-1"]);
         printer.print(&line("web-1", "GET /"));
-        printer.print(&LogLine {
+        printer.print(&ReplicaLine {
             stderr: true,
             timestamp: Some("2024-01-01T00:00:00Z".to_owned()),
             ..line("database-1", "ready")
@@ -152,9 +152,9 @@ mod tests {
         let (output, out, _) = captured(colour, false);
         let mut printer = LogPrinter::new(
             &output,
-            LogOptions {
+            LogStyle {
                 raw: true,
-                ..LogOptions::default()
+                ..LogStyle::default()
             },
             [],
         );
@@ -174,13 +174,13 @@ mod tests {
             ..plain()
         };
         let (output, out, _) = captured(colour, false);
-        let options = LogOptions {
+        let options = LogStyle {
             prefix: true,
             colour: false,
             raw: false,
         };
         LogPrinter::new(&output, options, []).print(&line("a", "one"));
-        let options = LogOptions {
+        let options = LogStyle {
             prefix: false,
             raw: false,
             colour: true,

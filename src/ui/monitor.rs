@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::widgets::TableState;
 
-use crate::deploy::commands::monitor::{Measured, Snapshot};
+use crate::deploy::commands::monitor::{MeasuredReplica, Snapshot};
 use crate::visible;
 
 /// Number of log lines that the view keeps.
@@ -18,9 +18,9 @@ const LOG_COLUMNS: usize = 1000;
 /// Number of lines that Page Up and Page Down move.
 const PAGE: isize = 10;
 
-/// What a key asks the command to do.
+/// The action that a key requests.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Request {
+pub enum KeyAction {
     Quit,
     FollowLogs(String),
     CloseLogs,
@@ -28,7 +28,7 @@ pub enum Request {
 }
 
 #[derive(Default)]
-enum Mode {
+enum InputMode {
     #[default]
     List,
     Filter,
@@ -46,7 +46,7 @@ pub struct View {
     /// Why the snapshot is out of date.
     failure: Option<String>,
     message: String,
-    mode: Mode,
+    mode: InputMode,
     filter: String,
     table: TableState,
     log: VecDeque<String>,
@@ -55,13 +55,13 @@ pub struct View {
 }
 
 /// A row of the table of services: a service with its replicas, or one replica.
-struct Entry<'a> {
+struct TableRow<'a> {
     service: &'a str,
-    replica: Option<&'a Measured>,
-    summed: Vec<&'a Measured>,
+    replica: Option<&'a MeasuredReplica>,
+    summed: Vec<&'a MeasuredReplica>,
 }
 
-impl Entry<'_> {
+impl TableRow<'_> {
     fn key(&self) -> (String, Option<String>) {
         (
             self.service.to_owned(),
@@ -80,7 +80,7 @@ impl View {
 
     /// Shows a new snapshot, or why there is none. The same row stays selected.
     pub fn update(&mut self, snapshot: Result<Snapshot, String>) {
-        let selected = self.entries().get(self.selected()).map(Entry::key);
+        let selected = self.entries().get(self.selected()).map(TableRow::key);
         self.failure = snapshot.as_ref().err().map(|reason| visible::line(reason));
         self.snapshot = snapshot.ok().or(self.snapshot.take());
         let position = self.entries().iter().position(|entry| Some(entry.key()) == selected);
@@ -88,7 +88,7 @@ impl View {
     }
 
     /// Shows a message until the next one.
-    pub fn tell(&mut self, message: &str) {
+    pub fn show_message(&mut self, message: &str) {
         self.message = visible::line(message);
     }
 
@@ -103,42 +103,42 @@ impl View {
     }
 
     /// Handles a key.
-    pub fn press(&mut self, key: KeyEvent) -> Option<Request> {
+    pub fn press(&mut self, key: KeyEvent) -> Option<KeyAction> {
         if key.modifiers.contains(KeyModifiers::CONTROL) {
-            return (key.code == KeyCode::Char('c')).then_some(Request::Quit);
+            return (key.code == KeyCode::Char('c')).then_some(KeyAction::Quit);
         }
         match (&self.mode, key.code) {
-            (Mode::Confirm(service), code) => {
-                let request = (code == KeyCode::Char('y')).then(|| Request::Restart(service.clone()));
-                self.mode = Mode::List;
+            (InputMode::Confirm(service), code) => {
+                let request = (code == KeyCode::Char('y')).then(|| KeyAction::Restart(service.clone()));
+                self.mode = InputMode::List;
                 return request;
             }
-            (Mode::Filter, KeyCode::Char(character)) => {
+            (InputMode::Filter, KeyCode::Char(character)) => {
                 self.filter.push(character);
                 self.table.select(Some(0));
             }
-            (Mode::Filter, KeyCode::Backspace) => {
+            (InputMode::Filter, KeyCode::Backspace) => {
                 self.filter.pop();
             }
-            (Mode::Filter, KeyCode::Enter) => self.mode = Mode::List,
-            (Mode::Filter | Mode::List, KeyCode::Esc) => {
+            (InputMode::Filter, KeyCode::Enter) => self.mode = InputMode::List,
+            (InputMode::Filter | InputMode::List, KeyCode::Esc) => {
                 self.filter.clear();
-                self.mode = Mode::List;
+                self.mode = InputMode::List;
             }
-            (Mode::Logs(_), KeyCode::Esc | KeyCode::Char('l')) => {
-                self.mode = Mode::List;
-                return Some(Request::CloseLogs);
+            (InputMode::Logs(_), KeyCode::Esc | KeyCode::Char('l')) => {
+                self.mode = InputMode::List;
+                return Some(KeyAction::CloseLogs);
             }
-            (Mode::List, KeyCode::Char('/')) => self.mode = Mode::Filter,
-            (Mode::List, KeyCode::Char('r')) => self.mode = Mode::Confirm(self.selected_service()?),
-            (Mode::List, KeyCode::Char('l') | KeyCode::Enter) => {
+            (InputMode::List, KeyCode::Char('/')) => self.mode = InputMode::Filter,
+            (InputMode::List, KeyCode::Char('r')) => self.mode = InputMode::Confirm(self.selected_service()?),
+            (InputMode::List, KeyCode::Char('l') | KeyCode::Enter) => {
                 let service = self.selected_service()?;
                 self.log.clear();
                 self.scrolled = 0;
-                self.mode = Mode::Logs(service.clone());
-                return Some(Request::FollowLogs(service));
+                self.mode = InputMode::Logs(service.clone());
+                return Some(KeyAction::FollowLogs(service));
             }
-            (_, KeyCode::Char('q')) => return Some(Request::Quit),
+            (_, KeyCode::Char('q')) => return Some(KeyAction::Quit),
             (_, KeyCode::Up | KeyCode::Char('k')) => self.scroll(-1),
             (_, KeyCode::Down | KeyCode::Char('j')) => self.scroll(1),
             (_, KeyCode::PageUp) => self.scroll(-PAGE),
@@ -152,7 +152,7 @@ impl View {
 
     fn scroll(&mut self, down: isize) {
         match self.mode {
-            Mode::Logs(_) => self.scrolled = self.scrolled.saturating_add_signed(-down).min(self.log.len()),
+            InputMode::Logs(_) => self.scrolled = self.scrolled.saturating_add_signed(-down).min(self.log.len()),
             _ => self.table.select(Some(self.selected().saturating_add_signed(down))),
         }
     }
@@ -171,25 +171,25 @@ impl View {
     }
 
     /// Returns the rows that match the filter.
-    fn entries(&self) -> Vec<Entry<'_>> {
+    fn entries(&self) -> Vec<TableRow<'_>> {
         let filter = self.filter.to_lowercase();
         let matches = |text: &str| text.to_lowercase().contains(&filter);
         let mut entries = Vec::new();
         for (service, replicas) in self.snapshot.iter().flat_map(|snapshot| &snapshot.services) {
-            let is_shown = |one: &&Measured| {
+            let is_shown = |one: &&MeasuredReplica| {
                 [service, &one.name, &one.host, &one.state]
                     .iter()
                     .any(|text| matches(text))
             };
-            let shown: Vec<&Measured> = replicas.iter().filter(is_shown).collect();
+            let shown: Vec<&MeasuredReplica> = replicas.iter().filter(is_shown).collect();
             if matches(service) || !shown.is_empty() {
-                entries.push(Entry {
+                entries.push(TableRow {
                     service,
                     replica: None,
                     summed: shown.clone(),
                 });
             }
-            entries.extend(shown.into_iter().map(|one| Entry {
+            entries.extend(shown.into_iter().map(|one| TableRow {
                 service,
                 replica: Some(one),
                 summed: vec![one],

@@ -4,11 +4,11 @@ use serde_json::json;
 
 use super::tables::{Table, array};
 use crate::bootstrap::pki::date;
-use crate::deploy::commands::pki::enrol::Requested;
+use crate::deploy::commands::pki::enrol::EnrolmentResult;
 use crate::deploy::commands::pki::migrate::Migration;
-use crate::deploy::commands::pki::status::Identity;
+use crate::deploy::commands::pki::status::PoolIdentity;
 
-pub fn status(identities: &[Identity]) -> String {
+pub fn status(identities: &[PoolIdentity]) -> String {
     let mut table = Table::new(["KIND", "NAME", "STATE", "GENERATION", "EXPIRES", "FINGERPRINT", "NOTE"]);
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     for one in identities {
@@ -25,7 +25,7 @@ pub fn status(identities: &[Identity]) -> String {
     table.render()
 }
 
-pub fn status_json(identities: &[Identity]) -> String {
+pub fn status_json(identities: &[PoolIdentity]) -> String {
     array(identities.iter().map(|one| {
         let expires = one.expires.and_then(|time| jiff::Timestamp::from_second(time).ok());
         json!({
@@ -35,7 +35,7 @@ pub fn status_json(identities: &[Identity]) -> String {
     }))
 }
 
-pub fn requested(requested: &Requested) -> String {
+pub fn requested(requested: &EnrolmentResult) -> String {
     let next = match &requested.waiting {
         None => "This machine is enrolled.".to_owned(),
         Some(request) => format!(

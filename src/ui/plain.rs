@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use super::words::{self, Line, Section, Tone};
+use super::words::{self, Section, StatusLine, Tone};
 use super::{measure, style, text};
 use crate::deploy::event::{Event, ImageProgress};
 
@@ -15,12 +15,12 @@ const NARROWEST_PREFIX: usize = 16;
 /// The last text of each object.
 #[derive(Debug, Default)]
 pub struct Plain {
-    said: HashMap<(&'static str, String, Option<String>), Said>,
+    printed: HashMap<(&'static str, String, Option<String>), PrintedState>,
     prefix: usize,
 }
 
 #[derive(Debug)]
-struct Said {
+struct PrintedState {
     phrase: String,
     /// Start of the work. Waiting does not count.
     since: Duration,
@@ -36,7 +36,7 @@ impl Plain {
             progress: ImageProgress::Built,
         } = event
         {
-            self.said.remove(&("image", image.clone(), None));
+            self.printed.remove(&("image", image.clone(), None));
             // Scripts for Docker Compose search for the end of this line.
             return Some(format!(" Image {image}  {}", style::paint(Tone::Good.style(), "Built")));
         }
@@ -46,33 +46,33 @@ impl Plain {
         }
     }
 
-    fn change(&mut self, line: &Line, now: Duration) -> Option<String> {
+    fn change(&mut self, line: &StatusLine, now: Duration) -> Option<String> {
         let key = (line.kind, line.name.clone(), line.on.clone());
         let phrase = line.phrase();
         let waits = line.tone == Tone::Waiting;
-        let since = match self.said.get_mut(&key) {
-            Some(said) if said.phrase == phrase => return None,
-            Some(said) => {
-                said.phrase.clone_from(&phrase);
-                if std::mem::replace(&mut said.waits, waits) {
-                    said.since = now;
+        let since = match self.printed.get_mut(&key) {
+            Some(printed) if printed.phrase == phrase => return None,
+            Some(printed) => {
+                printed.phrase.clone_from(&phrase);
+                if std::mem::replace(&mut printed.waits, waits) {
+                    printed.since = now;
                 }
-                said.since
+                printed.since
             }
             None => {
-                let said = Said {
+                let printed = PrintedState {
                     phrase: phrase.clone(),
                     since: now,
                     waits,
                 };
-                self.said.insert(key, said);
+                self.printed.insert(key, printed);
                 now
             }
         };
         Some(self.written(line, &phrase, now.saturating_sub(since)))
     }
 
-    fn written(&mut self, line: &Line, phrase: &str, took: Duration) -> String {
+    fn written(&mut self, line: &StatusLine, phrase: &str, took: Duration) -> String {
         let prefix = format!("{} {}", line.kind, line.name);
         // Scripts for Docker Compose search for exactly these lines.
         if line.section == Section::Containers {
@@ -211,7 +211,7 @@ mod tests {
         let events = [
             (
                 1000,
-                host("lab-1", HostProgress::Make(crate::hosts::MakeProgress::Creating)),
+                host("lab-1", HostProgress::Create(crate::hosts::CreateProgress::Creating)),
             ),
             (
                 4200,

@@ -5,7 +5,7 @@ pub(super) mod differences;
 use serde_json::{Map, Value, json};
 
 use super::{measure, plural, style, text};
-use crate::hosts::Change;
+use crate::hosts::ResourceAction;
 use crate::plan::ingress::{IngressChange, IngressPlan};
 use crate::plan::resources::project_files;
 use crate::plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
@@ -15,8 +15,8 @@ use hoist_compose::Place;
 pub fn render(plan: &Plan) -> String {
     let lines = all_lines(plan);
     let mut rendered = String::new();
-    for group in Group::ALL {
-        let lines: Vec<&Line> = lines.iter().filter(|line| line.group == group).collect();
+    for group in PlanSection::ALL {
+        let lines: Vec<&PlanLine> = lines.iter().filter(|line| line.group == group).collect();
         rendered.push_str(&group_text(group, &lines));
     }
     for note in &plan.notes {
@@ -47,7 +47,7 @@ pub fn summary(plan: &Plan) -> String {
             _ => format!("nothing to do: {} up to date", plural::count(unchanged, "service")),
         };
     }
-    let count = Count::of(plan);
+    let count = EffectCounts::of(plan);
     let mut summary = format!(
         "{} to create, {} to change, {} to remove",
         count.create, count.change, count.remove
@@ -81,7 +81,7 @@ pub fn render_json(plan: &Plan) -> String {
             object
         })
         .collect();
-    let count = Count::of(plan);
+    let count = EffectCounts::of(plan);
     let object = json!({
         "steps": steps,
         "unchanged": plan.unchanged,
@@ -92,7 +92,7 @@ pub fn render_json(plan: &Plan) -> String {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Group {
+enum PlanSection {
     /// Resources that the hosts share, and other resources of their providers.
     Shared,
     Hosts,
@@ -102,14 +102,14 @@ enum Group {
     Ingress,
 }
 
-impl Group {
-    const ALL: [Group; 6] = [
-        Group::Shared,
-        Group::Hosts,
-        Group::Images,
-        Group::Resources,
-        Group::Services,
-        Group::Ingress,
+impl PlanSection {
+    const ALL: [PlanSection; 6] = [
+        PlanSection::Shared,
+        PlanSection::Hosts,
+        PlanSection::Images,
+        PlanSection::Resources,
+        PlanSection::Services,
+        PlanSection::Ingress,
     ];
 }
 
@@ -139,15 +139,15 @@ impl Effect {
 }
 
 #[derive(Default)]
-struct Count {
+struct EffectCounts {
     create: usize,
     change: usize,
     remove: usize,
 }
 
-impl Count {
+impl EffectCounts {
     fn of(plan: &Plan) -> Self {
-        let mut count = Count::default();
+        let mut count = EffectCounts::default();
         for line in all_lines(plan) {
             match line.effect {
                 Effect::Create => count.create += 1,
@@ -160,8 +160,8 @@ impl Count {
 }
 
 /// One line of the plan.
-struct Line {
-    group: Group,
+struct PlanLine {
+    group: PlanSection,
     effect: Effect,
     /// The stable name of the action in JSON.
     action: &'static str,
@@ -177,10 +177,11 @@ struct Line {
 }
 
 /// Returns the lines of a plan. All steps for the same image share one line.
-fn all_lines(plan: &Plan) -> Vec<Line> {
-    let mut all: Vec<Line> = Vec::new();
+fn all_lines(plan: &Plan) -> Vec<PlanLine> {
+    let mut all: Vec<PlanLine> = Vec::new();
     for line in plan.steps.iter().flat_map(lines) {
-        let is_same = |other: &&mut Line| [line.group, other.group] == [Group::Images; 2] && other.name == line.name;
+        let is_same =
+            |other: &&mut PlanLine| [line.group, other.group] == [PlanSection::Images; 2] && other.name == line.name;
         match all.iter_mut().find(is_same) {
             Some(first) => {
                 first.hosts.extend(line.hosts);
@@ -194,9 +195,9 @@ fn all_lines(plan: &Plan) -> Vec<Line> {
 }
 
 /// Returns the lines of containers that are replaced.
-fn replaced(service: &str, pace: &UpdatePace, replacements: &[ContainerReplacement]) -> Vec<Line> {
-    let line = |replacement: &ContainerReplacement| Line {
-        group: Group::Services,
+fn replaced(service: &str, pace: &UpdatePace, replacements: &[ContainerReplacement]) -> Vec<PlanLine> {
+    let line = |replacement: &ContainerReplacement| PlanLine {
+        group: PlanSection::Services,
         effect: Effect::Change,
         action: "replace_container",
         kind: "container",
@@ -221,8 +222,8 @@ fn at_pace(pace: &UpdatePace, replacements: usize) -> Option<String> {
 }
 
 /// Returns the lines of a step. There are several if the step replaces several containers.
-fn lines(step: &Step) -> Vec<Line> {
-    let of = |group, effect, action, kind, name: &str| Line {
+fn lines(step: &Step) -> Vec<PlanLine> {
+    let of = |group, effect, action, kind, name: &str| PlanLine {
         group,
         effect,
         action,
@@ -233,27 +234,27 @@ fn lines(step: &Step) -> Vec<Line> {
         about: None,
         reason: step.reason.clone(),
     };
-    let host = |effect, action, name: &str| of(Group::Hosts, effect, action, "host", name);
-    let image = |action, name: &str| of(Group::Images, Effect::Create, action, "image", name);
-    let resource = |effect, action, kind, name: &str| of(Group::Resources, effect, action, kind, name);
-    let service = |effect, action, plan: &ServicePlan| Line {
+    let host = |effect, action, name: &str| of(PlanSection::Hosts, effect, action, "host", name);
+    let image = |action, name: &str| of(PlanSection::Images, Effect::Create, action, "image", name);
+    let resource = |effect, action, kind, name: &str| of(PlanSection::Resources, effect, action, kind, name);
+    let service = |effect, action, plan: &ServicePlan| PlanLine {
         about: Some(match differences::consequence(&step.reason) {
             Some(consequence) => format!("{}, {consequence}", replicas(plan.replicas)),
             None => replicas(plan.replicas),
         }),
-        ..of(Group::Services, effect, action, "service", &plan.service)
+        ..of(PlanSection::Services, effect, action, "service", &plan.service)
     };
-    let container = |effect, action, name: &str, service: &str, host: &str| Line {
+    let container = |effect, action, name: &str, service: &str, host: &str| PlanLine {
         service: Some(service.to_owned()),
         hosts: vec![host.to_owned()],
-        ..of(Group::Services, effect, action, "container", name)
+        ..of(PlanSection::Services, effect, action, "container", name)
     };
     let line = match &step.action {
-        Action::MakeHost {
+        Action::CreateHost {
             host: name,
             group,
             provider,
-        } => Line {
+        } => PlanLine {
             about: Some(format!("group `{group}`, {provider}")),
             ..host(Effect::Create, "make_host", name)
         },
@@ -264,42 +265,48 @@ fn lines(step: &Step) -> Vec<Line> {
             host: name,
             group,
             provider,
-        } => Line {
+        } => PlanLine {
             about: Some(format!("replaced, group `{group}`, {provider}")),
             ..host(Effect::Change, "replace_host", name)
         },
-        Action::ChangeManagers { to } => Line {
+        Action::ChangeManagers { to } => PlanLine {
             about: Some(format!("{} of the cluster", plural::count(*to, "manager"))),
-            ..of(Group::Hosts, Effect::Change, "change_managers", "cluster", "managers")
+            ..of(
+                PlanSection::Hosts,
+                Effect::Change,
+                "change_managers",
+                "cluster",
+                "managers",
+            )
         },
         Action::ChangeResource { resource } => {
             let (effect, action) = match resource.change {
-                Change::Make => (Effect::Create, "make_resource"),
-                Change::Change => (Effect::Change, "change_resource"),
-                Change::Remove => (Effect::Remove, "remove_resource"),
+                ResourceAction::Create => (Effect::Create, "make_resource"),
+                ResourceAction::Change => (Effect::Change, "change_resource"),
+                ResourceAction::Remove => (Effect::Remove, "remove_resource"),
             };
-            of(Group::Shared, effect, action, resource.kind, &resource.name)
+            of(PlanSection::Shared, effect, action, resource.kind, &resource.name)
         }
-        Action::BuildImage { image: name, service } => Line {
+        Action::BuildImage { image: name, service } => PlanLine {
             service: Some(service.clone()),
             about: Some("build".to_owned()),
             ..image("build_image", name.as_str())
         },
-        Action::ProvideImage { image: name, hosts, .. } => Line {
+        Action::ProvideImage { image: name, hosts, .. } => PlanLine {
             hosts: hosts.clone(),
             ..image("provide_image", name.as_str())
         },
-        Action::CreateNetwork { network } => Line {
+        Action::CreateNetwork { network } => PlanLine {
             hosts: network.host.iter().cloned().collect(),
             ..resource(Effect::Create, "create_network", "network", &network.name)
         },
-        Action::CreateVolume { volume } => Line {
+        Action::CreateVolume { volume } => PlanLine {
             hosts: vec![volume.host.clone()],
             ..resource(Effect::Create, "create_volume", "volume", &volume.name)
         },
         Action::CopyFiles { source, hosts, is_new } => {
             let effect = if *is_new { Effect::Create } else { Effect::Change };
-            Line {
+            PlanLine {
                 hosts: hosts.clone(),
                 ..resource(effect, "copy_files", "path", &project_files::shown(source))
             }
@@ -334,28 +341,32 @@ fn lines(step: &Step) -> Vec<Line> {
         Action::SetAsideContainer {
             service, host, name, ..
         } => container(Effect::Remove, "set_aside_container", name, service, host),
-        Action::RemoveService { service, .. } => {
-            of(Group::Services, Effect::Remove, "remove_service", "service", service)
-        }
-        Action::SettleIngress { ingress } => Line {
+        Action::RemoveService { service, .. } => of(
+            PlanSection::Services,
+            Effect::Remove,
+            "remove_service",
+            "service",
+            service,
+        ),
+        Action::SettleIngress { ingress } => PlanLine {
             about: Some(ingress_routes(ingress)),
             ..of(
-                Group::Ingress,
+                PlanSection::Ingress,
                 ingress_effect(ingress),
                 "settle_ingress",
                 "ingress",
                 crate::plan::ingress::NAME,
             )
         },
-        Action::RemoveNetwork { name, host, .. } => Line {
+        Action::RemoveNetwork { name, host, .. } => PlanLine {
             hosts: host.iter().cloned().collect(),
             ..resource(Effect::Remove, "remove_network", "network", name)
         },
-        Action::RemoveVolume { name, host } => Line {
+        Action::RemoveVolume { name, host } => PlanLine {
             hosts: vec![host.clone()],
             ..resource(Effect::Remove, "remove_volume", "volume", name)
         },
-        Action::RemoveAnonymousVolume { mount, host, .. } => Line {
+        Action::RemoveAnonymousVolume { mount, host, .. } => PlanLine {
             hosts: vec![host.clone()],
             ..resource(Effect::Remove, "remove_anonymous_volume", "volume", mount)
         },
@@ -401,14 +412,14 @@ fn replicas(replicas: Option<u64>) -> String {
 
 /// Returns the title of a group. For resources, it lists the kinds in the order of their first
 /// lines: `networks, volumes`.
-fn title(group: Group, lines: &[&Line]) -> String {
+fn title(group: PlanSection, lines: &[&PlanLine]) -> String {
     match group {
-        Group::Hosts => "hosts".to_owned(),
-        Group::Images => "images".to_owned(),
-        Group::Services => "services".to_owned(),
-        Group::Shared => "infrastructure".to_owned(),
-        Group::Ingress => "ingress".to_owned(),
-        Group::Resources => {
+        PlanSection::Hosts => "hosts".to_owned(),
+        PlanSection::Images => "images".to_owned(),
+        PlanSection::Services => "services".to_owned(),
+        PlanSection::Shared => "infrastructure".to_owned(),
+        PlanSection::Ingress => "ingress".to_owned(),
+        PlanSection::Resources => {
             let mut kinds: Vec<&str> = Vec::new();
             for line in lines {
                 if !kinds.contains(&line.kind) {
@@ -421,14 +432,14 @@ fn title(group: Group, lines: &[&Line]) -> String {
     }
 }
 
-fn group_text(group: Group, lines: &[&Line]) -> String {
+fn group_text(group: PlanSection, lines: &[&PlanLine]) -> String {
     if lines.is_empty() {
         return String::new();
     }
     let several_kinds = match group {
-        Group::Shared => true,
-        Group::Resources => lines.iter().any(|line| line.kind != lines[0].kind),
-        Group::Hosts | Group::Images | Group::Services | Group::Ingress => false,
+        PlanSection::Shared => true,
+        PlanSection::Resources => lines.iter().any(|line| line.kind != lines[0].kind),
+        PlanSection::Hosts | PlanSection::Images | PlanSection::Services | PlanSection::Ingress => false,
     };
     let names: Vec<String> = (lines.iter())
         .map(|line| match several_kinds {
@@ -452,7 +463,7 @@ fn group_text(group: Group, lines: &[&Line]) -> String {
 }
 
 /// Returns the reason, followed by further information and the hosts.
-fn facts(line: &Line) -> String {
+fn facts(line: &PlanLine) -> String {
     let mut about: Vec<String> = line.about.iter().cloned().collect();
     if !line.hosts.is_empty() {
         about.push(format!("on {}", line.hosts.join(", ")));
@@ -467,7 +478,7 @@ fn facts(line: &Line) -> String {
     }
 }
 
-fn step_json(step: &Step, line: &Line, after: &[usize]) -> Value {
+fn step_json(step: &Step, line: &PlanLine, after: &[usize]) -> Value {
     let mut object = Map::new();
     let mut put = |key: &str, value: Value| object.insert(key.to_owned(), value);
     put("action", json!(line.action));

@@ -35,7 +35,8 @@ pub struct ProgressDisplay {
 }
 
 impl ProgressDisplay {
-    /// Shows events in the given mode. Live progress needs stderr. If `output` is quiet, `auto` means quiet.
+    /// Shows events in the given mode. Live progress needs stderr. If `output` is quiet, `auto`
+    /// means quiet.
     pub fn start(mode: ProgressMode, stream: Stream, output: &Output) -> Self {
         match mode {
             ProgressMode::Auto if output.is_quiet() => ProgressDisplay::quiet(output),

@@ -61,7 +61,7 @@ mod tests {
                     host_state("lab-1", "manager without a leader"),
                     host_state("lab-2", "stopped"),
                 ],
-                loss: LeaderLoss::HostsAway,
+                loss: LeaderLoss::HostsUnreachable,
             },
             recovery,
             away: away.iter().map(ToString::to_string).collect(),

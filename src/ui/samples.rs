@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::bootstrap::BootstrapProgress as Bootstrap;
 use crate::deploy::event::{Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
-use crate::hosts::MakeProgress;
+use crate::hosts::CreateProgress;
 
 pub fn host(host: &str, progress: HostProgress) -> Event {
     Event::Host {
@@ -109,7 +109,7 @@ fn hosts() -> Vec<Event> {
         Bootstrap::Deferred {
             reason: "its Docker settings change",
         },
-        Bootstrap::ProvingApi,
+        Bootstrap::VerifyingApi,
         Bootstrap::StartingFirstContainer,
         Bootstrap::Ready {
             changed: true,
@@ -124,9 +124,9 @@ fn hosts() -> Vec<Event> {
         Bootstrap::Joined,
     ];
     let mut progress = vec![
-        HostProgress::Make(MakeProgress::Preparing("host image".to_owned())),
-        HostProgress::Make(MakeProgress::Creating),
-        HostProgress::Make(MakeProgress::Booting),
+        HostProgress::Create(CreateProgress::Preparing("host image".to_owned())),
+        HostProgress::Create(CreateProgress::Creating),
+        HostProgress::Create(CreateProgress::Booting),
     ];
     progress.extend(bootstrap.into_iter().map(HostProgress::Bootstrap));
     progress.extend([

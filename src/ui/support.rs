@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use super::tables::Table;
-use hoist_compose::support::Use;
+use hoist_compose::support::UsedAttribute;
 
 /// Returns one row for each attribute in use, in the order of the project.
-pub fn render(uses: &[Use], as_json: bool) -> String {
+pub fn render(uses: &[UsedAttribute], as_json: bool) -> String {
     if as_json {
         let rows: Vec<Value> = uses.iter().map(row).collect();
         return format!("{:#}\n", Value::Array(rows));
@@ -23,7 +23,7 @@ pub fn render(uses: &[Use], as_json: bool) -> String {
     table.render()
 }
 
-fn row(found: &Use) -> Value {
+fn row(found: &UsedAttribute) -> Value {
     let (line, column) = found.place.line_column();
     json!({
         "path": found.path,

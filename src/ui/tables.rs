@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::{style, text};
 use crate::deploy::commands::status::{HostStatus, VolumeStatus};
-use crate::plan::operations::rebalance::Move;
+use crate::plan::operations::rebalance::ReplicaMove;
 
 /// Rows with headings. Cells may contain escape codes.
 #[derive(Debug, Clone)]
@@ -85,7 +85,7 @@ impl Table {
 }
 
 /// Renders `hoist rebalance --dry-run`.
-pub fn moves(moves: &[Move]) -> String {
+pub fn moves(moves: &[ReplicaMove]) -> String {
     let mut table = Table::new(["REPLICA", "FROM", "TO"]);
     for one in moves {
         let replica = format!("{}.{}", one.service, one.number);
@@ -95,7 +95,7 @@ pub fn moves(moves: &[Move]) -> String {
 }
 
 /// Renders `hoist rebalance --dry-run --format json`: an array of objects.
-pub fn moves_json(moves: &[Move]) -> String {
+pub fn moves_json(moves: &[ReplicaMove]) -> String {
     array(
         moves
             .iter()

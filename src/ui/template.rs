@@ -9,11 +9,11 @@ use super::tables::Table;
 use crate::visible;
 
 /// Returns `None` for invalid arguments.
-type Function = fn(&[Value]) -> Option<Value>;
+type TemplateFunction = fn(&[Value]) -> Option<Value>;
 
 /// Name, number of arguments, and implementation of the functions that Docker adds.
 #[rustfmt::skip]
-const FUNCTIONS: &[(&str, usize, Function)] = &[
+const FUNCTIONS: &[(&str, usize, TemplateFunction)] = &[
     ("json", 1, |a| Some(text(&to_json(&a[0]).to_string()))),
     ("lower", 1, |a| Some(text(&a[0].as_str()?.to_lowercase()))),
     ("upper", 1, |a| Some(text(&a[0].as_str()?.to_uppercase()))),
@@ -45,19 +45,19 @@ const HEADINGS: &[(&str, &str)] = &[
 
 /// A template for one row.
 #[derive(Debug, Clone)]
-pub struct Template {
+pub struct RowTemplate {
     source: String,
     /// Tabs separate aligned columns with headings.
     is_table: bool,
 }
 
-impl Template {
+impl RowTemplate {
     /// Parses `TEMPLATE` or `table TEMPLATE`.
     ///
     /// # Errors
     ///
     /// The syntax is invalid.
-    pub fn parse(format: &str) -> Result<Template, TemplateError> {
+    pub fn parse(format: &str) -> Result<RowTemplate, TemplateError> {
         let columns = format.strip_prefix("table");
         // Within an action, the template language reads the escapes itself.
         let parts = columns
@@ -68,7 +68,7 @@ impl Template {
                 let (literal, action) = part.split_at(part.find("{{").unwrap_or(part.len()));
                 literal.replace("\\t", "\t").replace("\\n", "\n") + action
             });
-        let template = Template {
+        let template = RowTemplate {
             source: parts.collect(),
             is_table: columns.is_some(),
         };

@@ -17,10 +17,10 @@ pub fn steps(planned: &VolumeMove) -> String {
             Stage::Return { unfinished } => {
                 format!("volume {name}: stays on {to}; delete the unfinished copy on {unfinished}")
             }
-            Stage::There => format!("volume {name}: already on {to}"),
+            Stage::OnTarget => format!("volume {name}: already on {to}"),
         });
     }
-    if !planned.services.is_empty() && !planned.is_through() {
+    if !planned.services.is_empty() && !planned.is_complete() {
         lines.push(format!("stopped during the move: {}", planned.services.join(", ")));
     }
     lines.iter().map(|line| format!("{line}\n")).collect()

@@ -5,7 +5,7 @@ use crate::bootstrap::BootstrapProgress as Bootstrap;
 use crate::deploy::event::{
     ContainerProgress, Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress,
 };
-use crate::hosts::MakeProgress;
+use crate::hosts::CreateProgress;
 use crate::plan::Difference;
 use crate::plan::operations::rolling::Scales;
 use hoist_compose::Place;
@@ -72,7 +72,7 @@ impl Tone {
 
 /// The state of one object in words.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Line {
+pub struct StatusLine {
     pub section: Section,
     /// Such as `host`, `image` or `network`.
     pub kind: &'static str,
@@ -88,9 +88,9 @@ pub struct Line {
     pub tone: Tone,
 }
 
-impl Line {
+impl StatusLine {
     fn new(section: Section, kind: &'static str, name: &str, (state, tone): (impl Into<String>, Tone)) -> Self {
-        Line {
+        StatusLine {
             section,
             kind,
             name: text::one_line(name),
@@ -129,7 +129,7 @@ impl Line {
 }
 
 /// Returns the line of an event about the state of one object; `None` for other events.
-pub fn line(event: &Event) -> Option<Line> {
+pub fn line(event: &Event) -> Option<StatusLine> {
     match event {
         Event::Host { host, progress } => Some(host_line(host, progress)),
         Event::Image { image, progress } => image_line(image, progress),
@@ -168,15 +168,15 @@ pub fn remark(event: &Event) -> Option<String> {
 }
 
 pub fn warning(message: &str, hint: Option<&str>) -> String {
-    let mut said = format!("{} {message}", style::paint(style::WARNING_WORD, "warning:"));
+    let mut content = format!("{} {message}", style::paint(style::WARNING_WORD, "warning:"));
     if let Some(hint) = hint {
-        said.push_str("\n  ");
-        said.push_str(&style::hint_line(hint));
+        content.push_str("\n  ");
+        content.push_str(&style::hint_line(hint));
     }
-    said
+    content
 }
 
-/// Formats a note with its place: `note: compose.yaml:4:5: message`.
+/// Formats a note with its location: `note: compose.yaml:4:5: message`.
 pub fn note(message: &str, place: Option<&Place>) -> String {
     let at = place.map(|place| format!("{place}: ")).unwrap_or_default();
     format!("{} {at}{message}", style::paint(style::BOLD, "note:"))
@@ -216,7 +216,7 @@ fn finished(command: &str, project: &str, changes: usize, took: std::time::Durat
     }
 }
 
-fn container_line(name: &str, progress: ContainerProgress) -> Line {
+fn container_line(name: &str, progress: ContainerProgress) -> StatusLine {
     use ContainerProgress::*;
     let tone = match progress {
         Creating | Recreate | Starting | Waiting | Restarting | Stopping | Killing | Removing => Tone::Active,
@@ -225,15 +225,15 @@ fn container_line(name: &str, progress: ContainerProgress) -> Line {
         }
         Error => Tone::Failed,
     };
-    Line::new(Section::Containers, "Container", name, (format!("{progress:?}"), tone))
+    StatusLine::new(Section::Containers, "Container", name, (format!("{progress:?}"), tone))
 }
 
-fn host_line(host: &str, progress: &HostProgress) -> Line {
-    let line = |state: &str, tone| Line::new(Section::Hosts, "host", host, (state, tone));
+fn host_line(host: &str, progress: &HostProgress) -> StatusLine {
+    let line = |state: &str, tone| StatusLine::new(Section::Hosts, "host", host, (state, tone));
     match progress {
-        HostProgress::Make(MakeProgress::Preparing(what)) => line("preparing", Tone::Active).detail(what),
-        HostProgress::Make(MakeProgress::Creating) => line("creating", Tone::Active),
-        HostProgress::Make(MakeProgress::Booting) => line("booting", Tone::Active),
+        HostProgress::Create(CreateProgress::Preparing(what)) => line("preparing", Tone::Active).detail(what),
+        HostProgress::Create(CreateProgress::Creating) => line("creating", Tone::Active),
+        HostProgress::Create(CreateProgress::Booting) => line("booting", Tone::Active),
         HostProgress::Bootstrap(progress) => bootstrap_line(host, progress),
         HostProgress::UpToDate => line("up to date", Tone::Good),
         HostProgress::Draining { left } => {
@@ -249,8 +249,8 @@ fn host_line(host: &str, progress: &HostProgress) -> Line {
     }
 }
 
-fn bootstrap_line(host: &str, progress: &Bootstrap) -> Line {
-    let line = |state: &str, tone| Line::new(Section::Hosts, "host", host, (state, tone));
+fn bootstrap_line(host: &str, progress: &Bootstrap) -> StatusLine {
+    let line = |state: &str, tone| StatusLine::new(Section::Hosts, "host", host, (state, tone));
     match progress {
         Bootstrap::WaitingForSsh { reason } => {
             line("waiting for SSH", Tone::Active).detail(reason.as_deref().unwrap_or_default())
@@ -266,7 +266,7 @@ fn bootstrap_line(host: &str, progress: &Bootstrap) -> Line {
         Bootstrap::Deferred { reason } => {
             line("waiting for other hosts", Tone::Waiting).detail(format!("engine restart: {reason}"))
         }
-        Bootstrap::ProvingApi => line("verifying the Docker API", Tone::Active),
+        Bootstrap::VerifyingApi => line("verifying the Docker API", Tone::Active),
         Bootstrap::StartingFirstContainer => line("starting a test container", Tone::Active),
         Bootstrap::Ready {
             changed,
@@ -284,12 +284,12 @@ fn bootstrap_line(host: &str, progress: &Bootstrap) -> Line {
 
 /// Returns `None` for a builder's output between its steps. If the build fails, the error contains
 /// the last lines.
-fn image_line(image: &str, progress: &ImageProgress) -> Option<Line> {
-    let line = |state: String, tone| Line::new(Section::Images, "image", image, (state, tone));
+fn image_line(image: &str, progress: &ImageProgress) -> Option<StatusLine> {
+    let line = |state: String, tone| StatusLine::new(Section::Images, "image", image, (state, tone));
     Some(match progress {
-        ImageProgress::Building { line: said } if said.is_empty() => line("building".to_owned(), Tone::Active),
-        ImageProgress::Building { line: said } | ImageProgress::Output { line: said } => {
-            line("building".to_owned(), Tone::Active).detail(build_step(said)?)
+        ImageProgress::Building { line: content } if content.is_empty() => line("building".to_owned(), Tone::Active),
+        ImageProgress::Building { line: content } | ImageProgress::Output { line: content } => {
+            line("building".to_owned(), Tone::Active).detail(build_step(content)?)
         }
         ImageProgress::Built => line("built".to_owned(), Tone::Good),
         ImageProgress::Pushing { status } => line("pushing".to_owned(), Tone::Active).amount(status),
@@ -327,7 +327,7 @@ pub fn resource_kind(kind: ResourceKind) -> &'static str {
     }
 }
 
-fn resource_line(kind: ResourceKind, name: &str, progress: &ResourceProgress) -> Line {
+fn resource_line(kind: ResourceKind, name: &str, progress: &ResourceProgress) -> StatusLine {
     let state = match progress {
         ResourceProgress::Creating => ("creating", Tone::Active),
         ResourceProgress::Created => ("created", Tone::Good),
@@ -338,7 +338,7 @@ fn resource_line(kind: ResourceKind, name: &str, progress: &ResourceProgress) ->
         ResourceProgress::Kept { .. } => ("kept", Tone::Good),
         ResourceProgress::Failed { .. } => ("failed", Tone::Failed),
     };
-    let line = Line::new(Section::Resources, resource_kind(kind), name, state);
+    let line = StatusLine::new(Section::Resources, resource_kind(kind), name, state);
     match progress {
         ResourceProgress::Failed { reason } | ResourceProgress::Kept { reason } => line.detail(reason),
         ResourceProgress::Copying { bytes } => line.detail(measure::size(*bytes)),
@@ -347,8 +347,8 @@ fn resource_line(kind: ResourceKind, name: &str, progress: &ResourceProgress) ->
     }
 }
 
-fn service_line(service: &str, progress: &ServiceProgress) -> Line {
-    let line = |state: &str, tone| Line::new(Section::Services, "service", service, (state, tone));
+fn service_line(service: &str, progress: &ServiceProgress) -> StatusLine {
+    let line = |state: &str, tone| StatusLine::new(Section::Services, "service", service, (state, tone));
     match progress {
         ServiceProgress::Waiting { services } => line(&format!("waiting for {}", services.join(", ")), Tone::Waiting),
         ServiceProgress::Creating => line("creating", Tone::Active),

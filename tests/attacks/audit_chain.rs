@@ -1,8 +1,8 @@
 //! Someone with access to a manager changes audit records. Uses a simulated cluster.
 
 use futures_util::future::try_join_all;
-use hoist::deploy::state::audit::Record;
-use hoist::deploy::state::audit::chain::Chain;
+use hoist::deploy::state::audit::AuditRecord;
+use hoist::deploy::state::audit::chain::AuditChain;
 use hoist_engine::{Engine, Signer};
 use hoist_simulated_engine::Simulation;
 use tempfile::TempDir;
@@ -24,13 +24,13 @@ impl Cluster {
             _simulation: simulation,
         };
         for _ in 0..count {
-            cluster.chain("ann").append(Record::default()).await.unwrap();
+            cluster.chain("ann").append(AuditRecord::default()).await.unwrap();
         }
         cluster
     }
 
-    fn chain(&self, operator: &str) -> Chain {
-        Chain::new(self.manager.clone(), &self.state.path().join(operator), "dev")
+    fn chain(&self, operator: &str) -> AuditChain {
+        AuditChain::new(self.manager.clone(), &self.state.path().join(operator), "dev")
     }
 }
 
@@ -55,7 +55,7 @@ async fn removed_records_are_noticed_even_after_further_commands() {
                 .unwrap();
         }
         assert_eq!(chain.read().await.unwrap().faults.len(), 1, "{removed:?}");
-        chain.append(Record::default()).await.unwrap();
+        chain.append(AuditRecord::default()).await.unwrap();
         assert_eq!(chain.read().await.unwrap().faults.len(), 1, "{removed:?}");
     }
 }
@@ -65,7 +65,7 @@ async fn record_that_is_replaced_with_the_key_breaks_the_chain() {
     let cluster = Cluster::with_records(3).await;
     let (manager, name) = (&cluster.manager, "hoist-audit-2");
     let found = manager.versioned_config(name).await.unwrap().unwrap();
-    let mut record: Record = serde_json::from_slice(&found.content()).unwrap();
+    let mut record: AuditRecord = serde_json::from_slice(&found.content()).unwrap();
     record.identity = "bob".to_owned();
     manager.remove_config(name).await.unwrap();
     manager
@@ -82,8 +82,8 @@ async fn record_that_is_replaced_with_the_key_breaks_the_chain() {
 async fn concurrent_writers_lose_no_record_and_keep_the_last_thousand() {
     for (before, first, kept) in [(0, 1, 8), (996, 5, 1000)] {
         let cluster = Cluster::with_records(before).await;
-        let chains: Vec<Chain> = (0..8).map(|writer| cluster.chain(&writer.to_string())).collect();
-        try_join_all(chains.iter().map(|chain| chain.append(Record::default())))
+        let chains: Vec<AuditChain> = (0..8).map(|writer| cluster.chain(&writer.to_string())).collect();
+        try_join_all(chains.iter().map(|chain| chain.append(AuditRecord::default())))
             .await
             .unwrap();
         let log = chains[0].read().await.unwrap();

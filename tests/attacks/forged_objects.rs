@@ -54,7 +54,7 @@ async fn forged_objects_have_no_effect() {
 fn engine(project: &Project) -> Engine {
     let read = |file: &str| std::fs::read_to_string(project.keys().join(file)).unwrap();
     let identity = Arc::new(ClientIdentity {
-        authority: read("ca.pem"),
+        ca: read("ca.pem"),
         certificate: read("cert.pem"),
         key: read("key.pem"),
     });

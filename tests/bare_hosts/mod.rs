@@ -34,6 +34,6 @@ pub fn request(pool: &str, name: &str, image: &str) -> HostRequest {
 /// Creates hosts at the same time, each with a name and a base image.
 pub async fn create(provider: &LocalProvider, pool: &str, hosts: &[(&str, &str)]) -> Vec<Host> {
     let requests: Vec<HostRequest> = hosts.iter().map(|(name, image)| request(pool, name, image)).collect();
-    let created = join_all(requests.iter().map(|request| provider.make(request, &|_| ()))).await;
+    let created = join_all(requests.iter().map(|request| provider.create(request, &|_| ()))).await;
     created.into_iter().map(Result::unwrap).collect()
 }

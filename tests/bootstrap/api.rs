@@ -38,10 +38,10 @@ async fn api_rejects_clients_without_pool_certificate() {
                 port,
             },
         ),
-        ("no certificate", tls(&address, port, &identity.authority, "", "")),
+        ("no certificate", tls(&address, port, &identity.ca, "", "")),
         (
             "foreign certificate",
-            tls(&address, port, &identity.authority, &foreign.certificate, &foreign.key),
+            tls(&address, port, &identity.ca, &foreign.certificate, &foreign.key),
         ),
     ];
     for (client, endpoint) in rejected {
@@ -50,7 +50,7 @@ async fn api_rejects_clients_without_pool_certificate() {
         assert!(engine.info().await.is_err(), "{client}: the API must not answer");
     }
     // The client also rejects an engine whose certificate comes from another CA.
-    let wrong_ca = tls(&address, port, &foreign.authority, &identity.certificate, &identity.key);
+    let wrong_ca = tls(&address, port, &foreign.ca, &identity.certificate, &identity.key);
     assert!(Engine::new("x", &wrong_ca).unwrap().ping().await.is_err());
     ready.engine.ping().await.unwrap();
 

@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Instant;
 
-use hoist::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Settings, bootstrap};
+use hoist::bootstrap::{BootstrapError, BootstrapProgress, BootstrapSettings, ReadyHost, bootstrap};
 use hoist::hosts::Host;
 use hoist_test_support::inside;
 
@@ -15,7 +15,7 @@ const LEFT: &str = "docker ps --all --quiet; docker images --quiet";
 async fn bootstrap_with_events(
     pool: &TestPool,
     host: &Host,
-    settings: &Settings,
+    settings: &BootstrapSettings,
 ) -> (Result<ReadyHost, BootstrapError>, Vec<BootstrapProgress>) {
     let events = Mutex::new(Vec::new());
     let certificate_store = pool.certificate_store();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hoist::bootstrap::{Api, BootstrapError, CertificateStore, Install, ReadyHost, Settings, bootstrap};
+use hoist::bootstrap::{Api, BootstrapError, BootstrapSettings, CertificateStore, Install, ReadyHost, bootstrap};
 use hoist::hosts::{Host, LocalProvider};
 use hoist_engine::{ClientIdentity, Endpoint};
 use hoist_test_support::{Cleanup, write_ssh_key};
@@ -41,8 +41,8 @@ impl TestPool {
         bare_hosts::create(&self.provider, &self.name, hosts).await
     }
 
-    pub fn settings(&self) -> Settings {
-        Settings {
+    pub fn settings(&self) -> BootstrapSettings {
+        BootstrapSettings {
             pool: self.name.clone(),
             install: Install::Auto,
             version: None,
@@ -59,12 +59,12 @@ impl TestPool {
         CertificateStore::new(self.state.path(), &self.name, "ann", Default::default())
     }
 
-    pub async fn bootstrap(&self, host: &Host, settings: &Settings) -> Result<ReadyHost, BootstrapError> {
+    pub async fn bootstrap(&self, host: &Host, settings: &BootstrapSettings) -> Result<ReadyHost, BootstrapError> {
         let certificate_store = self.certificate_store();
         bootstrap(host, settings, &certificate_store, self.runtime(), &|_| ()).await
     }
 
-    pub async fn bootstrap_all(&self, hosts: &[Host], settings: &Settings) -> Vec<ReadyHost> {
+    pub async fn bootstrap_all(&self, hosts: &[Host], settings: &BootstrapSettings) -> Vec<ReadyHost> {
         let certificate_store = self.certificate_store();
         let all = hosts
             .iter()
@@ -100,7 +100,7 @@ pub fn tls(address: &str, port: u16, authority: &str, certificate: &str, key: &s
         address: address.to_string(),
         port,
         identity: Arc::new(ClientIdentity {
-            authority: authority.to_string(),
+            ca: authority.to_string(),
             certificate: certificate.to_string(),
             key: key.to_string(),
         }),

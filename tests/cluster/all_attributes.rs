@@ -92,7 +92,7 @@ fn test_runtime(project: &Project, host: &LocalHost, base: &Value, runtime: Runt
             report(up.stderr[up.stderr.find("error: ").unwrap_or(0)..].to_owned());
         }
         // `--strict` would also refuse attributes that the loader warns about.
-        let dropped = up.stderr.lines().filter(|line| line.contains("did not take over"));
+        let dropped = up.stderr.lines().filter(|line| line.contains("did not apply"));
         dropped.for_each(|line| report(line.to_owned()));
         let left = project.hoist(&["plan"]);
         if !left.contains("nothing to do") || shown(project) != BTreeSet::new() {

@@ -154,7 +154,7 @@ fn change_all(project: &Project, template: &str, expected: &str) {
     let expected: BTreeSet<String> = expected.split_whitespace().map(str::to_owned).collect();
     assert_eq!(shown(project), expected);
     let output = project.run(&["up", "--recreate-volumes"]).succeeds().output();
-    assert!(!output.contains("did not take over"), "{output}");
+    assert!(!output.contains("did not apply"), "{output}");
     let left: Value = project.hoist_json(&["plan", "--format", "json"]);
     assert_eq!(left["steps"], serde_json::json!([]), "{left:#}");
 }

@@ -148,7 +148,7 @@ fn replicas_run_on_three_joined_hosts(project: &Project) {
 fn engines_reject_clients_without_certificate(project: &Project) {
     let read = |name: &str| std::fs::read_to_string(project.keys().join(name)).unwrap();
     let own = ClientIdentity {
-        authority: read("ca.pem"),
+        ca: read("ca.pem"),
         certificate: read("cert.pem"),
         key: read("key.pem"),
     };
@@ -162,7 +162,7 @@ fn engines_reject_clients_without_certificate(project: &Project) {
             address: host.address.clone(),
             port: 2376,
             identity: Arc::new(ClientIdentity {
-                authority: own.authority.clone(),
+                ca: own.ca.clone(),
                 certificate,
                 key,
             }),

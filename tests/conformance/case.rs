@@ -9,7 +9,7 @@ use hoist_test_support::sections;
 
 /// The result of `docker compose`.
 #[derive(Debug)]
-pub enum Answer {
+pub enum ComposeResult {
     /// The output of `docker compose`, which Hoist must print as well.
     Printed(String),
     /// `docker compose` rejects the files. Its message is not compared.
@@ -17,7 +17,7 @@ pub enum Answer {
 }
 
 #[derive(Debug)]
-pub struct Case {
+pub struct ConformanceCase {
     /// Arguments of both `docker compose` and `hoist`.
     pub arguments: Vec<String>,
     pub environment: BTreeMap<String, String>,
@@ -26,26 +26,26 @@ pub struct Case {
     pub stdin: String,
     /// Paths relative to the project folder, and contents.
     pub files: Vec<(String, Vec<u8>)>,
-    pub answer: Answer,
+    pub answer: ComposeResult,
     /// Lines that Hoist must print to stderr.
-    pub said: Vec<String>,
+    pub expected_stderr: Vec<String>,
 }
 
-impl Case {
+impl ConformanceCase {
     /// Parses the text of a `.case` file.
     ///
     /// # Errors
     ///
     /// The case is invalid or lacks the result of `docker compose`.
-    pub fn parse(text: &str) -> Result<Case, String> {
-        let mut case = Case {
+    pub fn parse(text: &str) -> Result<ConformanceCase, String> {
+        let mut case = ConformanceCase {
             arguments: vec!["config".to_owned()],
             environment: BTreeMap::new(),
             directory: String::new(),
             stdin: String::new(),
             files: Vec::new(),
-            answer: Answer::Rejected,
-            said: Vec::new(),
+            answer: ComposeResult::Rejected,
+            expected_stderr: Vec::new(),
         };
         let mut answered = false;
         for (name, body) in sections(text).1 {
@@ -57,10 +57,10 @@ impl Case {
                 }
                 "directory" => case.directory = body.trim().to_owned(),
                 "stdin" => case.stdin = body,
-                "said" => case.said = body.lines().map(str::to_owned).collect(),
+                "stderr" => case.expected_stderr = body.lines().map(str::to_owned).collect(),
                 "printed" => {
                     answered = true;
-                    case.answer = Answer::Printed(body);
+                    case.answer = ComposeResult::Printed(body);
                 }
                 "rejected" => answered = true,
                 _ => match name.strip_suffix(" (escaped)") {
@@ -74,14 +74,14 @@ impl Case {
                 "the case has no `printed` or `rejected` section: run `tests/conformance/regenerate`".to_owned(),
             );
         }
-        if matches!(case.answer, Answer::Rejected) && case.said.is_empty() {
-            return Err("a case with `rejected` needs a `said` section".to_owned());
+        if matches!(case.answer, ComposeResult::Rejected) && case.expected_stderr.is_empty() {
+            return Err("a case with `rejected` needs a `stderr` section".to_owned());
         }
         Ok(case)
     }
 
     /// Writes the files into the project folder.
-    pub fn lay(&self, project: &Path) {
+    pub fn write_files(&self, project: &Path) {
         fs::create_dir_all(project.join(&self.directory)).expect("the working folder");
         for (name, content) in &self.files {
             let path = project.join(name);

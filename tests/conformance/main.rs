@@ -9,19 +9,19 @@ use std::process::{Command, Stdio};
 
 mod case;
 
-use case::{Answer, Case};
+use case::{ComposeResult, ConformanceCase};
 
 /// Stands for the parent of the project folder in expected outputs.
 const ROOT: &str = "/srv";
 
-type Outcome = Result<(), Box<dyn std::error::Error>>;
+type CaseResult = Result<(), Box<dyn std::error::Error>>;
 
-fn output_matches_docker_compose(path: &Path, text: String) -> Outcome {
-    let case = Case::parse(&text)?;
+fn output_matches_docker_compose(path: &Path, text: String) -> CaseResult {
+    let case = ConformanceCase::parse(&text)?;
     let scratch = tempfile::Builder::new().prefix("hoist-conformance-").tempdir()?;
     let root = scratch.path().canonicalize()?;
     let project = root.join("project");
-    case.lay(&project);
+    case.write_files(&project);
 
     let mut command = Command::new(env!("CARGO_BIN_EXE_hoist"));
     command.args(&case.arguments);
@@ -40,8 +40,8 @@ fn output_matches_docker_compose(path: &Path, text: String) -> Outcome {
     // `hoist` may exit without reading stdin, for example if it rejects its arguments.
     let _ = child.stdin.take().expect("piped").write_all(case.stdin.as_bytes());
     let done = child.wait_with_output()?;
-    let settled = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(root.to_str().expect("text"), ROOT);
-    let (mut printed, said) = (settled(&done.stdout), settled(&done.stderr));
+    let normalized = |bytes: &[u8]| String::from_utf8_lossy(bytes).replace(root.to_str().expect("text"), ROOT);
+    let (mut printed, stderr) = (normalized(&done.stdout), normalized(&done.stderr));
     // The JSON output of `docker compose` has no final line break, but every section of a case ends
     // with one.
     if !printed.is_empty() && !printed.ends_with('\n') {
@@ -50,15 +50,20 @@ fn output_matches_docker_compose(path: &Path, text: String) -> Outcome {
 
     let mut wrong = Vec::new();
     match &case.answer {
-        Answer::Printed(_) if !done.status.success() => wrong.push(format!("Hoist rejected the files:\n{said}")),
-        Answer::Printed(expected) if *expected != printed => wrong.push(difference(expected, &printed)),
-        Answer::Rejected if done.status.success() => {
+        ComposeResult::Printed(_) if !done.status.success() => {
+            wrong.push(format!("Hoist rejected the files:\n{stderr}"))
+        }
+        ComposeResult::Printed(expected) if *expected != printed => wrong.push(difference(expected, &printed)),
+        ComposeResult::Rejected if done.status.success() => {
             wrong.push(format!("Hoist accepted the files and printed:\n{printed}"))
         }
         _ => {}
     }
-    let missing = case.said.iter().filter(|line| !said.contains(line.as_str()));
-    wrong.extend(missing.map(|line| format!("stderr does not contain `{line}`:\n{said}")));
+    let missing = case
+        .expected_stderr
+        .iter()
+        .filter(|line| !stderr.contains(line.as_str()));
+    wrong.extend(missing.map(|line| format!("stderr does not contain `{line}`:\n{stderr}")));
     if wrong.is_empty() {
         return Ok(());
     }

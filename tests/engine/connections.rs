@@ -16,7 +16,10 @@ use crate::engines::{engine, engine_at};
 async fn engine_reports_version_and_system() {
     let engine = engine().await;
     let version = engine.version().await.unwrap();
-    assert!(version.speaks(1, 24) && !version.speaks(9, 0), "{version:?}");
+    assert!(
+        version.supports_api(1, 24) && !version.supports_api(9, 0),
+        "{version:?}"
+    );
     assert_eq!(version.operating_system, "linux");
     assert!(engine.info().await.unwrap().ncpu.unwrap() > 0);
 }
@@ -155,7 +158,7 @@ async fn mutual_tls_accepts_only_the_configured_ca() {
             None => Default::default(),
         };
         let identity = Arc::new(ClientIdentity {
-            authority: trusted.pem(),
+            ca: trusted.pem(),
             certificate,
             key,
         });

@@ -5,15 +5,15 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Stdio;
 
-use hoist::plan::ingress::{Claim, Protocol, Route, system};
+use hoist::plan::ingress::{Claim, ClaimedRoute, RouteProtocol, system};
 use hoist_test_support::{docker, docker_command};
 
 /// Returns routes of all kinds, with characters that need quoting in the configuration.
 fn claims() -> Vec<Claim> {
-    let plain = |port: u16, listen: u16| Route {
+    let plain = |port: u16, listen: u16| ClaimedRoute {
         port,
         listen,
-        protocol: Protocol::Http,
+        protocol: RouteProtocol::Http,
         hosts: Vec::new(),
         path: None,
         sticky: false,
@@ -30,7 +30,7 @@ fn claims() -> Vec<Claim> {
         replaces: (service == "next").then(|| "web".to_owned()),
         leaves: false,
     };
-    let secure = Route {
+    let secure = ClaimedRoute {
         hosts: vec!["shop.example.org".to_owned(), "*.example.org".to_owned()],
         path: Some("/a b'\"#{}\\$HOME,%[x]".to_owned()),
         sticky: true,
@@ -38,8 +38,8 @@ fn claims() -> Vec<Claim> {
         certificate: Some("certificate".to_owned()),
         ..plain(8000, 443)
     };
-    let tcp = |listen: u16, sticky: bool, certificate: Option<&str>| Route {
-        protocol: Protocol::Tcp,
+    let tcp = |listen: u16, sticky: bool, certificate: Option<&str>| ClaimedRoute {
+        protocol: RouteProtocol::Tcp,
         sticky,
         certificate: certificate.map(str::to_owned),
         ..plain(5432, listen)

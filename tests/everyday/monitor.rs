@@ -1,7 +1,7 @@
 //! Tests the live view of `monitor`.
 
-use hoist::deploy::commands::monitor::{Measured, Snapshot};
-use hoist::ui::monitor::{Request, View};
+use hoist::deploy::commands::monitor::{MeasuredReplica, Snapshot};
+use hoist::ui::monitor::{KeyAction, View};
 use hoist_engine::observation::Health;
 use ratatui::backend::TestBackend;
 use ratatui::crossterm::event::KeyCode;
@@ -10,7 +10,7 @@ use crate::terminal::Terminal;
 
 /// Returns services with one replica on each of two hosts.
 fn snapshot(services: &[&str]) -> Snapshot {
-    let replica = |service: &str, number: u8, health| Measured {
+    let replica = |service: &str, number: u8, health| MeasuredReplica {
         name: format!("{service}.{number}"),
         host: format!("lab-{number}"),
         state: "running".to_owned(),
@@ -53,7 +53,7 @@ fn screen(view: &mut View, height: u16) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn press(view: &mut View, keys: &str) -> Vec<Request> {
+fn press(view: &mut View, keys: &str) -> Vec<KeyAction> {
     keys.chars()
         .filter_map(|key| view.press(KeyCode::Char(key).into()))
         .collect()
@@ -84,13 +84,13 @@ fn restart_needs_confirmation_and_keeps_its_service() {
     let mut view = view(&["db", "web"]);
     assert_eq!(press(&mut view, "jjjrny"), []);
     view.update(Ok(snapshot(&["api", "db", "web"])));
-    assert_eq!(press(&mut view, "ry"), [Request::Restart("web".to_owned())]);
+    assert_eq!(press(&mut view, "ry"), [KeyAction::Restart("web".to_owned())]);
 }
 
 #[test]
 fn log_is_escaped_and_stays_in_place_when_scrolled() {
     let mut view = view(&["web"]);
-    assert_eq!(press(&mut view, "l"), [Request::FollowLogs("web".to_owned())]);
+    assert_eq!(press(&mut view, "l"), [KeyAction::FollowLogs("web".to_owned())]);
     (0..2000).for_each(|number| view.log(&format!("line {number}")));
     press(&mut view, "k");
     let before = screen(&mut view, 8);

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use hoist::bootstrap;
 use hoist::hosts::groups::{difference, host_name};
-use hoist::hosts::{Change, Host, HostDifference, HostKey, Login, ProviderKind, ResourceChange};
+use hoist::hosts::{Host, HostDifference, HostKey, Login, ProviderKind, ResourceAction, ResourceChange};
 use hoist::plan::operations::host_updates;
 use hoist::plan::operations::hosts::{HostsSituation, apply_host_changes, nodes_after_start, notes, steps};
 use hoist::plan::resources::host_data::{HostData, keep_hosts_with_data};
@@ -35,7 +35,7 @@ fn host(number: u32, image: &str) -> Host {
         },
         private_address: None,
         labels: [].into(),
-        shape: [("image".to_owned(), image.to_owned())].into(),
+        creation_settings: [("image".to_owned(), image.to_owned())].into(),
         running: true,
     }
 }
@@ -77,7 +77,7 @@ fn situation(difference: &HostDifference) -> HostsSituation<'_> {
 fn lines(steps: &[Step]) -> Vec<String> {
     let messages = steps.iter().map(|step| {
         let what = match &step.action {
-            Action::MakeHost { host, .. } => format!("make {host}"),
+            Action::CreateHost { host, .. } => format!("create {host}"),
             Action::StartHost { host } => format!("start {host}"),
             Action::BootstrapHost { host } => format!("bootstrap {host}"),
             Action::RemoveHost { host } => format!("remove {host}"),
@@ -188,9 +188,9 @@ fn resources_are_created_before_and_removed_after_hosts() {
         why: why.into(),
     };
     let resources = [
-        resource("port", "lab-4", Change::Remove, "of a removed host"),
-        resource("network", "hoist-dev", Change::Make, "not there"),
-        resource("security group", "hoist-dev", Change::Change, "port 443 opens"),
+        resource("port", "lab-4", ResourceAction::Remove, "of a removed host"),
+        resource("network", "hoist-dev", ResourceAction::Create, "missing"),
+        resource("security group", "hoist-dev", ResourceAction::Change, "port 443 opens"),
     ];
     let unready = [(host(1, "debian:12"), "its settings changed".into())];
     let situation = HostsSituation {
@@ -202,7 +202,7 @@ fn resources_are_created_before_and_removed_after_hosts() {
     assert_eq!(
         lines(&steps(&situation)),
         [
-            "Make network hoist-dev: not there",
+            "Create network hoist-dev: missing",
             "Change security group hoist-dev: port 443 opens",
             "bootstrap lab-1: its settings changed",
             "1 managers: 3 → 1",
@@ -216,7 +216,7 @@ fn resources_are_created_before_and_removed_after_hosts() {
 fn changed_image_replaces_hosts_only_on_request() {
     let found = changes(3, &[host(1, "debian:13"), host(2, "debian:12")]);
     let without = situation(&found);
-    assert_eq!(lines(&steps(&without)), ["make lab-3: missing"]);
+    assert_eq!(lines(&steps(&without)), ["create lab-3: missing"]);
     let messages = notes(&without);
     assert_eq!(messages.len(), 1);
     assert!(
@@ -230,7 +230,7 @@ fn changed_image_replaces_hosts_only_on_request() {
     };
     assert_eq!(
         lines(&steps(&with)),
-        ["make lab-3: missing", "replace lab-1: image: debian:13 → debian:12"]
+        ["create lab-3: missing", "replace lab-1: image: debian:13 → debian:12"]
     );
     assert!(notes(&with).is_empty());
 }
@@ -302,10 +302,10 @@ fn only_named_local_volumes_count_as_data() {
     let data = HostData::of(&all);
     assert_eq!(data, HostData::Volumes(vec!["shop_a".into(), "shop_b".into()]));
     assert_eq!(
-        data.objection(ProviderKind::Local).as_deref(),
+        data.blocker(ProviderKind::Local).as_deref(),
         Some("removing it deletes volumes `shop_a`, `shop_b`")
     );
-    assert_eq!(HostData::of(&[]).objection(ProviderKind::Local), None);
+    assert_eq!(HostData::of(&[]).blocker(ProviderKind::Local), None);
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn stopped_host_is_started_instead_of_created() {
     let difference = changes(3, &[host(1, "debian:12"), stopped]);
     assert_eq!(
         lines(&steps(&situation(&difference))),
-        ["start lab-2: stopped, will be started", "make lab-3: missing"]
+        ["start lab-2: stopped, will be started", "create lab-3: missing"]
     );
 }
 

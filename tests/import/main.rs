@@ -12,15 +12,15 @@ use std::sync::Arc;
 use hoist_compose::Diagnostic;
 use hoist_compose::source::Source;
 use hoist_compose::tree::Node;
-use hoist_import::{Imported, Kind};
+use hoist_import::{Imported, InputKind};
 use hoist_test_support::sections;
 
 mod comparison;
 mod typed;
 
-use comparison::Values;
+use comparison::VariableValues;
 
-type Outcome = Result<(), Box<dyn std::error::Error>>;
+type ExpectedSections = Result<(), Box<dyn std::error::Error>>;
 
 /// Sections with expected results. All sections that are neither these nor settings are input
 /// files.
@@ -36,15 +36,15 @@ fn imported(sections: &[(&str, String)]) -> Result<Imported, Vec<Diagnostic>> {
         body.map(|body| body.as_bytes().to_vec())
             .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))
     };
-    hoist_import::import(&hoist_import::Request {
+    hoist_import::import(&hoist_import::ImportRequest {
         files: inputs(sections)
             .map(|(name, body)| (PathBuf::from(name), body.to_owned()))
             .collect(),
         from: find("from").map(|from| {
             if from.trim() == "heat" {
-                Kind::Heat
+                InputKind::Heat
             } else {
-                Kind::Rancher
+                InputKind::Rancher
             }
         }),
         directory: PathBuf::from("/srv/imported"),
@@ -65,7 +65,7 @@ fn inputs<'s>(sections: &'s [(&str, String)]) -> impl Iterator<Item = (&'s str, 
     inputs.map(|(name, body)| (*name, body.as_str()))
 }
 
-fn source_values_are_in_result_or_warnings(path: &Path, text: String) -> Outcome {
+fn source_values_are_in_result_or_warnings(path: &Path, text: String) -> ExpectedSections {
     let (_, sections) = sections(&text);
     // The cases contain the expected errors of inputs that the importer refuses.
     let Ok(imported) = imported(&sections) else {
@@ -91,7 +91,7 @@ fn source_values_are_in_result_or_warnings(path: &Path, text: String) -> Outcome
         .and_then(Node::as_map)
         .is_some_and(|all| !all.is_empty());
     let nothing = parse("nothing", "services: {}")?.remove(0);
-    if has_services && comparison::differences(&sources, nothing, &[], Values::new()).is_empty() {
+    if has_services && comparison::differences(&sources, nothing, &[], VariableValues::new()).is_empty() {
         return Err(format!("{}: the comparison does not notice an empty result", path.display()).into());
     }
     let found = comparison::differences(&sources, result, &imported.warnings, answers.collect());
@@ -101,7 +101,7 @@ fn source_values_are_in_result_or_warnings(path: &Path, text: String) -> Outcome
     }
 }
 
-fn import_matches_expected_output(path: &Path, text: String) -> Outcome {
+fn import_matches_expected_output(path: &Path, text: String) -> ExpectedSections {
     let (comment, sections) = sections(&text);
     let find = |name: &str| body(&sections, name);
     let outcome = match imported(&sections) {
@@ -118,8 +118,8 @@ fn import_matches_expected_output(path: &Path, text: String) -> Outcome {
     if std::env::var_os("REWRITE_CASES").is_some() {
         let kept = sections.iter().filter(|(name, _)| !OUTCOMES.contains(name));
         let kept = kept.map(|(name, body)| (*name, body.as_str()));
-        let made = outcome.iter().map(|(name, body)| (*name, body.as_str()));
-        let parts = kept.chain(made).filter(|(_, body)| !body.is_empty());
+        let generated = outcome.iter().map(|(name, body)| (*name, body.as_str()));
+        let parts = kept.chain(generated).filter(|(_, body)| !body.is_empty());
         let text: String = parts.map(|(name, body)| format!("-- {name} --\n{body}")).collect();
         std::fs::write(path, format!("{comment}{text}"))?;
         return Ok(());
@@ -141,7 +141,7 @@ fn import_matches_expected_output(path: &Path, text: String) -> Outcome {
 fn loaded(text: &str, environment: &str) -> Result<String, Box<dyn std::error::Error>> {
     let pairs = environment.lines().filter_map(|line| line.split_once('='));
     let read = |_: &Path| Ok(Vec::new());
-    let request = hoist_compose::Request {
+    let request = hoist_compose::LoadRequest {
         files: vec![(PathBuf::from("compose.yaml"), text.to_owned())],
         directory: PathBuf::from("/srv/imported"),
         environment: pairs
@@ -155,8 +155,8 @@ fn loaded(text: &str, environment: &str) -> Result<String, Box<dyn std::error::E
     }
 }
 
-fn request<'a>(read: &'a hoist_compose::load::FileReader<'a>) -> hoist_compose::Request<'a> {
-    hoist_compose::Request {
+fn request<'a>(read: &'a hoist_compose::load::FileReader<'a>) -> hoist_compose::LoadRequest<'a> {
+    hoist_compose::LoadRequest {
         files: Vec::new(),
         directory: PathBuf::new(),
         name: None,

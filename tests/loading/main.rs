@@ -7,7 +7,7 @@ mod strings;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use hoist_compose::{Loaded, Request, Stages, load};
+use hoist_compose::{LoadRequest, Loaded, Stages, load};
 use proptest::prelude::*;
 
 /// Attributes of a service, each with several values in YAML flow style. No value contains a
@@ -167,8 +167,8 @@ fn projects() -> impl Strategy<Value = String> {
         for (number, attributes) in services.iter().enumerate() {
             text.push_str(&format!("  s{number}:\n    image: z\n"));
             for (attribute, form) in attributes {
-                let (name, forms) = ATTRIBUTES[*attribute];
-                text.push_str(&format!("    {name}: {}\n", form.get(forms)));
+                let (name, variants) = ATTRIBUTES[*attribute];
+                text.push_str(&format!("    {name}: {}\n", form.get(variants)));
             }
         }
         text + REST
@@ -186,7 +186,7 @@ fn loaded(texts: &[&str], interpolation: bool) -> Result<Loaded, String> {
         interpolation,
         ..Stages::default()
     };
-    let request = Request {
+    let request = LoadRequest {
         files: files.collect(),
         directory: PathBuf::from("/srv/app"),
         name: None,

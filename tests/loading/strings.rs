@@ -229,9 +229,9 @@ fn imported(texts: &[String]) -> String {
         words.join(", "),
         labels.join("\n      ")
     );
-    let request = hoist_import::Request {
+    let request = hoist_import::ImportRequest {
         files: vec![(PathBuf::from("docker-compose.yml"), stack)],
-        from: Some(hoist_import::Kind::Rancher),
+        from: Some(hoist_import::InputKind::Rancher),
         directory: PathBuf::from("/srv/app"),
         read: &no_files,
         answers: None,
@@ -240,7 +240,7 @@ fn imported(texts: &[String]) -> String {
 }
 
 fn loaded(text: &str) -> hoist_compose::Loaded {
-    let request = hoist_compose::Request {
+    let request = hoist_compose::LoadRequest {
         files: vec![(PathBuf::from("compose.yaml"), text.to_owned())],
         directory: PathBuf::from("/srv/app"),
         name: None,

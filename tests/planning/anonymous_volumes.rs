@@ -183,9 +183,9 @@ fn down_removes_anonymous_volumes_only_on_request() {
         let plan = plan::down(
             project,
             &observed,
-            &DownOptions {
+            &DownPlanOptions {
                 volumes,
-                ..DownOptions::default()
+                ..DownPlanOptions::default()
             },
         );
         let lines = lines(&plan).into_iter();

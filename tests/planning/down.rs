@@ -19,7 +19,7 @@ fn down_removes_dependents_first_and_keeps_volumes() {
             options: BTreeMap::new(),
         });
     }
-    let plan = plan::down(&project, &observed, &DownOptions::default());
+    let plan = plan::down(&project, &observed, &DownPlanOptions::default());
     assert_eq!(
         lines(&plan),
         [
@@ -35,10 +35,10 @@ fn down_removes_dependents_first_and_keeps_volumes() {
     assert!(!lines(&plan).iter().any(|line| line.contains("foreign")));
 }
 
-fn with_volumes() -> DownOptions {
-    DownOptions {
+fn with_volumes() -> DownPlanOptions {
+    DownPlanOptions {
         volumes: true,
-        ..DownOptions::default()
+        ..DownPlanOptions::default()
     }
 }
 
@@ -107,7 +107,7 @@ fn down_removes_only_resources_of_its_file() {
 
 #[test]
 fn down_removes_orphans_on_request_but_not_their_volumes() {
-    let options = DownOptions {
+    let options = DownPlanOptions {
         remove_orphans: true,
         ..with_volumes()
     };
@@ -128,7 +128,7 @@ fn down_removes_orphans_on_request_but_not_their_volumes() {
 
 #[test]
 fn down_without_file_removes_whole_project() {
-    let options = DownOptions {
+    let options = DownPlanOptions {
         whole: true,
         ..with_volumes()
     };
@@ -149,9 +149,9 @@ services:
 ";
     let all = project(&text.replace("profiles: [debug]", ""));
     let observed = carried_out(one_engine(), &up(&all, &one_engine()));
-    let options = DownOptions {
+    let options = DownPlanOptions {
         remove_orphans: true,
-        ..DownOptions::default()
+        ..DownPlanOptions::default()
     };
     let plan = plan::down(&project(text), &observed, &options);
     assert_eq!(lines(&plan), ["remove container shop-web-1: requested"]);
@@ -196,10 +196,13 @@ fn configs_used_by_another_file_are_kept() {
     let mail = project("services: {mail: {image: mail}}");
     assert_eq!(removed(&up(&mail, &observed)), ["remove object unused: no longer used"]);
     assert_eq!(
-        removed(&plan::down(&mail, &observed, &DownOptions::default())),
+        removed(&plan::down(&mail, &observed, &DownPlanOptions::default())),
         ["remove object unused: requested"]
     );
-    assert_eq!(removed(&plan::down(&page, &observed, &DownOptions::default())).len(), 2);
+    assert_eq!(
+        removed(&plan::down(&page, &observed, &DownPlanOptions::default())).len(),
+        2
+    );
 }
 
 #[test]
@@ -214,7 +217,7 @@ networks: {front: {}, back: {}}
     let project = project(text);
     let observed = carried_out(one_engine(), &up(&project, &one_engine()));
     let of = |service: &str| {
-        let options = DownOptions {
+        let options = DownPlanOptions {
             services: vec![service.to_owned()],
             ..with_volumes()
         };

@@ -36,7 +36,7 @@ services:
 }
 
 #[test]
-fn service_stops_first_if_it_waits_for_the_one_that_needs_its_port() {
+fn service_stops_first_if_its_dependency_needs_its_port() {
     let before = "
 services:
   api: {image: 'api:1'}

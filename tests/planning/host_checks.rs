@@ -21,8 +21,8 @@ fn web(attributes: &str) -> String {
     format!("services: {{web: {{image: web, {attributes}}}}}\n")
 }
 
-/// Returns the notes or the errors if the hosts print `outputs`. The image has 900 MiB, and the hosts
-/// have another one with 300 MiB.
+/// Returns the notes or the errors if the hosts print `outputs`. The image has 900 MiB, and the
+/// hosts have another one with 300 MiB.
 fn check(text: &str, platform: &str, outputs: [&str; 2]) -> Result<String, String> {
     let (project, observed) = (project(text), pool());
     let mut reports = Reports::default();

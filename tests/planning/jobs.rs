@@ -205,7 +205,7 @@ volumes: {data: {}}
     });
     let moved = |observed: &Observation| volume_move(&project(text), observed, &[], "data", "lab-2");
     let refused = moved(&running).unwrap_err();
-    assert!(matches!(refused, VolumeMoveError::AtWork { .. }), "{refused}");
+    assert!(matches!(refused, VolumeMoveError::JobRunning { .. }), "{refused}");
     let mut done = ended(running, "import", 0);
     assert!(moved(&done).is_ok());
     // If the volume has moved to another host, the completed job does not run again.

@@ -21,8 +21,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use hoist::plan::swarm::update_pace::OnFailure;
-use hoist::plan::{self, Action, DownOptions, Intent, Plan, PlanError, Situation, UpOptions};
-use hoist_compose::{Project, Request, Stages};
+use hoist::plan::{self, Action, DownPlanOptions, Intent, Plan, PlanError, Situation, UpOptions};
+use hoist_compose::{LoadRequest, Project, Stages};
 use hoist_engine::observation::{
     Cluster, ContainerDefinition, MountedVolume, ObservedContainer, ObservedImage, ObservedNetwork, ObservedNode,
     ObservedService, ObservedTask, ObservedVolume, TaskState,
@@ -31,7 +31,7 @@ use hoist_engine::{ImageName, Observation, labels, models};
 
 fn project(text: &str) -> Project {
     let read = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
-    let request = Request {
+    let request = LoadRequest {
         files: vec![(PathBuf::from("compose.yaml"), text.to_owned())],
         directory: PathBuf::from("/shop"),
         name: Some("shop".to_owned()),
@@ -150,7 +150,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::RemoveAnonymousVolume { mount, host, .. } => format!("remove volume {mount} on {host}"),
                 Action::RemoveObject { name, .. } => format!("remove object {name}"),
                 Action::StartHost { host } => format!("start {host}"),
-                Action::MakeHost { host, .. } => format!("make {host}"),
+                Action::CreateHost { host, .. } => format!("create {host}"),
                 Action::RemoveHost { host } => format!("remove {host}"),
                 Action::BootstrapHost { host } => format!("bootstrap {host}"),
                 Action::ReplaceHost { host, .. } => format!("replace {host}"),

@@ -1,4 +1,4 @@
-//! Tests the choice of hosts for services, and the errors if no host is suitable.
+//! Tests the choice of hosts for services, and the errors if no host is eligible.
 
 use super::*;
 

@@ -59,7 +59,7 @@ volumes:
 ";
 
 #[test]
-fn attribute_is_refused_if_any_suitable_host_is_too_old() {
+fn attribute_is_refused_if_any_eligible_host_is_too_old() {
     let observed = cluster_of(&["26.1.5+dfsg1", "26.0.2", "20.10.24+dfsg1"]);
     assert_eq!(
         errors(SUBPATH, &observed),

@@ -361,8 +361,8 @@ proptest! {
     }
 }
 
-/// `web-c` replaced `web` and left the file. `web-b` ran before it replaced `web`, so it does not answer
-/// for `web`.
+/// `web-c` replaced `web` and left the file. `web-b` ran before it replaced `web`, so it does not
+/// answer for `web`.
 #[test]
 fn service_starts_again_if_only_an_orphan_answers_for_it() {
     let one = |names: &[&'static str]| names.iter().map(|name| (*name, (1, None))).collect::<File>();

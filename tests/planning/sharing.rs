@@ -75,9 +75,9 @@ fn volumes_of_single_replicas_belong_to_their_key() {
             .len(),
         2
     );
-    let options = DownOptions {
+    let options = DownPlanOptions {
         volumes: true,
-        ..DownOptions::default()
+        ..DownPlanOptions::default()
     };
     let removed = lines(&plan::down(&project, &observed, &options));
     assert!(removed.len() == 2 && !removed.concat().contains("old"), "{removed:?}");

@@ -10,7 +10,7 @@ fn file(replicas: u64, pool: &str) -> String {
 }
 
 #[test]
-fn subnet_has_room_for_replicas_and_load_balancers() {
+fn subnet_must_fit_replicas_and_load_balancers() {
     let small = "subnet: 10.9.0.0/29";
     let mut with_ipvs = cluster(1);
     with_ipvs.cluster.as_mut().unwrap().nodes[0].labels.remove(labels::IPVS);

@@ -1,4 +1,5 @@
-//! Two values for each attribute of the Compose file, and what the plan says if only it changes.
+//! Defines two values for each attribute of the Compose file, and the expected plan if only that
+//! attribute changes.
 
 /// Where and how the service runs whose attribute changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,6 +1,6 @@
-//! Changes one attribute after the other, for every attribute that Hoist honours: the plan must show
-//! exactly this attribute, and afterwards the engines must have the same objects as after a first
-//! deployment of the changed file.
+//! Changes one attribute after the other, for every attribute that Hoist honours: the plan must
+//! show exactly this attribute, and afterwards the engines must have the same objects as after a
+//! first deployment of the changed file.
 
 use std::collections::BTreeSet;
 
@@ -141,8 +141,8 @@ async fn change(case: &Case, runtime: Runtime) -> Result<(), String> {
     }
 }
 
-/// Removes what only exists because there was an earlier version: ended replicas, former definitions,
-/// images and the data of anonymous volumes. Removes assigned addresses, too.
+/// Removes the leftovers of an earlier version: ended replicas, former definitions, images and the
+/// data of anonymous volumes. Removes assigned addresses, too.
 fn without_history(mut objects: Value) -> Value {
     let is_cluster = objects.get("cluster").is_some();
     for (kind, objects) in objects.as_object_mut().into_iter().flatten() {

@@ -31,7 +31,7 @@ async fn network_that_the_cluster_does_not_allocate_is_reported() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn stopped_container_is_replaced_while_its_host_removes_the_network() {
+async fn stopped_container_is_replaced_during_network_removal() {
     let simulation = Simulation::cluster(&["lab-1"]).await;
     up(&simulation, SHOP).await.unwrap();
     simulation.change(|state| {
@@ -56,7 +56,7 @@ async fn stopped_container_is_replaced_while_its_host_removes_the_network() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn auxiliary_addresses_are_no_reason_to_recreate_an_overlay_network() {
+async fn auxiliary_addresses_do_not_recreate_an_overlay_network() {
     let simulation = Simulation::cluster(&["lab-1"]).await;
     let reserving = SHOP.replace("/24", "/24, aux_addresses: {a: 10.9.0.7}");
     let notes = plan(&simulation, &reserving).await.notes;

@@ -13,13 +13,14 @@ use hoist::deploy::{DeployError, Deployment, Operator};
 use hoist::hosts::UnknownHostKeys;
 use hoist::hosts::openstack::CloudInputs;
 use hoist::plan::resources::images;
-use hoist::plan::{self, DownOptions, Intent, Plan, PlanError, Situation, UpOptions};
-use hoist_compose::{Project, Request, Stages};
+use hoist::plan::{self, DownPlanOptions, Intent, Plan, PlanError, Situation, UpOptions};
+use hoist_compose::{LoadRequest, Project, Stages};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Endpoint, Engine, EngineError, Logins, observe};
 use hoist_simulated_engine::Simulation;
 
-/// Time limit for each service. Replicas of a simulation start at once, but the machine may be busy.
+/// Time limit for each service. Replicas of a simulation start at once, but the machine may be
+/// busy.
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Why a project was not deployed.
@@ -88,7 +89,11 @@ async fn up_as(
 pub async fn down(simulation: &Simulation, compose: &str) -> Result<Vec<String>, Failure> {
     let project = Arc::new(load(compose));
     let observed = observe(&simulation.engines(), &project.name, &[], None).await;
-    let plan = plan::down(&project, &observed.map_err(Failure::Observe)?, &DownOptions::default());
+    let plan = plan::down(
+        &project,
+        &observed.map_err(Failure::Observe)?,
+        &DownPlanOptions::default(),
+    );
     let warnings = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&warnings);
     let operator = Operator {
@@ -143,7 +148,7 @@ fn builder(simulation: &Simulation) -> Option<Engine> {
 
 fn load(compose: &str) -> Project {
     let read = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
-    let request = Request {
+    let request = LoadRequest {
         files: vec![(PathBuf::from("compose.yaml"), compose.to_owned())],
         directory: PathBuf::from("/srv/shop"),
         name: Some("shop".to_owned()),

@@ -24,7 +24,7 @@ async fn two_ports_with_one_target_are_both_compared() {
 }
 
 #[tokio::test]
-async fn removed_attribute_is_shown_although_the_engine_chooses_a_value() {
+async fn removed_attribute_is_shown_despite_the_engine_default() {
     let engine = Simulation::one_engine("engine").await;
     assert_eq!(change(&engine, "hostname: a", "").await, ["hostname"]);
 }
@@ -58,7 +58,7 @@ async fn limit_that_someone_changed_is_shown() {
 }
 
 #[tokio::test]
-async fn writable_mounts_below_a_source_are_no_difference_on_an_older_engine() {
+async fn writable_submounts_are_no_difference_on_an_older_engine() {
     let engine = Simulation::one_engine("engine").await;
     engine.set_api_version("engine", "1.41");
     engine.change(|state| state.make_path("engine", "/a"));

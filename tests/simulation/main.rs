@@ -100,7 +100,7 @@ async fn equal_deployments_have_equal_objects() {
     );
     tokio::try_join!(up(&one, SHOP), up(&other, SHOP)).unwrap();
     assert_eq!(one.objects(), other.objects());
-    let labels = json!({"Name": "other", "Labels": {"made": "by hand"}});
+    let labels = json!({"Name": "other", "Labels": {"created": "by hand"}});
     other
         .change(|state| state.send("engine", "POST", "/volumes/create", &labels))
         .unwrap();

@@ -1,4 +1,4 @@
-//! Tests what `up` says about attributes that an engine accepts but does not apply.
+//! Tests the messages of `up` about attributes that an engine accepts but does not apply.
 
 use hoist_simulated_engine::Simulation;
 use hoist_test_support::Project;
@@ -13,7 +13,7 @@ async fn dropped_attribute_is_a_warning_and_with_strict_an_error() {
     let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "read-back");
     project.set("DOCKER_HOST", &format!("unix://{}/0", simulation.sockets().display()));
     project.compose("services: {web: {image: web, mem_swappiness: 10}}");
-    let dropped = "did not take over an attribute: mem_swappiness";
+    let dropped = "did not apply an attribute: mem_swappiness";
     assert!(project.stderr_of(0, &["up"]).contains(dropped));
     assert!(project.hoist(&["plan"]).contains("nothing to do"));
     project.run(&["--strict", "up"]).fails(36, &[dropped]);

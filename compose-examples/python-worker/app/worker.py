@@ -3,7 +3,7 @@
 from stores import queue, transaction
 
 while True:
-    # The table says what is left to do, so a worker that stops loses nothing.
+    # The table lists the pending texts, so a worker that stops loses nothing.
     with transaction() as cursor:
         cursor.execute("SELECT id, text FROM texts WHERE words IS NULL FOR UPDATE SKIP LOCKED")
         for number, text in cursor.fetchall():

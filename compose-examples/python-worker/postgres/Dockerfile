@@ -6,6 +6,6 @@ ENV PATH=/usr/lib/postgresql/15/bin:$PATH PGDATA=/var/lib/postgresql/data
 COPY start /usr/local/bin/
 USER postgres
 EXPOSE 5432
-# On TERM, PostgreSQL waits for all clients to leave.
+# On TERM, PostgreSQL waits for all clients to disconnect.
 STOPSIGNAL SIGINT
 CMD ["start"]

@@ -1,5 +1,5 @@
--- Counts a visit in redis. Returns the replica, its version, the number of visits, and the visits of
--- each replica, which memcached caches for three seconds.
+-- Counts a visit in redis. Returns the replica, its version, the number of visits, and the visits
+-- of each replica, which memcached caches for three seconds.
 -- Without memcached, the page works but is slower. Without redis, it returns an error (502).
 local cjson = require "cjson.safe"
 local redis = require "nginx.redis"

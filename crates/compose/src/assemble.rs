@@ -11,20 +11,20 @@ use std::sync::Arc;
 
 use super::extends::{self, Extended};
 use super::findings::Findings;
-use super::request::Request;
+use super::request::LoadRequest;
 use super::reset::Resets;
 use super::source::{Diagnostic, Place, Source, text_of};
 use super::tree::{Node, Value};
 use super::{canonical, defaults, include, interpolate, lookups, merge, parse, paths, schema, unique, validate};
 
 /// A Compose file: its path and its parsed documents.
-pub struct File {
+pub struct ComposeFile {
     pub path: PathBuf,
     pub documents: Vec<Node>,
 }
 
 /// Files that are loaded together: the project's own, or those of one entry of `include`.
-pub struct Set {
+pub struct FileSet {
     /// The directory that relative paths are resolved against. For an included set it is a relative
     /// path, because the including file resolves the paths again.
     pub base: PathBuf,
@@ -39,25 +39,25 @@ pub struct Set {
 
 /// The state that all sets of one load share.
 pub struct Assembler<'a> {
-    pub request: &'a Request<'a>,
+    pub request: &'a LoadRequest<'a>,
     pub findings: &'a mut Findings,
     /// Variables from the `.env` files of included sets that secrets refer to.
     pub outside: BTreeMap<String, String>,
 }
 
 /// The state of the stages while they process one set.
-pub struct Work<'s> {
-    pub set: &'s Set,
-    pub variables: interpolate::Variables<'s>,
+pub struct SetMerger<'s> {
+    pub set: &'s FileSet,
+    pub variables: interpolate::Interpolator<'s>,
     pub extended: HashMap<PathBuf, Option<Rc<Extended>>>,
 }
 
 impl Assembler<'_> {
     /// Merges a set into one tree. Returns `None` if the set has no documents.
-    pub fn assemble(&mut self, files: Vec<File>, set: &Set) -> Option<Node> {
-        let mut work = Work {
+    pub fn assemble(&mut self, files: Vec<ComposeFile>, set: &FileSet) -> Option<Node> {
+        let mut work = SetMerger {
             set,
-            variables: interpolate::Variables::new(&set.variables),
+            variables: interpolate::Interpolator::new(&set.variables),
             extended: HashMap::new(),
         };
         let mut tree = None;
@@ -68,7 +68,7 @@ impl Assembler<'_> {
                 let resets = self.prepare(&mut document, &mut work);
                 extends::apply(&mut document, &resets, &mut work, self);
                 include::apply(&mut document, set, &including, self);
-                self.lay(&mut tree, document, &resets, true);
+                self.merge_document(&mut tree, document, &resets, true);
             }
         }
         let mut tree = tree?;
@@ -89,17 +89,17 @@ impl Assembler<'_> {
 
     /// Merges the documents of a file that a service extends. Does not check them against the
     /// schema and does not resolve `extends` in them.
-    pub fn extended_file(&mut self, documents: Vec<Node>, work: &mut Work<'_>) -> (Option<Node>, Resets) {
+    pub fn extended_file(&mut self, documents: Vec<Node>, work: &mut SetMerger<'_>) -> (Option<Node>, Resets) {
         let mut tree = None;
         let mut last = Resets::default();
         for mut document in documents {
             last = self.prepare(&mut document, work);
-            self.lay(&mut tree, document, &last, false);
+            self.merge_document(&mut tree, document, &last, false);
         }
         (tree, last)
     }
 
-    fn prepare(&mut self, document: &mut Node, work: &mut Work<'_>) -> Resets {
+    fn prepare(&mut self, document: &mut Node, work: &mut SetMerger<'_>) -> Resets {
         let resets = Resets::taken_from(document);
         if self.request.stages.interpolation {
             interpolate::tree(document, &mut work.variables, self.findings);
@@ -107,7 +107,7 @@ impl Assembler<'_> {
         resets
     }
 
-    fn lay(&mut self, tree: &mut Option<Node>, document: Node, resets: &Resets, checked: bool) {
+    fn merge_document(&mut self, tree: &mut Option<Node>, document: Node, resets: &Resets, checked: bool) {
         let tree = match tree {
             Some(tree) => {
                 resets.apply(tree);
@@ -132,7 +132,7 @@ impl Assembler<'_> {
         unique::unify(tree, self.findings);
     }
 
-    pub fn resolve_paths(&mut self, tree: &mut Node, directory: &Path, set: &Set) {
+    pub fn resolve_paths(&mut self, tree: &mut Node, directory: &Path, set: &FileSet) {
         let base = paths::Base {
             directory,
             home: set.variables.get("HOME").map(String::as_str),

@@ -1,10 +1,10 @@
-//! Converts short forms in the tree to long forms.
+//! Converts attributes in the tree from short form to long form.
 //!
 //! This stage runs after each merged document. It converts the attributes with a short syntax of
 //! their own: ports, volumes, `depends_on` and others. It adds only defaults that a later file
 //! cannot change.
 //!
-//! The `values` stage converts the other forms once, on the whole project, because merging must
+//! The `values` stage converts all other values once, on the whole project, because merging must
 //! still distinguish them. These are lists of `KEY=VALUE`, command lines, and strings in place of
 //! lists.
 

@@ -1,9 +1,9 @@
-//! Names characters that look like others or are invisible, because a message about `іmage` does
-//! not explain the error.
+//! Names homoglyphs and invisible characters in hints. Without such a hint, an error about `іmage`
+//! with a Cyrillic first letter would be impossible to understand.
 
 use super::source::{Diagnostic, Place, Severity};
 
-/// Cyrillic and Greek letters, and the ASCII letters that they look like, in the same order.
+/// Cyrillic and Greek letters, and the ASCII letters that they resemble, in the same order.
 const LETTERS: [(&str, &str); 2] = [
     ("аеорсухіјѕԁһԛԝАВЕКМНОРСТУХІЈЅ", "aeopcyxijsdhqwABEKMHOPCTYXIJS"),
     ("αονρΑΒΕΖΗΙΚΜΝΟΡΤΥΧ", "aovpABEZHIKMNOPTYX"),
@@ -40,7 +40,7 @@ pub fn explain(found: &mut Diagnostic) {
     });
 }
 
-/// Returns the position of the first misleading character, and the advice what to do with it.
+/// Returns the position of the first misleading character, and how to correct it.
 fn misleading(text: &str) -> Option<(usize, String)> {
     text.char_indices()
         .filter(|(_, character)| !character.is_ascii())
@@ -70,20 +70,20 @@ fn is_invisible(character: char) -> bool {
         '\u{85}' | '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{feff}')
 }
 
-/// Returns the ASCII sign that a sign looks like.
+/// Returns the ASCII sign that a sign resembles.
 fn sign(character: char) -> Option<char> {
     match character {
         '\u{2018}'..='\u{201b}' | '\u{2032}' => Some('\''),
         '\u{201c}'..='\u{201f}' | '\u{2033}' => Some('"'),
         '\u{2010}'..='\u{2015}' | '\u{2212}' => Some('-'),
         '\u{2236}' | '\u{a789}' => Some(':'),
-        // The wide forms have the order of ASCII.
+        // Full-width characters are in the same order as ASCII.
         '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(character) - 0xfee0),
         _ => None,
     }
 }
 
-/// Returns the ASCII letter that a letter at `at` looks like, if the word also has ASCII letters.
+/// Returns the ASCII letter that a letter at `at` resembles, if the word also has ASCII letters.
 fn letter(text: &str, at: usize, character: char) -> Option<char> {
     let in_word = |character: &char| character.is_alphanumeric();
     let before = text[..at].chars().rev().take_while(in_word);

@@ -1,5 +1,4 @@
-//! Checks references and conflicts that only the whole project shows. `--no-consistency` skips
-//! these checks.
+//! Checks references and conflicts across the whole project. `--no-consistency` skips these checks.
 //!
 //! The checks run on the active services of the converted tree, as in docker compose. They skip
 //! values that an earlier stage has reported, and do not change the tree.
@@ -21,14 +20,14 @@ use super::tree::{Mapping, Node};
 pub use limits::share_scale;
 
 /// The project and the services that its profiles disable.
-struct Whole<'a> {
+struct CheckedProject<'a> {
     project: &'a Node,
     disabled: &'a Disabled,
 }
 
 /// Checks the merged project.
 pub fn check(project: &Node, disabled: &Disabled, findings: &mut Findings) {
-    let whole = Whole { project, disabled };
+    let whole = CheckedProject { project, disabled };
     for (name, entry) in whole.section("services").into_iter().flatten() {
         if !entry.value.is_invalid() {
             services::check(&whole, name, entry, findings);
@@ -41,7 +40,7 @@ pub fn check(project: &Node, disabled: &Disabled, findings: &mut Findings) {
     cycles::check(project, findings);
 }
 
-impl<'a> Whole<'a> {
+impl<'a> CheckedProject<'a> {
     fn section(&self, kind: &str) -> Option<&'a Mapping> {
         self.project.get(kind)?.as_map()
     }
@@ -85,9 +84,9 @@ impl<'a> Whole<'a> {
 }
 
 /// Reports secrets without a source, whether a service uses them or not.
-fn secrets(whole: &Whole<'_>, findings: &mut Findings) {
+fn secrets(whole: &CheckedProject<'_>, findings: &mut Findings) {
     for (name, entry) in whole.section("secrets").into_iter().flatten() {
-        let said = |key: &str| {
+        let is_set = |key: &str| {
             let node = entry.value.get(key);
             node.is_some_and(|node| node.is_invalid() || node.as_text().is_some_and(|text| !text.is_empty()))
         };
@@ -98,7 +97,7 @@ fn secrets(whole: &Whole<'_>, findings: &mut Findings) {
         // `validate` reports secrets that have none of these keys.
         let mut sources = ["driver", "external", "environment"].iter();
         let is_valid = sources.any(|key| entry.value.get(key).is_some());
-        if is_valid && !external && !said("file") && !said("environment") {
+        if is_valid && !external && !is_set("file") && !is_set("environment") {
             findings.error_hint(
                 format!("the secret `{name}` has neither `file` nor `environment`"),
                 &entry.key,

@@ -182,7 +182,7 @@ fn service(service: &mut Mapping, place: &Place) {
 }
 
 /// Returns the services that a service depends on because it shares a resource with them. The flag
-/// says whether it restarts with them.
+/// is set if it restarts with them.
 fn implied_dependencies(service: &Mapping) -> Vec<(Node, bool)> {
     let mut names = Vec::new();
     let list = |key: &str| {

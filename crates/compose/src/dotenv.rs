@@ -4,7 +4,7 @@
 //! interpolation, escapes, and single or double quotes that can span lines. The parser neither
 //! opens files nor reads the process environment.
 //!
-//! docker compose accepts some input that looks invalid, and so does this parser:
+//! docker compose accepts some input that seems invalid, and so does this parser:
 //!
 //! - A value without a name gets the empty name. This includes a bare name at the end of a file
 //!   without a line break.
@@ -39,7 +39,7 @@ pub type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
 /// its place contains a value.
 pub fn parse(name: &str, text: &str, lookup: &Lookup<'_>, variables: &mut Variables) -> Result<(), Box<Diagnostic>> {
     let source = Arc::new(Source::new(name, text));
-    let mut reader = Reader {
+    let mut reader = DotenvParser {
         position: 0,
         source: &source,
         grown: 0,
@@ -54,7 +54,7 @@ pub fn parse(name: &str, text: &str, lookup: &Lookup<'_>, variables: &mut Variab
 /// Without a limit, variables that refer to each other grow exponentially.
 const GROWTH: usize = 1 << 20;
 
-struct Reader<'a> {
+struct DotenvParser<'a> {
     source: &'a Arc<Source>,
     /// The length that interpolation has added so far, in bytes.
     grown: usize,
@@ -64,12 +64,12 @@ struct Reader<'a> {
 }
 
 /// The token that follows a name.
-enum After {
+enum NameTerminator {
     Value,
     LineBreak,
 }
 
-impl Reader<'_> {
+impl DotenvParser<'_> {
     fn rest(&self) -> &str {
         &self.source.text[self.position..]
     }
@@ -100,8 +100,8 @@ impl Reader<'_> {
         }
         let (name, after) = self.name()?;
         let value = match after {
-            After::Value => Some(self.value()?),
-            After::LineBreak => self.outside(&name),
+            NameTerminator::Value => Some(self.value()?),
+            NameTerminator::LineBreak => self.outside(&name),
         };
         if let Some(value) = value {
             self.variables.insert(name, value);
@@ -110,7 +110,7 @@ impl Reader<'_> {
     }
 
     /// Parses a name up to `=`, `:` or the end of the line, and skips the spaces after it.
-    fn name(&mut self) -> Result<(String, After), Box<Diagnostic>> {
+    fn name(&mut self) -> Result<(String, NameTerminator), Box<Diagnostic>> {
         let start = self.position;
         let end = self
             .rest()
@@ -118,7 +118,7 @@ impl Reader<'_> {
             .find(|(_, c)| !is_space(*c) && !is_name_character(*c));
         let Some((end, found)) = end else {
             self.skip(is_space);
-            return Ok((String::new(), After::Value));
+            return Ok((String::new(), NameTerminator::Value));
         };
         if !matches!(found, '=' | ':' | '\n') {
             let message = format!("unexpected character `{found}` in a variable name");
@@ -134,7 +134,11 @@ impl Reader<'_> {
         }
         self.position += end + 1;
         self.skip(is_space);
-        let after = if found == '\n' { After::LineBreak } else { After::Value };
+        let after = if found == '\n' {
+            NameTerminator::LineBreak
+        } else {
+            NameTerminator::Value
+        };
         Ok((name, after))
     }
 
@@ -195,7 +199,7 @@ impl Reader<'_> {
                 self.grown += long.len().saturating_sub(value.len());
                 if self.grown > GROWTH {
                     let found = self.error("the values of this file expand to more than 1 MiB", start, length);
-                    return Err(Box::new(found.hint("look for variables that refer to each other")));
+                    return Err(Box::new(found.hint("check for variables that refer to each other")));
                 }
                 Ok(long.into_owned())
             }

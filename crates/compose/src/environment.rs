@@ -13,7 +13,7 @@ use super::source::{Diagnostic, Place};
 use super::tree::{Mapping, Node, Put, Value};
 
 /// The sources of variables and files.
-struct Surroundings<'a> {
+struct EnvironmentSources<'a> {
     variables: &'a BTreeMap<String, String>,
     read: &'a FileReader<'a>,
 }
@@ -26,12 +26,12 @@ pub fn resolve(
     is_required: impl Fn(&str) -> bool,
     findings: &mut Findings,
 ) {
-    let surroundings = Surroundings { variables, read };
+    let sources = EnvironmentSources { variables, read };
     let services = project.get_mut("services").and_then(Node::as_map_mut);
     for (name, entry) in services.into_iter().flat_map(|services| services.iter_mut()) {
         match entry.value.as_map_mut() {
-            Some(service) if is_required(name) => surroundings.environment(service, findings),
-            Some(service) => surroundings.environment(service, &mut Findings::default()),
+            Some(service) if is_required(name) => sources.environment(service, findings),
+            Some(service) => sources.environment(service, &mut Findings::default()),
             None => {}
         }
     }
@@ -40,9 +40,9 @@ pub fn resolve(
 /// Resolves `label_file` of every service.
 pub fn resolve_labels(project: &mut Node, read: &FileReader<'_>, findings: &mut Findings) {
     let variables = &BTreeMap::new();
-    let surroundings = Surroundings { variables, read };
+    let sources = EnvironmentSources { variables, read };
     for service in services(project) {
-        surroundings.labels(service, findings);
+        sources.labels(service, findings);
     }
 }
 
@@ -96,7 +96,7 @@ fn fill(mapping: &mut Mapping, variables: &BTreeMap<String, String>) {
     }
 }
 
-impl Surroundings<'_> {
+impl EnvironmentSources<'_> {
     /// Merges `env_file` into `environment`. Values of the service take precedence over its files,
     /// and later files over earlier ones.
     fn environment(&self, service: &mut Mapping, findings: &mut Findings) {
@@ -112,10 +112,10 @@ impl Surroundings<'_> {
             .iter()
             .filter_map(|(name, entry)| Some((name.clone(), entry.value.scalar_text()?)));
         known.extend(values);
-        let said = known.clone();
+        let previous = known.clone();
         let lookup = |name: &str| {
             let outside = self.variables.get(name);
-            outside.or_else(|| said.get(name)).cloned()
+            outside.or_else(|| previous.get(name)).cloned()
         };
         let mut merged = Mapping::default();
         for entry in files.iter().flat_map(|files| files.value.as_list().unwrap_or_default()) {
@@ -198,7 +198,7 @@ impl Surroundings<'_> {
         }
     }
 
-    /// Adds the variables of a file. Their position is the reference to the file.
+    /// Adds the variables of a file. Their position is that of the attribute that names the file.
     #[expect(clippy::too_many_arguments, reason = "the files of a service share this state")]
     fn merge(
         &self,
@@ -230,7 +230,7 @@ impl Surroundings<'_> {
     }
 }
 
-/// Adds the reference to the file to the trail of a finding.
+/// Adds the attribute that names the file to the trail of a finding.
 fn named_at(found: Diagnostic, place: &Place) -> Diagnostic {
     let mut found = found;
     found.trail.push(("referenced here".to_owned(), place.clone()));

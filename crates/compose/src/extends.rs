@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use super::assemble::{Assembler, Work};
+use super::assemble::{Assembler, SetMerger};
 use super::reset::Resets;
 use super::source::Place;
 use super::tree::{Mapping, Node, Value};
@@ -22,7 +22,7 @@ pub struct Extended {
 }
 
 /// A service in a chain of `extends`; it extends the next service of the chain.
-struct Link {
+struct ExtendsLink {
     name: String,
     service: Node,
     /// The file that defines the service; `None` for the current document.
@@ -30,7 +30,7 @@ struct Link {
 }
 
 /// The parsed `extends` of a service.
-struct Reference<'a> {
+struct ExtendsTarget<'a> {
     service: &'a str,
     /// The position of the service name.
     place: &'a Place,
@@ -38,7 +38,7 @@ struct Reference<'a> {
 }
 
 /// Replaces each service that has `extends` by the merged service.
-pub fn apply(document: &mut Node, resets: &Resets, work: &mut Work<'_>, assembler: &mut Assembler<'_>) {
+pub fn apply(document: &mut Node, resets: &Resets, work: &mut SetMerger<'_>, assembler: &mut Assembler<'_>) {
     let Some(services) = document.get("services").and_then(Node::as_map) else {
         return;
     };
@@ -47,7 +47,7 @@ pub fn apply(document: &mut Node, resets: &Resets, work: &mut Work<'_>, assemble
     }
     let mut finished: HashMap<String, Node> = HashMap::new();
     for (name, entry) in services {
-        let mut chain = Chain {
+        let mut chain = ExtendsResolver {
             services,
             resets,
             work,
@@ -64,20 +64,20 @@ pub fn apply(document: &mut Node, resets: &Resets, work: &mut Work<'_>, assemble
     }
 }
 
-struct Chain<'c, 'w, 'a> {
+struct ExtendsResolver<'c, 'w, 'a> {
     services: &'c Mapping,
     resets: &'c Resets,
-    work: &'c mut Work<'w>,
+    work: &'c mut SetMerger<'w>,
     assembler: &'c mut Assembler<'a>,
 }
 
-impl Chain<'_, '_, '_> {
+impl ExtendsResolver<'_, '_, '_> {
     /// Resolves a service and all services of the document that it extends. The search is
     /// iterative, so that a long chain cannot exhaust the stack.
     fn follow(&mut self, name: &str, service: &Node, finished: &mut HashMap<String, Node>) {
-        let mut links: Vec<Link> = Vec::new();
+        let mut links: Vec<ExtendsLink> = Vec::new();
         let mut passed: HashSet<(Option<String>, String)> = HashSet::new();
-        let mut link = Link {
+        let mut link = ExtendsLink {
             name: name.to_owned(),
             service: service.clone(),
             file: None,
@@ -101,7 +101,7 @@ impl Chain<'_, '_, '_> {
         }
         for link in links.into_iter().rev() {
             let name = link.file.is_none().then(|| link.name.clone());
-            merged = self.lay(link, merged);
+            merged = self.merge_link(link, merged);
             if let Some(name) = name {
                 finished.insert(name, merged.clone());
             }
@@ -111,11 +111,11 @@ impl Chain<'_, '_, '_> {
     /// Returns the service that a link extends. Reports an invalid `extends` and returns `None`.
     fn next(
         &mut self,
-        link: &Link,
+        link: &ExtendsLink,
         extends: &Node,
-        links: &[Link],
+        links: &[ExtendsLink],
         passed: &mut HashSet<(Option<String>, String)>,
-    ) -> Option<Link> {
+    ) -> Option<ExtendsLink> {
         let reference = self.reference(&link.name, extends)?;
         let file = match reference.file {
             Some(path) => Some(self.file(path)?),
@@ -142,17 +142,17 @@ impl Chain<'_, '_, '_> {
             None => (None, shown(link)),
         };
         if !passed.insert(step) {
-            self.circle(links, link, reference.place);
+            self.report_cycle(links, link, reference.place);
             return None;
         }
-        Some(Link {
+        Some(ExtendsLink {
             name: reference.service.to_owned(),
             service: entry.value.clone(),
             file,
         })
     }
 
-    fn lay(&mut self, link: Link, mut merged: Node) -> Node {
+    fn merge_link(&mut self, link: ExtendsLink, mut merged: Node) -> Node {
         if merged.is_invalid() {
             return merged;
         }
@@ -171,7 +171,7 @@ impl Chain<'_, '_, '_> {
         merged
     }
 
-    fn reference<'n>(&mut self, name: &str, extends: &'n Node) -> Option<Reference<'n>> {
+    fn reference<'n>(&mut self, name: &str, extends: &'n Node) -> Option<ExtendsTarget<'n>> {
         let found = match &extends.value {
             Value::Text(service) => Some((service.as_str(), &extends.place)),
             Value::Map(mapping) => mapping
@@ -195,7 +195,7 @@ impl Chain<'_, '_, '_> {
             self.assembler.findings.error(message, &file.place);
             return None;
         }
-        Some(Reference { service, place, file })
+        Some(ExtendsTarget { service, place, file })
     }
 
     /// Returns the file that `extends` refers to. Each file is loaded once per set.
@@ -245,7 +245,7 @@ impl Chain<'_, '_, '_> {
         }
     }
 
-    fn unknown(&mut self, name: &str, reference: &Reference<'_>, file: Option<&Extended>, known: &Mapping) {
+    fn unknown(&mut self, name: &str, reference: &ExtendsTarget<'_>, file: Option<&Extended>, known: &Mapping) {
         let other = reference.service;
         let message = match file {
             Some(file) => format!(
@@ -258,7 +258,7 @@ impl Chain<'_, '_, '_> {
         self.assembler.findings.error_hint(message, reference.place, hint);
     }
 
-    fn circle(&mut self, links: &[Link], last: &Link, place: &Place) {
+    fn report_cycle(&mut self, links: &[ExtendsLink], last: &ExtendsLink, place: &Place) {
         let mut steps: Vec<String> = links.iter().map(shown).collect();
         steps.push(shown(last));
         let message = format!("`extends` cycle: {}", steps.join(" → "));
@@ -267,7 +267,7 @@ impl Chain<'_, '_, '_> {
 }
 
 /// Returns the name of a link for messages.
-fn shown(link: &Link) -> String {
+fn shown(link: &ExtendsLink) -> String {
     match &link.file {
         Some(file) => format!("{} ({})", link.name, file.name),
         None => link.name.clone(),

@@ -11,11 +11,11 @@ pub struct Findings {
     pub warnings: Vec<Diagnostic>,
     /// Features that Hoist cannot run: errors for commands that deploy, warnings for all others.
     pub refused: Vec<Diagnostic>,
-    said: HashSet<Said>,
+    seen: HashSet<FindingKey>,
 }
 
 /// The identity of a finding: its message and its position. The trail does not count.
-type Said = (String, Option<(String, usize)>);
+type FindingKey = (String, Option<(String, usize)>);
 
 impl Findings {
     /// Adds a finding unless it is known. A finding in a file that is included or extended several
@@ -37,7 +37,7 @@ impl Findings {
         };
         let place = found.place.as_ref();
         let place = place.map(|place| (place.source.name.clone(), place.start));
-        if self.said.insert((found.message.clone(), place)) {
+        if self.seen.insert((found.message.clone(), place)) {
             characters::explain(&mut found);
             list.push(found);
         }

@@ -42,8 +42,8 @@ pub fn groups(
     let Some(groups) = project.get("x-hosts") else {
         return IndexMap::new();
     };
-    let groups = schema::settle_copy(groups, &schema::HOSTS, "x-hosts", findings);
-    let defaults = settled_openstack(project, findings);
+    let groups = schema::converted_copy(groups, &schema::HOSTS, "x-hosts", findings);
+    let defaults = converted_openstack(project, findings);
     let mut read = IndexMap::new();
     for (name, entry) in groups.as_map().into_iter().flatten() {
         if let Some(group) = group(name, entry, defaults.as_ref(), &base, findings) {
@@ -64,13 +64,13 @@ pub fn openstack(
         directory,
         home: variables.get("HOME").map(String::as_str),
     };
-    let settings = settled_openstack(project, findings)?;
+    let settings = converted_openstack(project, findings)?;
     Some(openstack::settings(&settings, &base, findings))
 }
 
-fn settled_openstack(project: &Node, findings: &mut Findings) -> Option<Node> {
+fn converted_openstack(project: &Node, findings: &mut Findings) -> Option<Node> {
     let settings = project.get("x-openstack")?;
-    Some(schema::settle_copy(
+    Some(schema::converted_copy(
         settings,
         &schema::OPENSTACK_SETTINGS,
         "x-openstack",
@@ -122,7 +122,7 @@ fn group(
         }),
         "ssh" => GroupProvider::Ssh(ssh::hosts(name, settings, base, findings)),
         _ => {
-            let laid = openstack::laid_over(defaults, settings);
+            let laid = openstack::merged_over(defaults, settings);
             openstack::require(name, &laid, findings);
             GroupProvider::Openstack(Box::new(openstack::settings(&laid, base, findings)))
         }
@@ -200,7 +200,7 @@ fn port(node: &Node, findings: &mut Findings) -> Option<u16> {
 pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool {
     let empty = Node::empty_map(&project.place);
     let node = project.get("x-pool").unwrap_or(&empty);
-    let node = &schema::settle_copy(node, &schema::POOL_SETTINGS, "x-pool", findings);
+    let node = &schema::converted_copy(node, &schema::POOL_SETTINGS, "x-pool", findings);
     let docker = node.get("docker").unwrap_or(&empty);
     if let Some(name) = node.get("name")
         && let Some(text) = name.as_text()

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use super::assemble::{Assembler, File, Set};
+use super::assemble::{Assembler, ComposeFile, FileSet};
 use super::findings::Findings;
 use super::source::{Diagnostic, Place};
 use super::tree::{Mapping, Node, Put, Value};
@@ -19,7 +19,7 @@ use super::{dotenv, nearest, paths, schema};
 const KINDS: [&str; 6] = ["services", "volumes", "networks", "secrets", "configs", "models"];
 
 /// Adds the included definitions to the document and removes `include`.
-pub fn apply(document: &mut Node, set: &Set, including: &[PathBuf], assembler: &mut Assembler<'_>) {
+pub fn apply(document: &mut Node, set: &FileSet, including: &[PathBuf], assembler: &mut Assembler<'_>) {
     let Some(root) = document.as_map_mut() else { return };
     let Some(include) = root.shift_remove("include") else {
         return;
@@ -34,10 +34,10 @@ pub fn apply(document: &mut Node, set: &Set, including: &[PathBuf], assembler: &
         }
     };
     for entry in &entries {
-        let Some(entry) = Entry::read(entry, assembler) else {
+        let Some(entry) = IncludeEntry::read(entry, assembler) else {
             continue;
         };
-        let mut joining = Joining {
+        let mut joining = IncludeResolver {
             set,
             including,
             assembler,
@@ -49,16 +49,16 @@ pub fn apply(document: &mut Node, set: &Set, including: &[PathBuf], assembler: &
 }
 
 /// An entry of `include` in long form.
-struct Entry {
+struct IncludeEntry {
     place: Place,
     paths: Vec<Node>,
     project_directory: Option<Node>,
     env_files: Vec<Node>,
 }
 
-impl Entry {
+impl IncludeEntry {
     fn read(node: &Node, assembler: &mut Assembler<'_>) -> Option<Self> {
-        let mut entry = Entry {
+        let mut entry = IncludeEntry {
             place: node.place.clone(),
             paths: Vec::new(),
             project_directory: None,
@@ -144,15 +144,15 @@ fn wrong(node: &Node, key: &str, assembler: &mut Assembler<'_>) {
     }
 }
 
-struct Joining<'j, 'a> {
-    set: &'j Set,
+struct IncludeResolver<'j, 'a> {
+    set: &'j FileSet,
     including: &'j [PathBuf],
     assembler: &'j mut Assembler<'a>,
 }
 
-impl Joining<'_, '_> {
+impl IncludeResolver<'_, '_> {
     /// Loads and merges the files of an entry.
-    fn load(&mut self, entry: &Entry) -> Option<Node> {
+    fn load(&mut self, entry: &IncludeEntry) -> Option<Node> {
         let mut located: Vec<(PathBuf, &Node)> = Vec::new();
         for path in &entry.paths {
             if self.assembler.refuses_remote(path) {
@@ -163,19 +163,19 @@ impl Joining<'_, '_> {
         let (main, named) = located.first().cloned()?;
         let (base, folder) = self.folders(entry, &main);
         if let Some(at) = self.including.iter().position(|file| *file == main) {
-            self.circle(&self.including[at..], &main, named);
+            self.report_cycle(&self.including[at..], &main, named);
             return None;
         }
         let variables = self.variables(entry, &folder)?;
-        let files: Vec<Option<File>> = located
+        let files: Vec<Option<ComposeFile>> = located
             .into_iter()
             .map(|(path, named)| {
                 let documents = self.assembler.read(&path, "included from", &named.place)?;
-                Some(File { path, documents })
+                Some(ComposeFile { path, documents })
             })
             .collect();
-        let files = files.into_iter().collect::<Option<Vec<File>>>()?;
-        let set = Set {
+        let files = files.into_iter().collect::<Option<Vec<ComposeFile>>>()?;
+        let set = FileSet {
             base,
             folder,
             variables,
@@ -187,7 +187,7 @@ impl Joining<'_, '_> {
 
     /// Returns two directories for the files of an entry: the base of relative paths, and the base
     /// of the files that they extend or include.
-    fn folders(&self, entry: &Entry, main: &Path) -> (PathBuf, PathBuf) {
+    fn folders(&self, entry: &IncludeEntry, main: &Path) -> (PathBuf, PathBuf) {
         let of_main = main.parent().unwrap_or(Path::new("/")).to_owned();
         let Some(directory) = entry.project_directory.as_ref().and_then(Node::as_text) else {
             return (paths::relative(&self.set.folder, &of_main), of_main);
@@ -217,7 +217,7 @@ impl Joining<'_, '_> {
 
     /// Returns the variables for the files of an entry. Variables of the document take precedence
     /// over those of the entry's environment files or `.env`.
-    fn variables(&mut self, entry: &Entry, folder: &Path) -> Option<BTreeMap<String, String>> {
+    fn variables(&mut self, entry: &IncludeEntry, folder: &Path) -> Option<BTreeMap<String, String>> {
         let mut variables = self.set.variables.clone();
         let files: Vec<(PathBuf, &Place, bool)> = if entry.env_files.is_empty() {
             vec![(folder.join(".env"), &entry.place, false)]
@@ -262,7 +262,7 @@ impl Joining<'_, '_> {
         Some(variables)
     }
 
-    fn circle(&mut self, between: &[PathBuf], main: &Path, named: &Node) {
+    fn report_cycle(&mut self, between: &[PathBuf], main: &Path, named: &Node) {
         let mut steps: Vec<String> = between.iter().map(|file| self.assembler.shown(file)).collect();
         steps.dedup();
         steps.push(self.assembler.shown(main));
@@ -273,7 +273,7 @@ impl Joining<'_, '_> {
     /// Adds the included definitions to the document. Reports a definition that differs from the
     /// document's own.
     fn join(&mut self, document: &mut Node, mut included: Node, place: &Place) {
-        self.passed_over(&included);
+        self.warn_of_ignored_keys(&included);
         let cast = self.assembler.request.stages.interpolation;
         let Some(root) = document.as_map_mut() else { return };
         for kind in KINDS {
@@ -308,7 +308,7 @@ impl Joining<'_, '_> {
     }
 
     /// Warns about Hoist's own keys in an included file: only the project's own files can set them.
-    fn passed_over(&mut self, included: &Node) {
+    fn warn_of_ignored_keys(&mut self, included: &Node) {
         for key in ["x-hosts", "x-pool", "x-openstack"] {
             if let Some(entry) = included.as_map().and_then(|root| root.get(key)) {
                 let message = format!("`{key}` has no effect in an included file");

@@ -13,7 +13,7 @@ pub fn ingress_routes(service: &Node, base: &Base<'_>, findings: &mut Findings) 
     let Some(node) = service.get("x-ingress") else {
         return Vec::new();
     };
-    let node = schema::settle_copy(node, &schema::INGRESS, "x-ingress", findings);
+    let node = schema::converted_copy(node, &schema::INGRESS, "x-ingress", findings);
     match &node.value {
         Value::List(list) => list
             .iter()
@@ -109,7 +109,7 @@ pub fn is_host(text: &str) -> bool {
     name.len() <= 253 && name.split('.').all(label)
 }
 
-/// Returns the path of a request. Reports an invalid path.
+/// Returns a URL path. Reports an invalid path.
 fn path(node: &Node, key: &str, findings: &mut Findings) -> Option<String> {
     let node = node.get(key)?;
     let path = node.as_text()?;

@@ -1,6 +1,6 @@
 //! Interpolates the string values of a file: `$NAME` and `${NAME…}`.
 //!
-//! All eight forms of the Compose Specification (*interpolation*) and `$$` are supported. The
+//! All eight expressions of the Compose Specification (*interpolation*) and `$$` are supported. The
 //! variables come from the load request, not from the process environment.
 //!
 //! An expression ends where docker compose ends it. After `${NAME` and an operator, the parser
@@ -24,15 +24,15 @@ const GROWTH: usize = 32 << 20;
 
 /// The variables, the names that are already reported as unset, and the length that interpolation
 /// has added so far.
-pub(crate) struct Variables<'a> {
+pub(crate) struct Interpolator<'a> {
     values: &'a BTreeMap<String, String>,
     missed: BTreeSet<String>,
     grown: usize,
 }
 
-impl<'a> Variables<'a> {
+impl<'a> Interpolator<'a> {
     pub fn new(values: &'a BTreeMap<String, String>) -> Self {
-        Variables {
+        Interpolator {
             values,
             missed: BTreeSet::new(),
             grown: 0,
@@ -41,7 +41,7 @@ impl<'a> Variables<'a> {
 }
 
 /// Interpolates every string value of a tree. Keys stay unchanged.
-pub(crate) fn tree(node: &mut Node, variables: &mut Variables<'_>, findings: &mut Findings) {
+pub(crate) fn tree(node: &mut Node, variables: &mut Interpolator<'_>, findings: &mut Findings) {
     match &mut node.value {
         Value::Text(text) if text.contains('$') => {
             let mut unset = Vec::new();
@@ -101,7 +101,7 @@ fn inside(place: &Place, expression: &str) -> Place {
 
 /// The reason why a text cannot be interpolated.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub(crate) struct InterpolationError {
     /// The expression as written.
     pub expression: String,
     pub message: String,
@@ -118,7 +118,7 @@ pub(crate) fn substitute<'t>(
     text: &'t str,
     lookup: &dyn Fn(&str) -> Option<String>,
     unset: &mut dyn FnMut(&str),
-) -> Result<Cow<'t, str>, Failure> {
+) -> Result<Cow<'t, str>, InterpolationError> {
     if !text.contains('$') {
         return Ok(Cow::Borrowed(text));
     }
@@ -130,7 +130,7 @@ fn expand(
     lookup: &dyn Fn(&str) -> Option<String>,
     unset: &mut dyn FnMut(&str),
     depth: usize,
-) -> Result<String, Failure> {
+) -> Result<String, InterpolationError> {
     if depth > DEPTH {
         return Err(malformed(text, "too many nested expressions"));
     }
@@ -176,7 +176,7 @@ fn braced(
     lookup: &dyn Fn(&str) -> Option<String>,
     unset: &mut dyn FnMut(&str),
     depth: usize,
-) -> Result<String, Failure> {
+) -> Result<String, InterpolationError> {
     let (name, rest) = body.split_at(name_length(body));
     let value = lookup(name);
     if rest.is_empty() {
@@ -211,7 +211,7 @@ fn braced(
     }
 }
 
-fn required(name: &str, strict: bool, word: &str, expression: &str) -> Failure {
+fn required(name: &str, strict: bool, word: &str, expression: &str) -> InterpolationError {
     let state = if strict { "not set or empty" } else { "not set" };
     let message = if word.is_empty() {
         format!("the required variable `{name}` is {state}")
@@ -219,7 +219,7 @@ fn required(name: &str, strict: bool, word: &str, expression: &str) -> Failure {
         // Show the message as written: the value of another variable may be a secret.
         format!("the required variable `{name}` is {state}: {word}")
     };
-    Failure {
+    InterpolationError {
         expression: expression.to_owned(),
         message,
         hint: Some(format!("set `{name}` in the environment or in `.env`")),
@@ -240,7 +240,7 @@ pub struct Expression<'t> {
 }
 
 /// Returns the expressions of a text, without those nested in another expression or in the text
-/// behind it.
+/// after it.
 pub fn expressions(text: &str) -> Vec<Expression<'_>> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -290,19 +290,19 @@ impl<'t> Expression<'t> {
     }
 }
 
-fn malformed(expression: &str, why: &str) -> Failure {
-    Failure {
+fn malformed(expression: &str, why: &str) -> InterpolationError {
+    InterpolationError {
         expression: expression.to_owned(),
         message: format!("`{expression}` is not a valid interpolation: {why}"),
         hint: Some("write `$$` for a literal dollar sign".to_owned()),
     }
 }
 
-fn endless(expression: &str) -> Failure {
-    Failure {
+fn endless(expression: &str) -> InterpolationError {
+    InterpolationError {
         expression: expression.to_owned(),
         message: format!("variables expand to more than {} MiB", GROWTH >> 20),
-        hint: Some("look for variables that refer to each other".to_owned()),
+        hint: Some("check for variables that refer to each other".to_owned()),
     }
 }
 
@@ -317,8 +317,8 @@ fn name_length(text: &str) -> usize {
         .map_or(text.len(), |(at, _)| at)
 }
 
-/// Returns the length of an expression from behind `${` to the last `}` that can close it. The
-/// error says why there is none.
+/// Returns the length of an expression from after `${` to the last `}` that can close it. Returns
+/// the reason as an error if there is none.
 fn braced_length(body: &str) -> Result<usize, &'static str> {
     let name = name_length(body);
     if name == 0 {
@@ -383,12 +383,12 @@ mod tests {
         substitute(text, &lookup, &mut |_| {}).expect("valid").into_owned()
     }
 
-    fn failure(text: &str) -> Failure {
+    fn failure(text: &str) -> InterpolationError {
         substitute(text, &lookup, &mut |_| {}).expect_err("invalid")
     }
 
     #[test]
-    fn all_forms_of_the_specification_are_supported() {
+    fn all_expressions_of_the_specification_are_supported() {
         assert_eq!(value("$A ${A}"), "aval aval");
         assert_eq!(value("${E:-d}|${E-d}|${NO:-d}|${NO-d}|${A:-d}"), "d||d|d|aval");
         assert_eq!(value("${E:+r}|${E+r}|${A:+r}|${NO+r}"), "|r|r|");
@@ -463,7 +463,7 @@ mod tests {
         let items = (0..40).map(|_| Node::text("$BIG", &place)).collect();
         let mut findings = Findings::default();
         let mut list = Node::new(Value::List(items), place.clone());
-        tree(&mut list, &mut Variables::new(&variables), &mut findings);
+        tree(&mut list, &mut Interpolator::new(&variables), &mut findings);
         // The last items exceed the limit. They share one position here, so the error is reported
         // once.
         assert_eq!(findings.errors.len(), 1);

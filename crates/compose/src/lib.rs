@@ -51,6 +51,6 @@ pub use load::{Loaded, LoadedModel, load, load_model};
 pub use model::{Project, Service};
 pub use parse::plain as plain_yaml;
 pub use paths::normal as normal_path;
-pub use request::{Request, Stages};
+pub use request::{LoadRequest, Stages};
 pub use separator::Separator;
 pub use source::{Diagnostic, Place, Severity};

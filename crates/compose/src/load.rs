@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::assemble::{Assembler, File, Set};
+use super::assemble::{Assembler, ComposeFile, FileSet};
 use super::findings::Findings;
 use super::model::Project;
 use super::source::{Diagnostic, Severity, Source};
-use super::support::{self, Use};
+use super::support::{self, UsedAttribute};
 use super::tree::{Mapping, Node, Put, Value};
-use super::typed::Frame;
+use super::typed::ProjectContext;
 use super::{
     checks, defaults, environment, interpolate, names, output, parse, paths, profiles, reserved_labels, selection,
     typed, values,
 };
 
-pub use super::request::{FileReader, Request, Stages};
+pub use super::request::{FileReader, LoadRequest, Stages};
 
 /// A loaded project and its findings.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub struct Loaded {
     /// Features that Hoist cannot run as written: errors for commands that deploy.
     pub refused: Vec<Diagnostic>,
     /// The attributes that active services use, and how Hoist supports each.
-    pub support: Vec<Use>,
+    pub support: Vec<UsedAttribute>,
 }
 
 impl Loaded {
@@ -79,7 +79,7 @@ impl LoadedModel {
 ///
 /// Returns all errors of the files, sorted by file and position. A stage does not run if errors of
 /// an earlier stage would make its findings meaningless.
-pub fn load(request: &Request<'_>) -> Result<Loaded, Vec<Diagnostic>> {
+pub fn load(request: &LoadRequest<'_>) -> Result<Loaded, Vec<Diagnostic>> {
     let mut findings = Findings::default();
     let mut secret_values = Vec::new();
     let mut unusable = Findings::default();
@@ -113,10 +113,10 @@ pub fn load(request: &Request<'_>) -> Result<Loaded, Vec<Diagnostic>> {
 /// # Errors
 ///
 /// As [`load`].
-pub fn load_model(request: &Request<'_>) -> Result<LoadedModel, Vec<Diagnostic>> {
+pub fn load_model(request: &LoadRequest<'_>) -> Result<LoadedModel, Vec<Diagnostic>> {
     let mut findings = Findings::default();
     let merged = merged(request, &mut findings);
-    let secret_values = merged.as_ref().map(Merged::secrets).unwrap_or_default();
+    let secret_values = merged.as_ref().map(MergedFiles::secrets).unwrap_or_default();
     finish(request, &secret_values, &mut findings);
     match merged {
         Some(mut merged) if findings.errors.is_empty() => {
@@ -130,7 +130,7 @@ pub fn load_model(request: &Request<'_>) -> Result<LoadedModel, Vec<Diagnostic>>
     }
 }
 
-fn finish(request: &Request<'_>, secret_values: &[String], findings: &mut Findings) {
+fn finish(request: &LoadRequest<'_>, secret_values: &[String], findings: &mut Findings) {
     findings.redact(secret_values);
     let files: Vec<String> = request
         .files
@@ -141,21 +141,21 @@ fn finish(request: &Request<'_>, secret_values: &[String], findings: &mut Findin
 }
 
 /// The merged files with their defaults.
-struct Merged {
+struct MergedFiles {
     tree: Node,
     name: String,
     variables: BTreeMap<String, String>,
     /// Variables from the `.env` files of included sets that secrets refer to.
     outside: BTreeMap<String, String>,
-    uses: Vec<Use>,
+    uses: Vec<UsedAttribute>,
 }
 
-fn merged(request: &Request<'_>, findings: &mut Findings) -> Option<Merged> {
+fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFiles> {
     let files = parsed(request, findings)?;
     let name = project_name(request, &files, findings);
     let mut variables = request.environment.clone();
     variables.insert("COMPOSE_PROJECT_NAME".to_owned(), name.clone());
-    let set = Set {
+    let set = FileSet {
         base: request.directory.clone(),
         folder: request.directory.clone(),
         variables,
@@ -186,7 +186,7 @@ fn merged(request: &Request<'_>, findings: &mut Findings) -> Option<Merged> {
         };
         environment::fill_unset(&mut tree, known);
     }
-    Some(Merged {
+    Some(MergedFiles {
         tree,
         name,
         variables: set.variables,
@@ -196,14 +196,14 @@ fn merged(request: &Request<'_>, findings: &mut Findings) -> Option<Merged> {
 }
 
 fn run(
-    request: &Request<'_>,
+    request: &LoadRequest<'_>,
     secret_values: &mut Vec<String>,
     findings: &mut Findings,
     unusable: &mut Findings,
 ) -> Option<Loaded> {
     let merged = merged(request, findings)?;
     *secret_values = merged.secrets();
-    let Merged {
+    let MergedFiles {
         mut tree,
         name,
         mut variables,
@@ -215,7 +215,7 @@ fn run(
         let none = Node::new(Value::map(Mapping::default()), place);
         root.put_default("services", none);
     }
-    values::settle(&mut tree, findings);
+    values::convert(&mut tree, findings);
     let profiles = profiles::all(&tree);
     let mut disabled = profiles::choose(&mut tree, &request.profiles);
     if request.stages.consistency {
@@ -238,7 +238,7 @@ fn run(
     for (name, value) in outside {
         variables.entry(name).or_insert(value);
     }
-    let frame = Frame {
+    let frame = ProjectContext {
         name,
         directory: request.directory.clone(),
         files: request.files.iter().map(|(file, _)| file.clone()).collect(),
@@ -258,11 +258,12 @@ fn run(
 }
 
 /// Returns the attributes that active services use, and adds the findings about them.
-fn supported(uses: Vec<Use>, project: &Project, findings: &mut Findings) -> Vec<Use> {
-    let takes_part =
-        |found: &Use| !found.is_of_services() || found.is_of_one(|name| project.services.contains_key(name));
-    let uses: Vec<Use> = uses.into_iter().filter(takes_part).collect();
-    for finding in uses.iter().filter_map(Use::finding) {
+fn supported(uses: Vec<UsedAttribute>, project: &Project, findings: &mut Findings) -> Vec<UsedAttribute> {
+    let takes_part = |found: &UsedAttribute| {
+        !found.is_of_services() || found.is_of_service(|name| project.services.contains_key(name))
+    };
+    let uses: Vec<UsedAttribute> = uses.into_iter().filter(takes_part).collect();
+    for finding in uses.iter().filter_map(UsedAttribute::finding) {
         match finding.severity {
             Severity::Error => findings.refused.push(finding),
             Severity::Warning => findings.push(finding),
@@ -272,13 +273,13 @@ fn supported(uses: Vec<Use>, project: &Project, findings: &mut Findings) -> Vec<
 }
 
 /// Parses the files of the request. Returns `None` if a file is not valid YAML or all are empty.
-fn parsed(request: &Request<'_>, findings: &mut Findings) -> Option<Vec<File>> {
+fn parsed(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<Vec<ComposeFile>> {
     let mut files = Vec::new();
     let mut whole = true;
     for (name, text) in &request.files {
         let source = Arc::new(Source::new(name.display().to_string(), text.as_str()));
         match parse::parse(&source) {
-            Ok(documents) => files.push(File {
+            Ok(documents) => files.push(ComposeFile {
                 path: located(request, name),
                 documents,
             }),
@@ -297,14 +298,14 @@ fn parsed(request: &Request<'_>, findings: &mut Findings) -> Option<Vec<File>> {
     (whole && !files.is_empty()).then_some(files)
 }
 
-fn empty(request: &Request<'_>, findings: &mut Findings) {
+fn empty(request: &LoadRequest<'_>, findings: &mut Findings) {
     let names = request.files.iter();
     let names: Vec<String> = names.map(|(name, _)| format!("`{}`", name.display())).collect();
     findings.push(Diagnostic::error(format!("{} is empty", names.join(" and ")), None));
 }
 
 /// Returns the path of a requested file. An `include` of the same file is detected by this path.
-fn located(request: &Request<'_>, name: &Path) -> PathBuf {
+fn located(request: &LoadRequest<'_>, name: &Path) -> PathBuf {
     let folder = name.parent().unwrap_or(Path::new(""));
     let inside = match name.file_name() {
         Some(file) if request.directory.ends_with(folder) => request.directory.join(file),
@@ -314,7 +315,7 @@ fn located(request: &Request<'_>, name: &Path) -> PathBuf {
 }
 
 /// Returns the name of the request, of the last document with a `name`, or of the directory.
-fn project_name(request: &Request<'_>, files: &[File], findings: &mut Findings) -> String {
+fn project_name(request: &LoadRequest<'_>, files: &[ComposeFile], findings: &mut Findings) -> String {
     const HINT: &str = "use lower-case letters, digits, dashes and underscores, and start with a letter or digit";
     if let Some(name) = &request.name {
         if !names::is_project_name(name) {
@@ -360,7 +361,7 @@ fn project_name(request: &Request<'_>, files: &[File], findings: &mut Findings) 
     })
 }
 
-impl Merged {
+impl MergedFiles {
     /// Returns the values of secrets from the environment. Messages must not contain them.
     fn secrets(&self) -> Vec<String> {
         let secrets = self.tree.get("secrets").and_then(Node::as_map);

@@ -5,7 +5,7 @@
 //! can already be in long form while the later document is as written. [`super::reset`] handles the
 //! tags `!reset` and `!override`.
 
-mod forms;
+mod normalize;
 mod pools;
 
 use super::findings::Findings;
@@ -24,31 +24,31 @@ pub fn extend(base: &mut Node, over: Node, findings: &mut Findings) {
 
 /// How two values of an attribute merge.
 #[derive(Clone, Copy)]
-enum Rule {
+enum MergeRule {
     /// Mappings merge, lists append, scalars are replaced.
     Usual,
     /// The later value replaces the earlier one, even if it is null.
     Replace,
     /// Both values become lists of strings, and the later list is appended.
     Sequence,
-    /// As [`Rule::Sequence`], without duplicates.
+    /// As [`MergeRule::Sequence`], without duplicates.
     Hosts,
     /// Lists of names become mappings, which merge.
     Names,
-    /// As [`Rule::Names`]; a dependency without settings waits until the service has started.
+    /// As [`MergeRule::Names`]; a dependency without settings waits until the service has started.
     Dependencies,
     /// Strings become mappings with `context`, which merge.
     Build,
-    /// As [`Rule::Usual`], but a later value with another driver replaces the earlier one.
+    /// As [`MergeRule::Usual`], but a later value with another driver replaces the earlier one.
     Driver,
     /// Address pools with the same subnet merge.
     Pools,
 }
 
-fn rule(path: &[String]) -> Rule {
+fn rule(path: &[String]) -> MergeRule {
     let mut parts = [""; 6];
     if path.len() > parts.len() {
-        return Rule::Usual;
+        return MergeRule::Usual;
     }
     for (part, name) in parts.iter_mut().zip(path) {
         *part = name;
@@ -56,7 +56,7 @@ fn rule(path: &[String]) -> Rule {
     match parts[..path.len()] {
         ["services", _, "command" | "entrypoint"]
         | ["services", _, "healthcheck", "test"]
-        | ["services", _, "ulimits", _] => Rule::Replace,
+        | ["services", _, "ulimits", _] => MergeRule::Replace,
         [
             "services",
             _,
@@ -65,15 +65,15 @@ fn rule(path: &[String]) -> Rule {
         ]
         | ["services", _, "build", "args" | "additional_contexts" | "labels"]
         | ["services", _, "deploy", "labels"]
-        | ["networks" | "volumes", _, "labels"] => Rule::Sequence,
-        ["services", _, "extra_hosts"] | ["services", _, "build", "extra_hosts"] => Rule::Hosts,
-        ["services", _, "networks" | "models"] => Rule::Names,
-        ["services", _, "depends_on"] => Rule::Dependencies,
-        ["services", _, "build"] => Rule::Build,
-        ["services", _, "logging"] => Rule::Driver,
-        ["networks", _, "ipam", "config"] => Rule::Pools,
-        ["x-hosts", _, "ssh"] => Rule::Replace,
-        _ => Rule::Usual,
+        | ["networks" | "volumes", _, "labels"] => MergeRule::Sequence,
+        ["services", _, "extra_hosts"] | ["services", _, "build", "extra_hosts"] => MergeRule::Hosts,
+        ["services", _, "networks" | "models"] => MergeRule::Names,
+        ["services", _, "depends_on"] => MergeRule::Dependencies,
+        ["services", _, "build"] => MergeRule::Build,
+        ["services", _, "logging"] => MergeRule::Driver,
+        ["networks", _, "ipam", "config"] => MergeRule::Pools,
+        ["x-hosts", _, "ssh"] => MergeRule::Replace,
+        _ => MergeRule::Usual,
     }
 }
 
@@ -87,15 +87,17 @@ impl Merger<'_> {
             return;
         }
         match rule(path) {
-            Rule::Usual => self.usual(base, over, path),
-            Rule::Replace => *base = over,
-            Rule::Sequence => self.sequences(base, over, path, false),
-            Rule::Hosts => self.sequences(base, over, path, true),
-            Rule::Names => self.mappings_of(base, over, path, |node| forms::names(node, Node::null)),
-            Rule::Dependencies => self.mappings_of(base, over, path, |node| forms::names(node, forms::started)),
-            Rule::Build => self.mappings_of(base, over, path, forms::build),
-            Rule::Driver => self.driver(base, over, path),
-            Rule::Pools => {
+            MergeRule::Usual => self.usual(base, over, path),
+            MergeRule::Replace => *base = over,
+            MergeRule::Sequence => self.sequences(base, over, path, false),
+            MergeRule::Hosts => self.sequences(base, over, path, true),
+            MergeRule::Names => self.mappings_of(base, over, path, |node| normalize::names(node, Node::null)),
+            MergeRule::Dependencies => {
+                self.mappings_of(base, over, path, |node| normalize::names(node, normalize::started))
+            }
+            MergeRule::Build => self.mappings_of(base, over, path, normalize::build),
+            MergeRule::Driver => self.driver(base, over, path),
+            MergeRule::Pools => {
                 if pools::are_lists(base, &over) {
                     pools::merge(base, over, &mut |base, over| self.usual(base, over, &mut Vec::new()));
                 } else {
@@ -148,7 +150,7 @@ impl Merger<'_> {
         if matches!(over.value, Value::Bool(_) | Value::Integer(_) | Value::Float(_)) {
             self.without_effect(&over, path);
         }
-        forms::append(base, over, once);
+        normalize::append(base, over, once);
     }
 
     fn without_effect(&mut self, over: &Node, path: &[String]) {

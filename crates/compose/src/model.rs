@@ -20,7 +20,7 @@ use std::time::Duration;
 use indexmap::IndexMap;
 use serde_json::Value;
 
-pub use affinity::{Affinity, AffinityRule, Who};
+pub use affinity::{Affinity, AffinityRule, AffinityTarget};
 pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
 pub use hook::Hook;
@@ -32,8 +32,8 @@ pub use image::{Build, NamedContext, PullPolicy};
 pub use ingress::{IngressProtocol, IngressRoute, IngressTls};
 pub use limits::{BlockIo, DeviceRate, DeviceRequest, GenericResource, MemoryUse, Scheduling};
 pub use openstack::{
-    BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, MadeNetwork,
-    NamedBy, Openstack, ServerGroup, ServerGroupPolicy,
+    BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy, NewNetwork,
+    Openstack, ServerGroup, ServerGroupPolicy,
 };
 pub use volume::Volume;
 pub use watch::{WatchAction, WatchRule};
@@ -53,7 +53,7 @@ pub struct Project {
     pub files: Vec<PathBuf>,
     /// The active services, in file order.
     pub services: IndexMap<String, Service>,
-    /// The names of services that are not active: their profiles are not, or they are not selected.
+    /// The names of inactive services: none of their profiles is active, or they are not selected.
     pub disabled: Vec<String>,
     /// The networks that services use. Includes `default` if a service names no network.
     pub networks: IndexMap<String, Network>,
@@ -89,7 +89,7 @@ pub struct Project {
 pub struct Service {
     /// The key under `services`.
     pub name: String,
-    /// Comes from the variables, not from the file.
+    /// The separator in generated names. `COMPOSE_COMPATIBILITY` selects it, not the file.
     pub separator: crate::Separator,
     /// Always set if there is neither `build` nor `provider`. For a service with only `build`,
     /// [`Service::image_name`] returns the name that docker compose uses.
@@ -126,7 +126,7 @@ pub struct Service {
     pub labels: IndexMap<String, String>,
     /// Annotations of the containers for the OCI runtime.
     pub annotations: IndexMap<String, String>,
-    /// The published ports. The loader expands short forms and ranges.
+    /// The published ports. The loader expands the short syntax and port ranges.
     pub ports: Vec<Port>,
     /// Ports for other containers only: `PORT[-PORT][/PROTOCOL]`.
     pub expose: Vec<String>,

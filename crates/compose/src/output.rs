@@ -11,7 +11,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value as Json};
 
 use super::print;
-use super::schema::{Becomes, Key, Object, Others, Printed, ROOT, SERVICE, Type};
+use super::schema::{AdditionalKeys, Key, Object, Printed, ROOT, SERVICE, TargetType, Type};
 use super::tree::{Entry, Mapping, Node, Put, Value};
 use super::values::go_text;
 
@@ -34,7 +34,7 @@ fn double_dollars(value: &mut Json) {
 /// The output format. Apart from the syntax, JSON omits `x-` keys below the top level and includes
 /// more fields that the file does not set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Format {
+enum CanonicalFormat {
     Yaml,
     Json,
 }
@@ -60,9 +60,9 @@ impl Canonical {
     /// That output doubles `$` in keys and moves names that begin with `x-`. Some of its strings do
     /// not load.
     pub fn loadable_yaml(&self) -> String {
-        let writer = Writer {
+        let writer = CanonicalWriter {
             moves_extensions: false,
-            ..Writer::of(Format::Yaml)
+            ..CanonicalWriter::of(CanonicalFormat::Yaml)
         };
         let mut data = writer.object(&self.tree, &ROOT);
         double_dollars(&mut data);
@@ -76,18 +76,21 @@ impl Canonical {
 
     /// Returns the data that [`Canonical::yaml`] prints.
     pub fn yaml_data(&self) -> Json {
-        Writer::of(Format::Yaml).object(&self.tree, &ROOT)
+        CanonicalWriter::of(CanonicalFormat::Yaml).object(&self.tree, &ROOT)
     }
 
     /// Returns the data that [`Canonical::json`] prints, with the top-level keys in alphabetical
     /// order.
     fn json_data(&self) -> Json {
-        let Json::Object(project) = Writer::of(Format::Json).object(&self.tree, &ROOT) else {
+        let Json::Object(project) = CanonicalWriter::of(CanonicalFormat::Json).object(&self.tree, &ROOT) else {
             return Json::Null;
         };
         let mut output: Map<String, Json> = project.into_iter().filter(|(key, _)| key != "models").collect();
         for (key, entry) in extensions(&self.tree) {
-            output.insert(key.clone(), Writer::of(Format::Json).plain(&entry.value));
+            output.insert(
+                key.clone(),
+                CanonicalWriter::of(CanonicalFormat::Json).plain(&entry.value),
+            );
         }
         output.sort_keys();
         Json::Object(output)
@@ -111,7 +114,7 @@ impl Canonical {
     /// `None` if the service does not exist.
     pub fn service(&self, name: &str) -> Option<Json> {
         let service = self.tree.get("services")?.get(name)?;
-        Some(Writer::of(Format::Json).object(service, &SERVICE))
+        Some(CanonicalWriter::of(CanonicalFormat::Json).object(service, &SERVICE))
     }
 
     /// Returns an entry of `networks` or `volumes` as in JSON output.
@@ -119,14 +122,19 @@ impl Canonical {
         let Type::Map(object) = ROOT.keys.iter().find(|known| known.name == section)?.loaded else {
             return None;
         };
-        Some(Writer::of(Format::Json).object(self.tree.get(section)?.get(key)?, object))
+        Some(CanonicalWriter::of(CanonicalFormat::Json).object(self.tree.get(section)?.get(key)?, object))
     }
 }
 
 /// Returns the host settings of a loaded project as a separate Compose file.
 pub(crate) fn hosts_part(tree: &Node) -> String {
     let keys = ["name", "x-hosts", "x-openstack", "x-pool"].iter();
-    let stated = keys.filter_map(|key| Some(((*key).to_owned(), Writer::of(Format::Yaml).plain(tree.get(key)?))));
+    let stated = keys.filter_map(|key| {
+        Some((
+            (*key).to_owned(),
+            CanonicalWriter::of(CanonicalFormat::Yaml).plain(tree.get(key)?),
+        ))
+    });
     let mut data = Json::Object(stated.collect());
     double_dollars(&mut data);
     print::as_loadable_yaml(&data)
@@ -134,12 +142,12 @@ pub(crate) fn hosts_part(tree: &Node) -> String {
 
 /// Returns any tree as YAML with sorted keys, as `--no-interpolate` prints it.
 pub(crate) fn plain_yaml(tree: &Node) -> String {
-    print::as_yaml(&Writer::of(Format::Yaml).plain(tree))
+    print::as_yaml(&CanonicalWriter::of(CanonicalFormat::Yaml).plain(tree))
 }
 
 /// Returns any tree as JSON with sorted keys.
 pub(crate) fn plain_json(tree: &Node) -> String {
-    print::as_json(&Writer::of(Format::Json).plain(tree))
+    print::as_json(&CanonicalWriter::of(CanonicalFormat::Json).plain(tree))
 }
 
 fn extensions(node: &Node) -> impl Iterator<Item = (&String, &Entry)> {
@@ -148,15 +156,15 @@ fn extensions(node: &Node) -> impl Iterator<Item = (&String, &Entry)> {
 }
 
 #[derive(Clone, Copy)]
-struct Writer {
-    format: Format,
-    /// See [`Writer::names`].
+struct CanonicalWriter {
+    format: CanonicalFormat,
+    /// See [`CanonicalWriter::names`].
     moves_extensions: bool,
 }
 
-impl Writer {
-    fn of(format: Format) -> Self {
-        Writer {
+impl CanonicalWriter {
+    fn of(format: CanonicalFormat) -> Self {
+        CanonicalWriter {
             format,
             moves_extensions: true,
         }
@@ -168,13 +176,13 @@ impl Writer {
             let stated = node.get(key.name).filter(|node| !node.is_null() && !node.is_invalid());
             if let Some(value) = self.attribute(stated, key, node) {
                 let name = match (object.capital_in_json, self.format) {
-                    (true, Format::Json) => capital(key.name),
+                    (true, CanonicalFormat::Json) => capital(key.name),
                     _ => key.name.to_owned(),
                 };
                 output.insert(name, value);
             }
         }
-        if object.others == Others::Extensions && self.format == Format::Yaml {
+        if object.others == AdditionalKeys::Extensions && self.format == CanonicalFormat::Yaml {
             let mut keys: Vec<_> = extensions(node).collect();
             keys.sort_by(|(one, _), (other, _)| order::natural(one, other));
             for (key, entry) in keys {
@@ -190,10 +198,10 @@ impl Writer {
         match (key.printed, self.format) {
             (Printed::Extension | Printed::Never, _) => None,
             (Printed::OrElse(text), _) => filled().or_else(|| stated.is_none().then(|| text.into())),
-            (Printed::Stated, _) | (Printed::NullInJson, Format::Yaml) => stated.map(value),
-            (Printed::NullInJson, Format::Json) => Some(stated.map_or(Json::Null, value)),
-            (Printed::Filled, _) | (Printed::AlwaysInJson, Format::Yaml) => filled(),
-            (Printed::AlwaysInJson, Format::Json) => {
+            (Printed::Stated, _) | (Printed::NullInJson, CanonicalFormat::Yaml) => stated.map(value),
+            (Printed::NullInJson, CanonicalFormat::Json) => Some(stated.map_or(Json::Null, value)),
+            (Printed::Filled, _) | (Printed::AlwaysInJson, CanonicalFormat::Yaml) => filled(),
+            (Printed::AlwaysInJson, CanonicalFormat::Json) => {
                 Some(stated.map_or_else(|| value(&Node::empty_map(&around.place)), value))
             }
             (Printed::Always, _) => Some(stated.map_or_else(|| zero(key.loaded), value)),
@@ -283,8 +291,8 @@ impl Writer {
 
     fn sort(self, entries: &mut [(&str, Json)]) {
         match self.format {
-            Format::Yaml => entries.sort_by(|(one, _), (other, _)| order::natural(one, other)),
-            Format::Json => entries.sort_by_key(|(one, _)| *one),
+            CanonicalFormat::Yaml => entries.sort_by(|(one, _), (other, _)| order::natural(one, other)),
+            CanonicalFormat::Json => entries.sort_by_key(|(one, _)| *one),
         }
     }
 
@@ -301,7 +309,7 @@ impl Writer {
         let mut limits = Map::new();
         for key in ["soft", "hard"] {
             let limit = number(node.get(key));
-            if limit != 0 || self.format == Format::Yaml {
+            if limit != 0 || self.format == CanonicalFormat::Yaml {
                 limits.insert(key.to_owned(), limit.into());
             }
         }
@@ -331,7 +339,7 @@ impl Writer {
         entry.insert("path".to_owned(), path);
         entry.insert("required".to_owned(), Json::Bool(false));
         if let Some(format) = node.get("format").and_then(Node::as_text)
-            && self.format == Format::Json
+            && self.format == CanonicalFormat::Json
         {
             entry.insert("format".to_owned(), format.into());
         }
@@ -343,9 +351,9 @@ impl Writer {
         match &node.value {
             Value::List(items) => Json::Array(items.iter().map(|item| self.plain(item)).collect()),
             Value::Map(mapping) => self.plain_map(mapping),
-            Value::Timestamp(text) if self.format == Format::Yaml => print::bare(text),
-            Value::Float(number) if self.format == Format::Yaml && number.is_nan() => print::bare(".nan"),
-            Value::Float(number) if self.format == Format::Yaml && number.is_infinite() => {
+            Value::Timestamp(text) if self.format == CanonicalFormat::Yaml => print::bare(text),
+            Value::Float(number) if self.format == CanonicalFormat::Yaml && number.is_nan() => print::bare(".nan"),
+            Value::Float(number) if self.format == CanonicalFormat::Yaml && number.is_infinite() => {
                 print::bare(if *number > 0.0 { ".inf" } else { "-.inf" })
             }
             _ => node.to_json(),
@@ -373,8 +381,8 @@ fn capital(name: &str) -> String {
 fn zero(loaded: Type) -> Json {
     match loaded {
         Type::Scalar(scalar) => match scalar.becomes {
-            Becomes::Boolean => Json::Bool(false),
-            Becomes::Bytes => "0".into(),
+            TargetType::Boolean => Json::Bool(false),
+            TargetType::Bytes => "0".into(),
             _ => 0.into(),
         },
         Type::Map(_) => Json::Object(Map::new()),
@@ -389,8 +397,8 @@ fn is_zero(value: &Json, loaded: Type) -> bool {
         Json::Bool(value) => !value,
         Json::Number(number) => number.as_f64() == Some(0.0),
         Json::String(text) => match loaded {
-            Type::Scalar(scalar) if scalar.becomes == Becomes::Duration => text == "0s",
-            Type::Scalar(scalar) if scalar.becomes == Becomes::Bytes => text == "0",
+            Type::Scalar(scalar) if scalar.becomes == TargetType::Duration => text == "0s",
+            Type::Scalar(scalar) if scalar.becomes == TargetType::Bytes => text == "0",
             _ => text.is_empty(),
         },
         Json::Array(items) => items.is_empty(),

@@ -8,9 +8,9 @@
 
 mod colons;
 mod decode;
-mod fault;
 mod graph;
 mod scalar;
+mod syntax_error;
 mod tags;
 mod timestamp;
 mod unfinished;
@@ -30,7 +30,7 @@ const DEPTH: usize = 1000;
 /// Returns the first syntax error, duplicate key, unknown anchor, or excessive expansion of
 /// aliases. Keys that are not strings and documents that are not mappings are errors too.
 pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Box<Diagnostic>> {
-    documents(source, Keys::Texts, &mut Vec::new())
+    documents(source, KeyTypes::Texts, &mut Vec::new())
 }
 
 /// Parses a YAML file of another tool. Keys can be numbers (`80: 8080`), and dates are strings. The
@@ -39,15 +39,15 @@ pub fn parse(source: &Arc<Source>) -> Result<Vec<Node>, Box<Diagnostic>> {
 /// # Errors
 ///
 /// Returns the same errors as [`parse`], except for duplicate keys.
-pub fn parse_foreign(source: &Arc<Source>) -> Result<Foreign, Box<Diagnostic>> {
+pub fn parse_foreign(source: &Arc<Source>) -> Result<ForeignYaml, Box<Diagnostic>> {
     let mut overridden = Vec::new();
-    let documents = documents(source, Keys::Scalars, &mut overridden)?;
-    Ok(Foreign { documents, overridden })
+    let documents = documents(source, KeyTypes::Scalars, &mut overridden)?;
+    Ok(ForeignYaml { documents, overridden })
 }
 
 /// The result of [`parse_foreign`].
 #[derive(Debug)]
-pub struct Foreign {
+pub struct ForeignYaml {
     /// One mapping for each document of the file.
     pub documents: Vec<Node>,
     /// The entries that the documents no longer contain, because their key occurs again.
@@ -67,20 +67,24 @@ pub struct Overridden {
 
 /// The YAML values that can be keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Keys {
+enum KeyTypes {
     /// Strings, as in docker compose.
     Texts,
     /// All scalars except null; the name is their text. Dates as values become strings too.
     Scalars,
 }
 
-fn documents(source: &Arc<Source>, keys: Keys, overridden: &mut Vec<Overridden>) -> Result<Vec<Node>, Box<Diagnostic>> {
+fn documents(
+    source: &Arc<Source>,
+    keys: KeyTypes,
+    overridden: &mut Vec<Overridden>,
+) -> Result<Vec<Node>, Box<Diagnostic>> {
     let graph = graph::graph(source)?;
     let documents = graph.documents.iter().map(|root| {
         let document = decode::document(&graph, *root, source, keys, overridden)?;
         match document.value {
             Value::Map(_) => Ok(Some(document)),
-            Value::Null if keys == Keys::Scalars => Ok(None),
+            Value::Null if keys == KeyTypes::Scalars => Ok(None),
             _ => Err(no_mapping(&document, graph.documents.len())),
         }
     });

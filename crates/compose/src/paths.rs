@@ -147,8 +147,12 @@ pub fn relative(from: &Path, to: &Path) -> PathBuf {
     let (from, to) = (parts(&from), parts(&to));
     let shared = from.iter().zip(&to).take_while(|(left, right)| left == right).count();
     let up = std::iter::repeat_n("..", from.len() - shared);
-    let way: Vec<&str> = up.chain(to[shared..].iter().map(String::as_str)).collect();
-    PathBuf::from(if way.is_empty() { ".".to_owned() } else { way.join("/") })
+    let components: Vec<&str> = up.chain(to[shared..].iter().map(String::as_str)).collect();
+    PathBuf::from(if components.is_empty() {
+        ".".to_owned()
+    } else {
+        components.join("/")
+    })
 }
 
 /// Removes `.`, `..` and duplicate slashes from a path without access to the disk.

@@ -1,7 +1,6 @@
 //! Finds the position of an attribute in the source files.
 //!
-//! The position is looked up in the loaded tree when it is needed, because most positions never
-//! are.
+//! Positions are looked up in the loaded tree on demand, because only a few are ever needed.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Prints data as YAML and JSON.
 //!
 //! The default output is byte for byte that of `docker compose config`, so it follows the quoting
-//! rules of Go's encoders. Two other variants of YAML are for output that programs read.
+//! rules of Go's encoders. Two other variants of YAML are meant for programs.
 
 mod json;
 mod scalar;
@@ -10,31 +10,31 @@ pub(crate) use json::as_json;
 
 use serde_json::Value;
 
-/// The intended readers of YAML output.
+/// The variants of YAML output. They differ in how strings are quoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Readers {
-    /// Users who compare it with the output of docker compose. Reproduces invalid output too.
-    Reference,
-    /// Hoist itself. Quotes merge keys and marks leading tabs, which docker compose prints in a
+enum YamlVariant {
+    /// Exactly the output of docker compose, even where that is invalid YAML.
+    DockerCompose,
+    /// For Hoist itself. Quotes merge keys and marks leading tabs, which docker compose prints in a
     /// form that neither tool can load.
     Hoist,
-    /// Programs that also read YAML 1.1. For them, a plain `=` or `2031-13-45` is not a string.
+    /// For programs that read YAML 1.1. For them, a plain `=` or `2031-13-45` is not a string.
     All,
 }
 
 /// Prints data as YAML, exactly as docker compose does.
 pub fn as_yaml(value: &Value) -> String {
-    print(value, Readers::Reference)
+    print(value, YamlVariant::DockerCompose)
 }
 
 /// Prints data as YAML that Hoist can load without changes.
 pub fn as_loadable_yaml(value: &Value) -> String {
-    print(value, Readers::Hoist)
+    print(value, YamlVariant::Hoist)
 }
 
 /// Prints data as YAML with the same values in YAML 1.1 and 1.2. Blank lines may follow any value.
 pub fn as_portable_yaml(value: &Value) -> String {
-    print(value, Readers::All)
+    print(value, YamlVariant::All)
 }
 
 /// Returns a scalar that has no JSON type, such as a timestamp or infinity. It is printed without
@@ -53,9 +53,9 @@ const STEP: usize = 2;
 /// colon only in the next 1,024 characters.
 const SIMPLE_KEY: usize = 128;
 
-fn print(value: &Value, readers: Readers) -> String {
+fn print(value: &Value, variant: YamlVariant) -> String {
     let mut printer = Printer {
-        readers,
+        variant,
         output: String::new(),
     };
     printer.value(value, 0);
@@ -63,7 +63,7 @@ fn print(value: &Value, readers: Readers) -> String {
 }
 
 struct Printer {
-    readers: Readers,
+    variant: YamlVariant,
     output: String,
 }
 
@@ -86,13 +86,13 @@ impl Printer {
             self.pad(indent);
             if key.len() > SIMPLE_KEY {
                 self.output.push_str("? ");
-                let key = scalar::key(key, self.readers);
+                let key = scalar::key(key, self.variant);
                 self.output.push_str(&key);
                 self.output.push('\n');
                 self.pad(indent);
                 self.output.push_str(": ");
             } else {
-                self.output.push_str(&scalar::key(key, self.readers));
+                self.output.push_str(&scalar::key(key, self.variant));
                 self.output.push(':');
                 self.output.push(if is_block(value) { '\n' } else { ' ' });
             }
@@ -121,10 +121,10 @@ impl Printer {
             Value::Bool(value) => value.to_string(),
             Value::Number(number) => scalar::number(number),
             Value::String(text) => {
-                let bare = text.strip_prefix(BARE).filter(|_| self.readers != Readers::All);
+                let bare = text.strip_prefix(BARE).filter(|_| self.variant != YamlVariant::All);
                 match bare.filter(|text| scalar::may_be_bare(text)) {
                     Some(bare) => bare.to_owned(),
-                    None => scalar::text(text, indent, self.readers),
+                    None => scalar::text(text, indent, self.variant),
                 }
             }
             Value::Array(_) => "[]".to_owned(),

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 pub type FileReader<'a> = dyn Fn(&Path) -> io::Result<Vec<u8>> + 'a;
 
 /// The input of a load. The caller resolves all values; the loader has no other source.
-pub struct Request<'a> {
+pub struct LoadRequest<'a> {
     /// The Compose files in merge order: the name for messages, and the text.
     pub files: Vec<(PathBuf, String)>,
     /// The absolute path of the directory that relative paths are resolved against.

@@ -13,7 +13,7 @@ pub struct Resets(Vec<Vec<String>>);
 impl Resets {
     /// Removes the tags from a document, and the attributes with `!reset`. Returns their paths.
     pub fn taken_from(document: &mut Node) -> Self {
-        let mut reader = Reader::default();
+        let mut reader = ResetCollector::default();
         reader.node(document, true);
         Resets(reader.paths)
     }
@@ -39,14 +39,14 @@ impl Resets {
 }
 
 #[derive(Default)]
-struct Reader {
+struct ResetCollector {
     path: Vec<String>,
     paths: Vec<Vec<String>>,
 }
 
-impl Reader {
-    /// Removes the tags of a node and its children. `recorded` says whether their paths can be
-    /// applied later; items of lists have no such path. The parser drops tags inside `!override`.
+impl ResetCollector {
+    /// Removes the tags of a node and its children. `recorded` is set if their paths can be applied
+    /// later; items of lists have no such path. The parser drops tags inside `!override`.
     fn node(&mut self, node: &mut Node, recorded: bool) {
         if node.tag.take() == Some(Tag::Override) {
             self.record(recorded);

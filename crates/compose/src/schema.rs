@@ -13,6 +13,7 @@ mod attached;
 mod attribute;
 mod build;
 mod check;
+mod convert;
 mod deploy;
 mod hosts;
 mod ingress;
@@ -22,20 +23,19 @@ mod openstack;
 mod resources;
 mod scalar;
 mod service;
-mod settle;
-mod shape;
+mod syntax;
 mod whole;
 
-pub use attribute::{By, Key, Object, Others, Printed, Shape, Support, Type};
+pub use attribute::{AdditionalKeys, Implementer, Key, Object, Printed, Support, Syntax, Type};
 pub use check::check;
+pub use convert::{converted_copy, mismatch, scalar};
 pub use hosts::{HOSTS, POOL_SETTINGS};
 pub use ingress::INGRESS;
 pub use openstack::OPENSTACK_SETTINGS;
 pub use resources::ROOT;
-pub use scalar::Becomes;
+pub use scalar::TargetType;
 pub use service::SERVICE;
-pub use settle::{mismatch, scalar, settle_copy};
-pub use shape::INTEGER;
+pub use syntax::INTEGER;
 pub use whole::check_whole;
 
 #[cfg(test)]

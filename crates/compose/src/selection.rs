@@ -8,12 +8,12 @@ use std::collections::HashSet;
 use super::findings::Findings;
 use super::nearest;
 use super::profiles::{self, Disabled};
-use super::request::Request;
+use super::request::LoadRequest;
 use super::source::Diagnostic;
 use super::tree::{Mapping, Node};
 
 /// Activates the profiles of services that are requested by name.
-pub fn enable(project: &mut Node, disabled: &mut Disabled, request: &Request<'_>) {
+pub fn enable(project: &mut Node, disabled: &mut Disabled, request: &LoadRequest<'_>) {
     let mut active = request.profiles.clone();
     for name in &request.services {
         if let Some(entry) = disabled.get(name) {
@@ -24,20 +24,20 @@ pub fn enable(project: &mut Node, disabled: &mut Disabled, request: &Request<'_>
 }
 
 /// Removes services that are not requested, and unused resources.
-pub fn select(project: &mut Node, disabled: &mut Disabled, request: &Request<'_>, findings: &mut Findings) {
+pub fn select(project: &mut Node, disabled: &mut Disabled, request: &LoadRequest<'_>, findings: &mut Findings) {
     if let Some(services) = project.get_mut("services").and_then(Node::as_map_mut) {
         if request.stages.unnamed_left_out && !request.services.is_empty() {
             only(services, disabled, &request.services, findings);
         }
         if request.stages.unused_left_out {
-            let used = Used::of(services);
+            let used = UsedResources::of(services);
             used.leave(project);
         }
     }
 }
 
 /// Returns the services that stay in the project although the request neither names nor needs them.
-pub fn unneeded(project: &Node, request: &Request<'_>) -> HashSet<String> {
+pub fn unneeded(project: &Node, request: &LoadRequest<'_>) -> HashSet<String> {
     let services = project.get("services").and_then(Node::as_map);
     let Some(services) = services.filter(|_| !request.stages.unnamed_left_out && !request.services.is_empty()) else {
         return HashSet::new();
@@ -155,7 +155,7 @@ fn in_class(class: &str, character: char) -> bool {
 
 /// The names of the resources that services use, by kind.
 #[derive(Default)]
-struct Used {
+struct UsedResources {
     networks: HashSet<String>,
     volumes: HashSet<String>,
     configs: HashSet<String>,
@@ -163,9 +163,9 @@ struct Used {
     models: HashSet<String>,
 }
 
-impl Used {
+impl UsedResources {
     fn of(services: &Mapping) -> Self {
-        let mut used = Used::default();
+        let mut used = UsedResources::default();
         for entry in services.values() {
             let service = &entry.value;
             let keys = |key: &str| -> Vec<String> {

@@ -19,8 +19,10 @@ impl Separator {
 
     /// Returns the separator that the variables of a project select.
     pub fn of(variables: &BTreeMap<String, String>) -> Self {
-        let said = variables.get(Self::VARIABLE).map(|said| said.trim().to_lowercase());
-        match said.as_deref() {
+        let setting = variables
+            .get(Self::VARIABLE)
+            .map(|setting| setting.trim().to_lowercase());
+        match setting.as_deref() {
             Some("1" | "t" | "true" | "y") => Separator::Underscore,
             _ => Separator::Dash,
         }

@@ -158,7 +158,7 @@ pub struct Diagnostic {
     pub place: Option<Place>,
     /// A short text for the underlined range.
     pub label: Option<String>,
-    /// A suggestion how to solve the problem.
+    /// A suggestion for how to solve the problem.
     pub hint: Option<String>,
     /// The references that led to the file (extended from, included from), nearest first.
     pub trail: Vec<(String, Place)>,

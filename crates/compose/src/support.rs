@@ -8,15 +8,15 @@ mod page;
 #[cfg(test)]
 pub(crate) mod table;
 
-pub use super::schema::{By, Support};
+pub use super::schema::{Implementer, Support};
 
-use super::schema::{ROOT, SERVICE, Shape};
+use super::schema::{ROOT, SERVICE, Syntax};
 use super::source::{Diagnostic, Place};
 use super::tree::{Entry, Node, Value};
 
 /// An attribute that a project uses.
 #[derive(Debug, Clone)]
-pub struct Use {
+pub struct UsedAttribute {
     /// The path in the project: `services.web.ports[0].target`.
     pub path: String,
     /// The path with `*` for names from the file, and without indexes: `services.*.ports[].target`.
@@ -41,10 +41,10 @@ const ANONYMOUS_VOLUME: Support = Support::Approximated(
 );
 const NAME_IT: &str = "use a named volume to keep data: `NAME:/path`, with `NAME` under the top-level `volumes`";
 
-impl Use {
+impl UsedAttribute {
     /// Returns whether the attribute belongs to a service that `is_service` accepts. Service names
     /// can contain dots.
-    pub(crate) fn is_of_one(&self, is_service: impl Fn(&str) -> bool) -> bool {
+    pub(crate) fn is_of_service(&self, is_service: impl Fn(&str) -> bool) -> bool {
         let Some(rest) = self.path.strip_prefix("services.") else {
             return false;
         };
@@ -96,7 +96,7 @@ impl Support {
     /// Returns the summary for the table: `honoured by both`, `approximated` or `refused`.
     pub fn summary(self) -> String {
         match self.by() {
-            Some(_) if self == Support::Honoured(By::Placed) => "honoured as containers".to_owned(),
+            Some(_) if self == Support::Honoured(Implementer::Placed) => "honoured as containers".to_owned(),
             Some(by) => format!("{} by {by}", self.level()),
             None => self.level().to_owned(),
         }
@@ -114,10 +114,10 @@ impl Support {
     /// Returns the name of the component that implements the attribute.
     pub fn by(self) -> Option<&'static str> {
         match self {
-            Support::Honoured(By::Both) => Some("both"),
-            Support::Honoured(By::Placed) => Some("placing"),
-            Support::Honoured(By::Loader) => Some("the loader"),
-            Support::Honoured(By::Builder) => Some("the builder"),
+            Support::Honoured(Implementer::Both) => Some("both"),
+            Support::Honoured(Implementer::Placed) => Some("placing"),
+            Support::Honoured(Implementer::Loader) => Some("the loader"),
+            Support::Honoured(Implementer::Builder) => Some("the builder"),
             Support::Services(_) => Some("services"),
             Support::Containers(_) => Some("containers"),
             Support::Approximated(_) | Support::Refused(_) => None,
@@ -137,67 +137,67 @@ impl Support {
 }
 
 /// Returns the attributes that a merged project uses, in the order of the tree.
-pub(crate) fn uses(project: &Node) -> Vec<Use> {
+pub(crate) fn uses(project: &Node) -> Vec<UsedAttribute> {
     let pool = project.get("x-hosts").and_then(Node::as_map);
-    let mut walk = Walk {
+    let mut walk = AttributeCollector {
         on_pool: pool.is_some_and(|groups| !groups.is_empty()),
         containers: false,
         uses: Vec::new(),
     };
     walk.node(
         project,
-        &Shape::Object(&ROOT),
-        At::default(),
-        Support::Honoured(By::Both),
+        &Syntax::Object(&ROOT),
+        AttributePath::default(),
+        Support::Honoured(Implementer::Both),
     );
     walk.uses
 }
 
 /// The current position, as a path in the project and a path in the support table.
 #[derive(Debug, Clone, Default)]
-struct At {
+struct AttributePath {
     path: String,
     attribute: String,
 }
 
-impl At {
-    fn key(&self, name: &str, attribute: &str) -> At {
+impl AttributePath {
+    fn key(&self, name: &str, attribute: &str) -> AttributePath {
         let join = |path: &str, key: &str| match path {
             "" => key.to_owned(),
             path => format!("{path}.{key}"),
         };
-        At {
+        AttributePath {
             path: join(&self.path, name),
             attribute: join(&self.attribute, attribute),
         }
     }
 
-    fn item(&self, index: usize) -> At {
-        At {
+    fn item(&self, index: usize) -> AttributePath {
+        AttributePath {
             path: format!("{}[{index}]", self.path),
             attribute: format!("{}[]", self.attribute),
         }
     }
 }
 
-struct Walk {
+struct AttributeCollector {
     on_pool: bool,
     containers: bool,
-    uses: Vec<Use>,
+    uses: Vec<UsedAttribute>,
 }
 
-impl Walk {
-    fn node(&mut self, node: &Node, shape: &'static Shape, at: At, inherited: Support) {
-        let Some(shape) = shape.alternative(&node.value) else {
+impl AttributeCollector {
+    fn node(&mut self, node: &Node, syntax: &'static Syntax, at: AttributePath, inherited: Support) {
+        let Some(syntax) = syntax.alternative(&node.value) else {
             return;
         };
-        match (&node.value, shape) {
-            (Value::List(list), Shape::List(item) | Shape::Set(item)) => {
+        match (&node.value, syntax) {
+            (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
                 for (index, node) in list.iter().enumerate() {
                     self.node(node, item, at.item(index), inherited);
                 }
             }
-            (Value::Map(mapping), Shape::Map(names, shape)) => {
+            (Value::Map(mapping), Syntax::Map(names, syntax)) => {
                 for (name, entry) in mapping.iter().filter(|(name, _)| (names.fits)(name)) {
                     let at = at.key(name, "*");
                     if at.attribute == "services.*" {
@@ -205,10 +205,10 @@ impl Walk {
                             || is_placed(&entry.value)
                             || mapping.values().any(|other| shares_with(&other.value, name));
                     }
-                    self.node(&entry.value, shape, at, inherited);
+                    self.node(&entry.value, syntax, at, inherited);
                 }
             }
-            (Value::Map(mapping), Shape::Object(object)) => {
+            (Value::Map(mapping), Syntax::Object(object)) => {
                 if at.attribute == "services.*.volumes[]" && !self.containers {
                     self.anonymous_volume(node, &at);
                 }
@@ -217,7 +217,7 @@ impl Walk {
                     let support = key.support.unwrap_or(inherited);
                     let at = at.key(name, name);
                     if is_written(entry) {
-                        self.uses.push(Use {
+                        self.uses.push(UsedAttribute {
                             path: at.path.clone(),
                             attribute: at.attribute.clone(),
                             place: entry.key.clone(),
@@ -228,7 +228,7 @@ impl Walk {
                             hint: None,
                         });
                     }
-                    self.node(&entry.value, &key.shape, at, support);
+                    self.node(&entry.value, &key.syntax, at, support);
                 }
             }
             _ => {}
@@ -236,12 +236,12 @@ impl Walk {
     }
 }
 
-impl Walk {
+impl AttributeCollector {
     /// Records a mount of type `volume` without a source. The schema has no key for this case.
-    fn anonymous_volume(&mut self, mount: &Node, at: &At) {
+    fn anonymous_volume(&mut self, mount: &Node, at: &AttributePath) {
         let text = |key| mount.get(key).and_then(Node::as_text).filter(|text| !text.is_empty());
         if let (Some("volume"), None, Some(target)) = (text("type"), text("source"), text("target")) {
-            self.uses.push(Use {
+            self.uses.push(UsedAttribute {
                 path: at.path.clone(),
                 attribute: at.attribute.clone(),
                 place: mount.place.clone(),
@@ -265,7 +265,7 @@ fn is_written(entry: &Entry) -> bool {
 /// attribute.
 fn is_placed(service: &Node) -> bool {
     let by_word = service.get("x-runtime").and_then(Node::as_text);
-    by_word == Some("container") || asks_for_placing(service, &Shape::Object(&SERVICE))
+    by_word == Some("container") || asks_for_placing(service, &Syntax::Object(&SERVICE))
 }
 
 /// Returns whether a service uses the namespaces or volumes of the service `name`, which then runs
@@ -279,21 +279,22 @@ fn shares_with(service: &Node, name: &str) -> bool {
 }
 
 /// Returns whether a value contains an attribute that only containers support, at any depth.
-fn asks_for_placing(node: &Node, shape: &'static Shape) -> bool {
-    let Some(shape) = shape.alternative(&node.value) else {
+fn asks_for_placing(node: &Node, syntax: &'static Syntax) -> bool {
+    let Some(syntax) = syntax.alternative(&node.value) else {
         return false;
     };
-    match (&node.value, shape) {
-        (Value::List(list), Shape::List(item) | Shape::Set(item)) => {
+    match (&node.value, syntax) {
+        (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
             list.iter().any(|node| asks_for_placing(node, item))
         }
-        (Value::Map(mapping), Shape::Map(_, shape)) => {
-            mapping.values().any(|entry| asks_for_placing(&entry.value, shape))
+        (Value::Map(mapping), Syntax::Map(_, syntax)) => {
+            mapping.values().any(|entry| asks_for_placing(&entry.value, syntax))
         }
-        (Value::Map(mapping), Shape::Object(object)) => mapping.iter().any(|(name, entry)| {
+        (Value::Map(mapping), Syntax::Object(object)) => mapping.iter().any(|(name, entry)| {
             let key = object.key(name);
             key.is_some_and(|key| {
-                key.support == Some(Support::Honoured(By::Placed)) || asks_for_placing(&entry.value, &key.shape)
+                key.support == Some(Support::Honoured(Implementer::Placed))
+                    || asks_for_placing(&entry.value, &key.syntax)
             })
         }),
         _ => false,

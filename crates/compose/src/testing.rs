@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::load::{Loaded, Request, Stages, load};
+use super::load::{LoadRequest, Loaded, Stages, load};
 use super::source::Diagnostic;
 
 /// Loads files named `compose.yaml`, `second.yaml`, … as the project `app` in `/srv/app`.
@@ -32,7 +32,7 @@ pub fn load_with_files(texts: &[&str], others: &[(&str, &str)]) -> Result<Loaded
             _ => Err(io::Error::from(io::ErrorKind::NotFound)),
         }
     };
-    load(&Request {
+    load(&LoadRequest {
         files: names
             .iter()
             .zip(texts)

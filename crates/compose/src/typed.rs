@@ -26,7 +26,7 @@ use super::tree::Node;
 use super::{hosts, output};
 
 /// The properties of the project that are not in the tree.
-pub struct Frame<'a> {
+pub struct ProjectContext<'a> {
     pub name: String,
     pub directory: std::path::PathBuf,
     pub files: Vec<std::path::PathBuf>,
@@ -35,7 +35,12 @@ pub struct Frame<'a> {
 
 /// Creates the project from its finished tree. `unusable` collects valid settings that Hoist cannot
 /// run.
-pub fn project(tree: Arc<Node>, frame: Frame<'_>, findings: &mut Findings, unusable: &mut Findings) -> Project {
+pub fn project(
+    tree: Arc<Node>,
+    frame: ProjectContext<'_>,
+    findings: &mut Findings,
+    unusable: &mut Findings,
+) -> Project {
     let base = Base {
         directory: &frame.directory,
         home: frame.variables.get("HOME").map(String::as_str),

@@ -2,7 +2,7 @@
 //! position.
 //!
 //! Each list has its own rule for duplicates (Compose Specification, *merge*, unique resources).
-//! The stage runs on the short forms and again on the long forms, which can reveal more duplicates.
+//! The stage runs before and after the conversion to long form, which can reveal more duplicates.
 
 use std::collections::HashMap;
 
@@ -33,7 +33,7 @@ fn walk(node: &mut Node, path: &mut Vec<String>, findings: &mut Findings) {
     }
 }
 
-fn unify_list(list: &mut Vec<Node>, identity: Identity, findings: &mut Findings) {
+fn unify_list(list: &mut Vec<Node>, identity: DuplicateKey, findings: &mut Findings) {
     let mut kept: Vec<Node> = Vec::with_capacity(list.len());
     let mut positions: HashMap<String, usize> = HashMap::new();
     for mut item in std::mem::take(list) {
@@ -54,7 +54,7 @@ fn unify_list(list: &mut Vec<Node>, identity: Identity, findings: &mut Findings)
 
 /// The part of an entry that identifies duplicates.
 #[derive(Clone, Copy)]
-enum Identity {
+enum DuplicateKey {
     /// The text up to the first `=`.
     Key,
     /// The number or string.
@@ -72,7 +72,7 @@ enum Identity {
     Path,
 }
 
-fn identity(path: &[String]) -> Option<Identity> {
+fn identity(path: &[String]) -> Option<DuplicateKey> {
     let mut parts = [""; 6];
     if path.len() > parts.len() {
         return None;
@@ -81,13 +81,13 @@ fn identity(path: &[String]) -> Option<Identity> {
         *part = name;
     }
     Some(match parts[..path.len()] {
-        ["services", _, "expose"] => Identity::Scalar,
-        ["services", _, "volumes"] => Identity::Target { what: "mount" },
-        ["services", _, "devices"] => Identity::Target { what: "device" },
-        ["services", _, "configs"] => Identity::File { folder: "" },
-        ["services", _, "secrets"] => Identity::File { folder: "/run/secrets" },
-        ["services", _, "ports"] => Identity::Port,
-        ["services", _, "env_file"] => Identity::Path,
+        ["services", _, "expose"] => DuplicateKey::Scalar,
+        ["services", _, "volumes"] => DuplicateKey::Target { what: "mount" },
+        ["services", _, "devices"] => DuplicateKey::Target { what: "device" },
+        ["services", _, "configs"] => DuplicateKey::File { folder: "" },
+        ["services", _, "secrets"] => DuplicateKey::File { folder: "/run/secrets" },
+        ["services", _, "ports"] => DuplicateKey::Port,
+        ["services", _, "env_file"] => DuplicateKey::Path,
         [
             "services",
             _,
@@ -103,23 +103,23 @@ fn identity(path: &[String]) -> Option<Identity> {
         | ["services", _, "deploy", "labels"]
         | ["services", _, "networks", _, "aliases" | "link_local_ips"]
         | ["networks", _, "labels"]
-        | ["networks", _, "ipam", "options"] => Identity::Key,
+        | ["networks", _, "ipam", "options"] => DuplicateKey::Key,
         _ => return None,
     })
 }
 
 /// Returns the identity of an entry. An entry with `None` is never a duplicate.
-fn key(item: &mut Node, identity: Identity, findings: &mut Findings) -> Option<String> {
+fn key(item: &mut Node, identity: DuplicateKey, findings: &mut Findings) -> Option<String> {
     match identity {
-        Identity::Key => {
+        DuplicateKey::Key => {
             let text = item.as_text()?;
             Some(text.split_once('=').map_or(text, |(key, _)| key).to_owned())
         }
-        Identity::Scalar => match item.value {
+        DuplicateKey::Scalar => match item.value {
             Value::Text(_) | Value::Integer(_) => item.scalar_text(),
             _ => None,
         },
-        Identity::Target { what } => match &item.value {
+        DuplicateKey::Target { what } => match &item.value {
             // The target of a short form is known only after the conversion to long form.
             Value::Text(text) => Some(format!("short:{text}")),
             Value::Map(mapping) => {
@@ -144,7 +144,7 @@ fn key(item: &mut Node, identity: Identity, findings: &mut Findings) -> Option<S
             }
             _ => None,
         },
-        Identity::File { folder } => match &item.value {
+        DuplicateKey::File { folder } => match &item.value {
             Value::Text(name) => Some(format!("{folder}/{name}")),
             Value::Map(mapping) => {
                 let part = |key: &str| mapping.get(key)?.value.scalar_text();
@@ -152,8 +152,8 @@ fn key(item: &mut Node, identity: Identity, findings: &mut Findings) -> Option<S
             }
             _ => None,
         },
-        Identity::Port => port(item),
-        Identity::Path => match &item.value {
+        DuplicateKey::Port => port(item),
+        DuplicateKey::Path => match &item.value {
             Value::Text(path) => Some(path.clone()),
             _ => item.get("path")?.scalar_text(),
         },

@@ -16,24 +16,24 @@ use super::tree::{Node, Value};
 pub use texts::go_text;
 
 /// Converts the values of the whole project.
-pub fn settle(project: &mut Node, findings: &mut Findings) {
-    let mut settler = Settler { findings };
-    settler.object(project, &schema::ROOT, "the file");
+pub fn convert(project: &mut Node, findings: &mut Findings) {
+    let mut converter = ValueConverter { findings };
+    converter.object(project, &schema::ROOT, "the file");
     let groups = project.get_mut("x-hosts").and_then(Node::as_map_mut);
     for group in groups.into_iter().flat_map(|groups| groups.values_mut()) {
         if let Some(labels) = group.value.get_mut("labels") {
-            settler.value(labels, Type::TextMap, "`labels`");
+            converter.value(labels, Type::TextMap, "`labels`");
         }
     }
 }
 
 const INTEGER: Type = Type::of(&schema::INTEGER);
 
-struct Settler<'a> {
+struct ValueConverter<'a> {
     findings: &'a mut Findings,
 }
 
-impl Settler<'_> {
+impl ValueConverter<'_> {
     fn value(&mut self, node: &mut Node, loaded: Type, name: &str) {
         if node.is_null() || node.is_invalid() {
             return;
@@ -56,7 +56,7 @@ impl Settler<'_> {
             Type::Hosts => self.hosts(node, name),
             Type::Command => self.command(node, name),
             Type::HealthTest => self.health_test(node, name),
-            Type::Ulimits => self.each(node, name, Settler::ulimit),
+            Type::Ulimits => self.each(node, name, ValueConverter::ulimit),
             Type::SshKeys => self.each(node, name, |_, path, _| {
                 if !path.is_null() {
                     path.value = Value::Text(go_text(path));
@@ -65,9 +65,9 @@ impl Settler<'_> {
             Type::Object(object) => self.object(node, object, name),
             Type::List(object) | Type::EnvFiles(object) => self.list(node, object, name),
             Type::Map(object) | Type::OptionalMap(object) => {
-                self.each(node, name, |settler, entry, name| {
+                self.each(node, name, |converter, entry, name| {
                     if !entry.is_null() {
-                        settler.object(entry, object, name);
+                        converter.object(entry, object, name);
                     }
                 });
             }
@@ -114,9 +114,9 @@ impl Settler<'_> {
     /// Converts a limit: a whole number, or a mapping with `soft` and `hard`.
     fn ulimit(&mut self, node: &mut Node, name: &str) {
         match &node.value {
-            Value::Map(_) => self.each(node, name, |settler, limit, name| {
+            Value::Map(_) => self.each(node, name, |converter, limit, name| {
                 if name == "`soft`" || name == "`hard`" || matches!(limit.value, Value::Float(_)) {
-                    settler.limit(limit, name);
+                    converter.limit(limit, name);
                 }
             }),
             _ => self.limit(node, name),

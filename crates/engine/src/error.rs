@@ -37,9 +37,9 @@ pub enum EngineError {
     Call {
         /// Hoist's name for the engine's host.
         engine: String,
-        /// What the call should do, such as ``start container `web` ``.
+        /// The purpose of the call, such as ``start container `web` ``.
         action: String,
-        /// The HTTP status of the refusal; `None` if the call failed in another way.
+        /// The HTTP status of the refusal; `None` for other failures.
         status: Option<u16>,
         /// The engine's message, or what is wrong with its response.
         message: String,
@@ -49,7 +49,7 @@ pub enum EngineError {
     NoQuorum {
         /// Hoist's name for the host of the manager that was asked.
         engine: String,
-        /// What the call should do, as in [`EngineError::Call`].
+        /// The purpose of the call, as in [`EngineError::Call`].
         action: String,
         /// The manager's message.
         message: String,
@@ -67,7 +67,7 @@ pub enum EngineError {
     /// A build failed.
     #[error("building `{image}` failed: {reason}")]
     Build {
-        /// The name that the image would have had.
+        /// The name of the image to build.
         image: String,
         /// The builder's error message.
         reason: String,
@@ -140,7 +140,7 @@ impl EngineError {
         self.is_conflict() || message.contains("in use") || message.contains("active endpoints")
     }
 
-    /// Returns what the user can do about the error.
+    /// Returns a hint on how to fix the error.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             EngineError::Unreachable { endpoint, .. } if endpoint.starts_with("unix://") => {

@@ -35,7 +35,7 @@ pub use error::EngineError;
 pub use logins::Logins;
 pub use logs::{LogLine, LogOptions, LogStream};
 pub use observation::Observation;
-pub use observe::{observe, observe_what_answers};
+pub use observe::{observe, observe_reachable};
 pub use quorum::Quorum;
 pub use transfer::transfer;
 pub use transport::connection::{Engine, EngineVersion, Engines};

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 pub enum Progress<T> {
     /// The condition holds.
     Ready(T),
-    /// The condition does not hold yet. The text says what is missing; the error message of a
+    /// The condition does not hold yet. The text describes what is missing; the error message of a
     /// timeout contains it.
     Pending(String),
 }
@@ -60,15 +60,15 @@ impl<E: std::error::Error + 'static> std::error::Error for WaitError<E> {
 ///
 /// [`WaitError::Failed`] at the first error of the condition; [`WaitError::TimedOut`] at the
 /// deadline.
-pub async fn wait_until<T, E, F, Look>(deadline: Duration, interval: Duration, condition: F) -> Result<T, WaitError<E>>
+pub async fn wait_until<T, E, F, Check>(deadline: Duration, interval: Duration, condition: F) -> Result<T, WaitError<E>>
 where
-    F: FnMut() -> Look,
-    Look: Future<Output = Result<Progress<T>, E>>,
+    F: FnMut() -> Check,
+    Check: Future<Output = Result<Progress<T>, E>>,
 {
     let started = Instant::now();
     let mut condition = condition;
     let mut last = String::from("the state could not be checked");
-    let looking = async {
+    let polling = async {
         loop {
             match condition().await {
                 Ok(Progress::Ready(value)) => return Ok(value),
@@ -78,7 +78,7 @@ where
             tokio::time::sleep(interval).await;
         }
     };
-    match tokio::time::timeout(deadline, looking).await {
+    match tokio::time::timeout(deadline, polling).await {
         Ok(outcome) => outcome,
         Err(_) => Err(WaitError::TimedOut {
             waited: started.elapsed(),

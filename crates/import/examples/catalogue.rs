@@ -32,7 +32,7 @@ const VALUES: [&str; 10] = [
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Outcome {
+enum ImportOutcome {
     Matches,
     InvalidYaml,
     Refused,
@@ -40,14 +40,14 @@ enum Outcome {
     Differs,
 }
 
-impl Outcome {
+impl ImportOutcome {
     fn text(self) -> &'static str {
         match self {
-            Outcome::Matches => "loads and matches its source",
-            Outcome::InvalidYaml => "not valid YAML",
-            Outcome::Refused => "refused by import",
-            Outcome::DoesNotLoad => "FAILED, the result does not load",
-            Outcome::Differs => "FAILED, the result differs without a warning",
+            ImportOutcome::Matches => "loads and matches its source",
+            ImportOutcome::InvalidYaml => "not valid YAML",
+            ImportOutcome::Refused => "refused by import",
+            ImportOutcome::DoesNotLoad => "FAILED, the result does not load",
+            ImportOutcome::Differs => "FAILED, the result differs without a warning",
         }
     }
 }
@@ -63,7 +63,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     for (kind, files) in inputs {
         let (outcome, reasons) = check(&files)?;
         *counts.entry((kind, outcome)).or_insert(0) += 1;
-        if outcome != Outcome::Matches {
+        if outcome != ImportOutcome::Matches {
             println!(
                 "{} ({kind}): {}\n  {}",
                 files[0].display(),
@@ -77,7 +77,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     }
     let failed = counts
         .keys()
-        .any(|(_, outcome)| matches!(outcome, Outcome::DoesNotLoad | Outcome::Differs));
+        .any(|(_, outcome)| matches!(outcome, ImportOutcome::DoesNotLoad | ImportOutcome::Differs));
     Ok(ExitCode::from(u8::from(failed)))
 }
 
@@ -119,10 +119,10 @@ fn text_of(path: &Path) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&fs::read(path)?).into_owned())
 }
 
-fn check(files: &[PathBuf]) -> Result<(Outcome, Vec<String>), Box<dyn Error>> {
+fn check(files: &[PathBuf]) -> Result<(ImportOutcome, Vec<String>), Box<dyn Error>> {
     let directory = files[0].parent().ok_or("a file has no directory")?;
     let named = |file: &PathBuf| Ok((file.file_name().unwrap_or_default().into(), text_of(file)?));
-    let request = hoist_import::Request {
+    let request = hoist_import::ImportRequest {
         files: files.iter().map(named).collect::<io::Result<_>>()?,
         from: None,
         directory: directory.to_owned(),
@@ -131,23 +131,25 @@ fn check(files: &[PathBuf]) -> Result<(Outcome, Vec<String>), Box<dyn Error>> {
     };
     let imported = match hoist_import::import(&request) {
         Ok(imported) => imported,
-        Err(errors) if errors.iter().any(|error| error.syntax) => return Ok((Outcome::InvalidYaml, lines(&errors))),
-        Err(errors) => return Ok((Outcome::Refused, lines(&errors))),
+        Err(errors) if errors.iter().any(|error| error.syntax) => {
+            return Ok((ImportOutcome::InvalidYaml, lines(&errors)));
+        }
+        Err(errors) => return Ok((ImportOutcome::Refused, lines(&errors))),
     };
     let result = match parse::parse(&Arc::new(Source::new("result", &imported.text))) {
         Ok(mut documents) => documents.remove(0),
-        Err(error) => return Ok((Outcome::DoesNotLoad, lines(&[*error]))),
+        Err(error) => return Ok((ImportOutcome::DoesNotLoad, lines(&[*error]))),
     };
     let errors = load_errors(&imported.text, &result, directory);
     if !errors.is_empty() {
-        return Ok((Outcome::DoesNotLoad, lines(&errors)));
+        return Ok((ImportOutcome::DoesNotLoad, lines(&errors)));
     }
     let found = comparison::differences(&imported.sources, result, &imported.warnings, BTreeMap::new());
     Ok((
         if found.is_empty() {
-            Outcome::Matches
+            ImportOutcome::Matches
         } else {
-            Outcome::Differs
+            ImportOutcome::Differs
         },
         found,
     ))
@@ -156,7 +158,7 @@ fn check(files: &[PathBuf]) -> Result<(Outcome, Vec<String>), Box<dyn Error>> {
 /// Loads a result with values for the variables that it declares as required, and for no others.
 fn load_errors(text: &str, result: &Node, directory: &Path) -> Vec<Diagnostic> {
     let load = |environment: &BTreeMap<String, String>| {
-        let request = hoist_compose::Request {
+        let request = hoist_compose::LoadRequest {
             files: vec![("result".into(), text.to_owned())],
             directory: directory.to_owned(),
             name: Some("checked".to_owned()),

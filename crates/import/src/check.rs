@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::conversion::At;
+use crate::conversion::OutputPath;
 use hoist_compose::load::{self, FileReader, Stages};
 use hoist_compose::print::as_portable_yaml;
 use hoist_compose::source::{Diagnostic, Place, Severity, Source};
@@ -31,13 +31,13 @@ const TEST_VALUES: [&str; 12] = [
 ];
 const NAME: &str = "the output";
 
-/// Sections whose invalid values the output can do without.
+/// Sections from which invalid values can be removed.
 const OPTIONAL: [&str; 4] = ["services", "volumes", "networks", "secrets"];
 /// Sections that need all of their settings, so that a variable replaces an invalid one.
 const HOSTS: [&str; 2] = ["x-hosts", "x-openstack"];
 
 /// An error in the output.
-pub struct Fault {
+pub(crate) struct OutputError {
     /// The error, with its location in the input.
     pub found: Diagnostic,
     /// The invalid value, if Hoist can remove or replace it.
@@ -46,8 +46,8 @@ pub struct Fault {
 
 /// A value of the output that Hoist refuses.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Invalid {
-    pub at: At,
+pub(crate) struct Invalid {
+    pub at: OutputPath,
     /// Index of the invalid item, if the path leads to a list.
     pub item: Option<usize>,
     /// Text of the value for a comment.
@@ -56,25 +56,25 @@ pub struct Invalid {
     pub variable: Option<String>,
 }
 
-/// The output, with the means to read the files that it refers to.
-pub struct Output<'o> {
+/// The output to check, and a reader for the files that it refers to.
+pub(crate) struct OutputCheck<'o> {
     pub text: &'o str,
     /// Directory of the input, as an absolute path.
     pub directory: &'o Path,
     pub read: &'o FileReader<'o>,
 }
 
-impl Output<'_> {
+impl OutputCheck<'_> {
     /// Loads the output and returns the errors, in the order of the input.
-    pub fn faults(&self, inputs: &[Node]) -> Vec<Fault> {
+    pub(crate) fn faults(&self, inputs: &[Node]) -> Vec<OutputError> {
         let output = match self.tree() {
             Ok(output) => output,
             Err(found) => {
                 let found = moved(*found, None, inputs);
-                return vec![Fault { found, value: None }];
+                return vec![OutputError { found, value: None }];
             }
         };
-        let mut faults: Vec<Fault> = Vec::new();
+        let mut faults: Vec<OutputError> = Vec::new();
         for found in self.load_with_test_values(&output).1 {
             let path = found.place.as_ref().map(|place| KeyPath::to(&output, place.start));
             // The user chooses the value of this variable, so an error about the test value does
@@ -85,7 +85,7 @@ impl Output<'_> {
             let found = moved(found, path.as_ref(), inputs);
             if !faults.iter().any(|fault| fault.found == found) {
                 let value = path.as_ref().and_then(|path| path.invalid(&output));
-                faults.push(Fault { found, value });
+                faults.push(OutputError { found, value });
             }
         }
         faults.sort_by_key(|fault| fault.found.place.as_ref().map(|place| place.start));
@@ -93,7 +93,7 @@ impl Output<'_> {
     }
 
     /// Returns warnings for the values that load, but that Hoist cannot deploy.
-    pub fn undeployable(&self, inputs: &[Node]) -> Vec<Diagnostic> {
+    pub(crate) fn undeployable(&self, inputs: &[Node]) -> Vec<Diagnostic> {
         let Ok(output) = self.tree() else { return Vec::new() };
         let loaded = self.loaded(self.load_with_test_values(&output).0);
         let warning = |found: Diagnostic| {
@@ -118,7 +118,7 @@ impl Output<'_> {
     }
 
     /// Returns the variables without which the output does not load.
-    pub fn needed_variables(&self) -> BTreeSet<String> {
+    pub(crate) fn needed_variables(&self) -> BTreeSet<String> {
         let Ok(output) = self.tree() else {
             return BTreeSet::new();
         };
@@ -133,8 +133,8 @@ impl Output<'_> {
         environment.into_keys().collect()
     }
 
-    /// Returns test values that suit the variables, and the errors that remain with them. An
-    /// unsuitable value would hide the errors that the loader finds in its later stages.
+    /// Returns valid test values for the variables, and the errors that remain with them. An
+    /// invalid test value would hide the errors that the loader finds in its later stages.
     fn load_with_test_values(&self, output: &Node) -> (BTreeMap<String, String>, Vec<Diagnostic>) {
         let node_of = |found: &Diagnostic| Some(KeyPath::to(output, found.place.as_ref()?.start).node);
         let mut environment = unset(output);
@@ -173,7 +173,7 @@ impl Output<'_> {
     }
 
     fn loaded(&self, environment: BTreeMap<String, String>) -> Result<load::Loaded, Vec<Diagnostic>> {
-        let request = load::Request {
+        let request = load::LoadRequest {
             files: vec![(PathBuf::from(NAME), self.text.to_owned())],
             directory: self.directory.to_owned(),
             name: Some("imported".to_owned()),
@@ -299,13 +299,13 @@ impl<'o> KeyPath<'o> {
 }
 
 fn nearest(node: &Node, place: &Place, keys: &[&str], score: usize, text: &str, best: &mut (usize, Option<Place>)) {
-    let says_it = match node.scalar_text() {
+    let text_score = match node.scalar_text() {
         Some(own) if own == text && !text.is_empty() => 2,
         Some(own) if own.len() > 2 && text.contains(&own) => 1,
         _ => 0,
     };
     // The text alone is not sufficient, because the same word can occur anywhere.
-    let own = if score > 0 { 4 * score + says_it } else { 0 };
+    let own = if score > 0 { 4 * score + text_score } else { 0 };
     if own > best.0 {
         *best = (own, Some(place.clone()));
     }

@@ -13,26 +13,26 @@ use crate::check::Invalid;
 use hoist_compose::source::{Diagnostic, Place};
 
 /// A path of keys in the output, such as `services`, `web`, `deploy`.
-pub type At = Vec<String>;
+pub(crate) type OutputPath = Vec<String>;
 
 /// Returns the path with these keys.
-pub fn at<const N: usize>(keys: [&str; N]) -> At {
+pub(crate) fn at<const N: usize>(keys: [&str; N]) -> OutputPath {
     keys.iter().map(|key| (*key).to_owned()).collect()
 }
 
 /// A comment in the output, before a key or at the end of a mapping.
 #[derive(Debug)]
-pub struct Comment {
+pub(crate) struct Comment {
     /// Path of the key that the comment describes. The comment is at the end of the key's value if
     /// that is a mapping with entries, otherwise before the key.
-    pub at: At,
+    pub at: OutputPath,
     /// Text of the comment. Lines that begin with `|` are not wrapped.
     pub text: String,
 }
 
 /// A value of the input that refers to a service, such as a link or a port rule.
 #[derive(Debug)]
-pub struct Reference {
+pub(crate) struct ServiceReference {
     pub service: String,
     /// Name of the value for messages.
     pub what: String,
@@ -40,15 +40,15 @@ pub struct Reference {
 }
 
 #[derive(Debug, Default)]
-pub struct Conversion {
+pub(crate) struct Conversion {
     pub compose: Compose,
-    /// Values that the types above cannot represent, by path. See [`Conversion::beyond`].
-    pub untyped: Vec<(At, Value)>,
+    /// Values that the types above cannot represent, by path. See [`Conversion::untyped`].
+    pub untyped: Vec<(OutputPath, Value)>,
     /// Values that Hoist refuses, by path, and by index if they are items of a list. Each index
     /// applies after the removal of the values before it.
     pub invalid: Vec<Invalid>,
     /// References to report if the check of the output removes their service.
-    pub references: Vec<Reference>,
+    pub references: Vec<ServiceReference>,
     /// Variables that must be set, because the output does not load without their values.
     pub needed: BTreeSet<String>,
     /// Comment at the top of the output, by paragraph.
@@ -60,7 +60,7 @@ pub struct Conversion {
 
 impl Conversion {
     /// Returns the service with this name, and adds it if it is missing.
-    pub fn service(&mut self, name: &str) -> &mut Service {
+    pub(crate) fn service(&mut self, name: &str) -> &mut Service {
         let services = &mut self.compose.services.0;
         services
             .entry(name.to_owned())
@@ -69,8 +69,8 @@ impl Conversion {
     }
 
     /// Records that a value of the input refers to a service of the output.
-    pub fn refer(&mut self, service: &str, what: String, place: &Place) {
-        self.references.push(Reference {
+    pub(crate) fn refer(&mut self, service: &str, what: String, place: &Place) {
+        self.references.push(ServiceReference {
             service: service.to_owned(),
             what,
             place: place.clone(),
@@ -78,7 +78,7 @@ impl Conversion {
     }
 
     /// Reports the references to a service that is no longer in the output.
-    pub fn report_references(&mut self, service: &str) {
+    pub(crate) fn report_references(&mut self, service: &str) {
         let references = std::mem::take(&mut self.references);
         let why = format!("the service `{service}` is not in the output");
         for reference in references.iter().filter(|reference| reference.service == service) {
@@ -88,14 +88,14 @@ impl Conversion {
     }
 
     /// Returns whether a service is removed from the output, and references to it are reported.
-    pub fn has_reported(&self, service: &str) -> bool {
+    pub(crate) fn has_reported(&self, service: &str) -> bool {
         self.invalid.iter().any(|value| value.at == ["services", service])
             && self.references.iter().any(|reference| reference.service == service)
     }
 
     /// Adds a volume if it is missing. It has an explicit `name`, so its name on the host has no
     /// project prefix.
-    pub fn volume(&mut self, name: &str) {
+    pub(crate) fn volume(&mut self, name: &str) {
         let volume = ComposeVolume {
             driver: None,
             driver_opts: IndexMap::new(),
@@ -108,7 +108,7 @@ impl Conversion {
     }
 
     /// Returns the network with this name, and adds it if it is missing.
-    pub fn network(&mut self, name: &str) -> &mut NetworkSettings {
+    pub(crate) fn network(&mut self, name: &str) -> &mut NetworkSettings {
         let networks = &mut self.compose.networks.0;
         let network = networks.entry(name.to_owned()).or_default();
         if matches!(network, MapOrEmpty::Empty) {
@@ -121,7 +121,7 @@ impl Conversion {
     }
 
     /// Sets one of Hoist's `x-` extensions in a service, or at the top level without a service.
-    pub fn extension(&mut self, service: Option<&str>, name: &str, value: Value) {
+    pub(crate) fn extension(&mut self, service: Option<&str>, name: &str, value: Value) {
         let Ok(key) = Extension::from_str(name) else {
             return self.untyped(at([name]), value);
         };
@@ -142,12 +142,12 @@ impl Conversion {
     /// - The crate omits the value when it prints: `scale: 0`, `retries: 0`, an explicit `false`.
     /// - The crate supports only one syntax: `deploy.labels` must be a list, and a secret with a
     ///   `name` must have `external`.
-    pub fn untyped(&mut self, path: At, value: Value) {
+    pub(crate) fn untyped(&mut self, path: OutputPath, value: Value) {
         self.untyped.push((path, value));
     }
 
     /// Adds a comment without a warning, with information about a translated value.
-    pub fn add_comment(&mut self, at: At, text: impl Into<String>) {
+    pub(crate) fn add_comment(&mut self, at: OutputPath, text: impl Into<String>) {
         let comment = Comment { at, text: text.into() };
         if !self
             .comments
@@ -160,12 +160,19 @@ impl Conversion {
 
     /// Reports a value without an equivalent: adds a comment to the output and a warning with the
     /// location in the input.
-    pub fn not_converted(&mut self, at: At, what: &str, why: &str, place: &Place) {
+    pub(crate) fn not_converted(&mut self, at: OutputPath, what: &str, why: &str, place: &Place) {
         self.not_converted_value(at, what, None, why, place);
     }
 
     /// Does the same as [`Conversion::not_converted`]. The comment also shows the value; the warning does not.
-    pub fn not_converted_value(&mut self, at: At, what: &str, value: Option<&str>, why: &str, place: &Place) {
+    pub(crate) fn not_converted_value(
+        &mut self,
+        at: OutputPath,
+        what: &str,
+        value: Option<&str>,
+        why: &str,
+        place: &Place,
+    ) {
         self.note(at, what, value, why);
         let found = Diagnostic::warning(
             format!("`{what}` is a comment in the output: {why}"),
@@ -178,14 +185,14 @@ impl Conversion {
 
     /// Reports a key that the format of the input does not have. The comment does not show its
     /// value, which can be a secret.
-    pub fn unknown_key(&mut self, key: &str, owner: &str, place: &Place, hint: Option<String>) {
+    pub(crate) fn unknown_key(&mut self, key: &str, owner: &str, place: &Place, hint: Option<String>) {
         let hint = hint.map(|hint| format!(": {hint}")).unwrap_or_default();
         self.not_converted(Vec::new(), key, &format!("{owner} has no such key{hint}"), place);
     }
 
     /// Reports a translated value that the user must check: adds a comment to the output and a
     /// warning.
-    pub fn warn(&mut self, at: At, text: &str, place: &Place) {
+    pub(crate) fn warn(&mut self, at: OutputPath, text: &str, place: &Place) {
         self.add_comment(at, text);
         let found = Diagnostic::warning(text, Some(place.clone()));
         if !self.warnings.contains(&found) {
@@ -194,7 +201,7 @@ impl Conversion {
     }
 
     /// Adds a comment about a value without an equivalent, if the user has nothing to do.
-    pub fn note(&mut self, at: At, what: &str, value: Option<&str>, why: &str) {
+    pub(crate) fn note(&mut self, at: OutputPath, what: &str, value: Option<&str>, why: &str) {
         let mut text = format!("{what}: {why}");
         if let Some(value) = value.filter(|value| !value.is_empty()) {
             if value.contains('\n') || value.chars().count() > 60 {
@@ -209,7 +216,7 @@ impl Conversion {
         self.add_comment(at, text);
     }
 
-    pub fn error(&mut self, message: impl Into<String>, place: &Place, hint: Option<String>) {
+    pub(crate) fn error(&mut self, message: impl Into<String>, place: &Place, hint: Option<String>) {
         let mut found = Diagnostic::error(message, Some(place.clone()));
         found.hint = hint;
         if !self.errors.contains(&found) {

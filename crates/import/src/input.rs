@@ -4,23 +4,23 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hoist_compose::parse::{self, Foreign};
+use hoist_compose::parse::{self, ForeignYaml};
 use hoist_compose::source::{Diagnostic, Source};
 use hoist_compose::tree::Node;
 
 use crate::conversion::Conversion;
 use crate::rancher::templates::Renderer;
-use crate::{Kind, Request, heat, recognise, template};
+use crate::{ImportRequest, InputKind, heat, recognise, template};
 
 /// The parsed files.
-pub struct Input {
+pub(crate) struct Input {
     pub documents: Vec<Node>,
     /// Variables that template actions have used.
     pub rendered: BTreeSet<String>,
 }
 
-enum File {
-    Yaml(Result<Foreign, Box<Diagnostic>>),
+enum InputFile {
+    Yaml(Result<ForeignYaml, Box<Diagnostic>>),
     GoTemplate(Arc<Source>),
 }
 
@@ -46,11 +46,11 @@ pub fn files_for(path: &Path, is_file: &dyn Fn(&Path) -> bool) -> Vec<PathBuf> {
 }
 
 /// Parses the files of a request. An empty file is an error only if all files are empty.
-pub fn read(request: &Request<'_>, conversion: &mut Conversion) -> Result<Input, Vec<Diagnostic>> {
-    let files: Vec<File> = request
+pub(crate) fn read(request: &ImportRequest<'_>, conversion: &mut Conversion) -> Result<Input, Vec<Diagnostic>> {
+    let files: Vec<InputFile> = request
         .files
         .iter()
-        .map(|(name, text)| File::new(name, text, request.from))
+        .map(|(name, text)| InputFile::new(name, text, request.from))
         .collect();
     let previews =
         |renderer: &Renderer| -> Vec<Node> { files.iter().filter_map(|file| file.preview(renderer)).collect() };
@@ -60,8 +60,8 @@ pub fn read(request: &Request<'_>, conversion: &mut Conversion) -> Result<Input,
     let (mut documents, mut errors) = (Vec::new(), Vec::new());
     for file in files {
         let parsed = match file {
-            File::Yaml(parsed) => parsed,
-            File::GoTemplate(source) => renderer.parse(&source, conversion),
+            InputFile::Yaml(parsed) => parsed,
+            InputFile::GoTemplate(source) => renderer.parse(&source, conversion),
         };
         match parsed {
             Ok(parsed) if parsed.documents.len() > 1 => {
@@ -90,31 +90,31 @@ pub fn read(request: &Request<'_>, conversion: &mut Conversion) -> Result<Input,
     }
 }
 
-impl File {
-    fn new(name: &Path, text: &str, from: Option<Kind>) -> File {
+impl InputFile {
+    fn new(name: &Path, text: &str, from: Option<InputKind>) -> InputFile {
         let source = Arc::new(Source::new(
             name.display().to_string(),
             heat::without_secrets(name, text),
         ));
         let parsed = parse::parse_foreign(&source);
         let Some(action) = template::action(name, &source.text, parsed.as_ref().err().map(Box::as_ref)) else {
-            return File::Yaml(parsed);
+            return InputFile::Yaml(parsed);
         };
         let written = &source.text[action.start..action.start + action.length];
-        let is_heat = from == Some(Kind::Heat) || recognise::HEAT.iter().any(|key| text.contains(key));
+        let is_heat = from == Some(InputKind::Heat) || recognise::HEAT.iter().any(|key| text.contains(key));
         if written.starts_with("{{") && !is_heat {
-            return File::GoTemplate(source);
+            return InputFile::GoTemplate(source);
         }
         let message = format!("`{written}` is a template action: the file is not YAML until it is rendered");
         let hint = "render the file first; Hoist renders only the Go templates of Rancher stacks";
-        File::Yaml(parsed.map_err(|_| Box::new(Diagnostic::error(message, Some(action)).hint(hint))))
+        InputFile::Yaml(parsed.map_err(|_| Box::new(Diagnostic::error(message, Some(action)).hint(hint))))
     }
 
     /// Returns the document for reading its questions, which can be in a template themselves.
     fn preview(&self, renderer: &Renderer) -> Option<Node> {
         match self {
-            File::Yaml(parsed) => parsed.as_ref().ok()?.documents.first().cloned(),
-            File::GoTemplate(source) => renderer
+            InputFile::Yaml(parsed) => parsed.as_ref().ok()?.documents.first().cloned(),
+            InputFile::GoTemplate(source) => renderer
                 .clone()
                 .parse(source, &mut Conversion::default())
                 .ok()?

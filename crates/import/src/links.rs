@@ -11,8 +11,8 @@ use super::conversion::{Conversion, at};
 
 /// Links of all services. They are written after all services are known.
 #[derive(Debug, Default)]
-pub struct Links {
-    links: Vec<Link>,
+pub(crate) struct Links {
+    links: Vec<ServiceLink>,
     /// Network aliases, each with the services that have it.
     aliases: Vec<(String, BTreeSet<String>)>,
     /// Start dependencies: the first service waits for the second one.
@@ -22,7 +22,7 @@ pub struct Links {
 }
 
 #[derive(Debug)]
-struct Link {
+struct ServiceLink {
     from: String,
     to: BTreeSet<String>,
     alias: String,
@@ -30,14 +30,14 @@ struct Link {
 
 impl Links {
     /// Adds a link: `from` reaches `to` by this name and starts after it.
-    pub fn link(&mut self, from: &str, to: &str, alias: &str) {
+    pub(crate) fn link(&mut self, from: &str, to: &str, alias: &str) {
         self.link_all(from, &[to.to_owned()], alias);
     }
 
     /// Adds a link to several services: `from` reaches all of them by one name and starts after
     /// them.
-    pub fn link_all(&mut self, from: &str, to: &[String], alias: &str) {
-        self.links.push(Link {
+    pub(crate) fn link_all(&mut self, from: &str, to: &[String], alias: &str) {
+        self.links.push(ServiceLink {
             from: from.to_owned(),
             to: to.iter().cloned().collect(),
             alias: alias.to_owned(),
@@ -46,18 +46,18 @@ impl Links {
     }
 
     /// Adds a name by which all services can reach the service.
-    pub fn alias(&mut self, service: &str, alias: &str) {
+    pub(crate) fn alias(&mut self, service: &str, alias: &str) {
         self.alias_all(&[service.to_owned()], alias);
     }
 
     /// Adds one name by which all services can reach these services.
-    pub fn alias_all(&mut self, services: &[String], alias: &str) {
+    pub(crate) fn alias_all(&mut self, services: &[String], alias: &str) {
         self.aliases
             .push((alias.to_owned(), services.iter().cloned().collect()));
     }
 
     /// Adds a start dependency: `from` starts after `to`.
-    pub fn depend(&mut self, from: &str, to: &str) {
+    pub(crate) fn depend(&mut self, from: &str, to: &str) {
         let edge = (from.to_owned(), to.to_owned());
         if from != to && !self.order.contains(&edge) {
             self.order.push(edge);
@@ -65,11 +65,11 @@ impl Links {
     }
 
     /// Makes all services that depend on this one wait until it is healthy.
-    pub fn wait_until_healthy(&mut self, service: &str) {
+    pub(crate) fn wait_until_healthy(&mut self, service: &str) {
         self.healthy.insert(service.to_owned());
     }
 
-    pub fn write(self, conversion: &mut Conversion) {
+    pub(crate) fn write(self, conversion: &mut Conversion) {
         // A network alias applies to all services. If services use one name for different targets,
         // the name cannot be an alias.
         let mut names: IndexMap<&str, BTreeSet<&BTreeSet<String>>> = IndexMap::new();
@@ -110,7 +110,7 @@ impl Links {
     }
 }
 
-impl Link {
+impl ServiceLink {
     /// Returns whether the link uses the service's own name.
     fn is_plain(&self) -> bool {
         self.to.len() == 1 && self.to.contains(&self.alias)

@@ -72,7 +72,7 @@ const SERVICE_END: &[&str] = &["deploy", "x-ingress"];
 /// # Errors
 ///
 /// Fails if a mapping has a key that is not a scalar. The translation creates no such keys.
-pub fn yaml(conversion: &Conversion) -> Result<String, Box<dyn std::error::Error>> {
+pub(crate) fn yaml(conversion: &Conversion) -> Result<String, Box<dyn std::error::Error>> {
     let mut root = match serde_yaml::to_value(&conversion.compose)? {
         Value::Mapping(root) => root,
         _ => Mapping::new(),
@@ -101,7 +101,7 @@ pub fn yaml(conversion: &Conversion) -> Result<String, Box<dyn std::error::Error
         }
     }
     for (_, value) in root.iter_mut() {
-        demand(value, &conversion.needed);
+        require_variables(value, &conversion.needed);
     }
     let mark = mark(&as_portable_yaml(&serde_json::to_value(&root)?));
     let mut head: Vec<String> = conversion.head.clone();
@@ -132,16 +132,16 @@ pub fn yaml(conversion: &Conversion) -> Result<String, Box<dyn std::error::Error
 }
 
 /// Marks variables that must be set: `${TAG}` and `${TAG:-}` become `${TAG:?must be set}`.
-fn demand(value: &mut Value, names: &BTreeSet<String>) {
+fn require_variables(value: &mut Value, names: &BTreeSet<String>) {
     match value {
-        Value::String(text) if text.contains('$') => *text = demanded(text, names),
-        Value::Sequence(items) => items.iter_mut().for_each(|item| demand(item, names)),
-        Value::Mapping(entries) => entries.values_mut().for_each(|value| demand(value, names)),
+        Value::String(text) if text.contains('$') => *text = with_required_variables(text, names),
+        Value::Sequence(items) => items.iter_mut().for_each(|item| require_variables(item, names)),
+        Value::Mapping(entries) => entries.values_mut().for_each(|value| require_variables(value, names)),
         _ => {}
     }
 }
 
-fn demanded(text: &str, names: &BTreeSet<String>) -> String {
+fn with_required_variables(text: &str, names: &BTreeSet<String>) -> String {
     let mut output = String::new();
     let mut rest = text;
     while let Some(at) = rest.find('$') {
@@ -336,7 +336,7 @@ mod tests {
             ("${B:-${A}}", "${B:-${A:?must be set}}"),
         ];
         for (text, expected) in cases {
-            assert_eq!(demanded(text, &names), expected);
+            assert_eq!(with_required_variables(text, &names), expected);
         }
     }
 }

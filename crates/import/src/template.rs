@@ -23,7 +23,7 @@ const STACK: &str = ".Stack";
 ///
 /// In invalid YAML, an action also counts if it replaces a key or a value and is not after the
 /// syntax error.
-pub fn action(name: &Path, text: &str, broken: Option<&Diagnostic>) -> Option<Place> {
+pub(crate) fn action(name: &Path, text: &str, broken: Option<&Diagnostic>) -> Option<Place> {
     // Rancher does not render a file that begins with this comment.
     let comment = text.trim_start().strip_prefix('#');
     if comment.is_some_and(|comment| comment.trim_start().starts_with("notemplating")) {
@@ -31,7 +31,7 @@ pub fn action(name: &Path, text: &str, broken: Option<&Diagnostic>) -> Option<Pl
     }
     let template = name.extension().is_some_and(|end| end == "tpl" || end == "tmpl");
     let fault = broken.and_then(|found| Some(found.place.as_ref()?.line_column().0));
-    let mut scalar = Scalar::default();
+    let mut scalar = BlockScalarTracker::default();
     let mut start = 0;
     for (number, line) in text.split_inclusive('\n').enumerate() {
         let inside = scalar.holds(line);
@@ -92,12 +92,12 @@ fn in_place_of_yaml(before: &str) -> bool {
 
 /// Tracks block scalars, because their lines can contain any text.
 #[derive(Default)]
-struct Scalar {
+struct BlockScalarTracker {
     /// Indentation of the line that started the current block scalar.
     began: Option<usize>,
 }
 
-impl Scalar {
+impl BlockScalarTracker {
     /// Returns whether the line is inside a block scalar.
     fn holds(&mut self, line: &str) -> bool {
         let body = line.trim_end();

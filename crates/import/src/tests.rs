@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Kind, Request, heat, import};
+use super::{ImportRequest, InputKind, heat, import};
 
 /// Returns the output with all warnings, or the errors.
-fn outcome(from: Kind, files: &[(&str, String)]) -> String {
+fn outcome(from: InputKind, files: &[(&str, String)]) -> String {
     let read = |_: &Path| Err(io::Error::from(io::ErrorKind::NotFound));
-    let request = Request {
+    let request = ImportRequest {
         files: files
             .iter()
             .map(|(name, text)| (PathBuf::from(name), text.clone()))
@@ -34,8 +34,8 @@ fn outcome(from: Kind, files: &[(&str, String)]) -> String {
 /// Returns a template with resources of all types. One of them gets `property` with this value, or
 /// loses the property if there is no value.
 fn template(kind: &str, property: &str, value: Option<&str>) -> String {
-    type Resource = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
-    const RESOURCES: &[Resource] = &[
+    type SampleResource = (&'static str, &'static str, &'static [(&'static str, &'static str)]);
+    const RESOURCES: &[SampleResource] = &[
         ("net", "OS::Neutron::Net", &[]),
         (
             "subnet",
@@ -252,8 +252,8 @@ fn every_heat_property_has_effect_or_message() {
             let without = template(kind.name, property, None);
             let of_without = known
                 .entry(without)
-                .or_insert_with_key(|without| outcome(Kind::Heat, &[("t.yaml", without.clone())]));
-            if outcome(Kind::Heat, &[("t.yaml", with)]) == *of_without {
+                .or_insert_with_key(|without| outcome(InputKind::Heat, &[("t.yaml", without.clone())]));
+            if outcome(InputKind::Heat, &[("t.yaml", with)]) == *of_without {
                 ignored.push(format!("{} {property}", kind.name));
             }
         }
@@ -277,7 +277,7 @@ fn every_heat_attribute_has_effect_or_message() {
              box: {{type: 'DockerInc::Docker::Container', properties: {{image: {{get_param: p}}}}{resource}}}\n\
              outputs: {{o: {{value: v{output}}}}}\n{section}"
         );
-        outcome(Kind::Heat, &[("t.yaml", text)])
+        outcome(InputKind::Heat, &[("t.yaml", text)])
     };
     let plain = base("", "", "", "");
     for attribute in [
@@ -330,7 +330,7 @@ fn hidden_default_appears_in_no_output() {
             masked.contains("hidden: true") && masked.contains("type: string"),
             "{masked}"
         );
-        let output = outcome(Kind::Heat, &[("t.yaml", text)]);
+        let output = outcome(InputKind::Heat, &[("t.yaml", text)]);
         assert!(!output.contains("hunter2"), "{output}");
     }
 }
@@ -344,7 +344,7 @@ fn unusual_values_survive_import() {
     );
     let read = |_: &Path| Err(io::Error::from(io::ErrorKind::NotFound));
     let files = vec![(PathBuf::from("t.yaml"), text)];
-    let imported = import(&Request {
+    let imported = import(&ImportRequest {
         files,
         from: None,
         directory: PathBuf::from("/srv/app"),
@@ -352,7 +352,7 @@ fn unusual_values_survive_import() {
         answers: None,
     })
     .expect("the template is valid");
-    let loaded = hoist_compose::load(&hoist_compose::Request {
+    let loaded = hoist_compose::load(&hoist_compose::LoadRequest {
         files: vec![(PathBuf::from("compose.yaml"), imported.text.clone())],
         directory: PathBuf::from("/srv/app"),
         name: None,

@@ -14,7 +14,7 @@ const PREFIXES: &[&str] = &["BASH_", "COMPOSE_", "HOIST_", "LC_", "OS_", "XDG_"]
 
 /// Returns the variable name for a name in the input. Reserved names get the prefix `STACK_`:
 /// otherwise `USER` of the shell would override the default.
-pub fn free(name: &str) -> String {
+pub(crate) fn free(name: &str) -> String {
     match TAKEN.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
         true => format!("STACK_{name}"),
         false => name.to_owned(),
@@ -22,7 +22,7 @@ pub fn free(name: &str) -> String {
 }
 
 /// Returns the length in bytes of the variable that starts with this dollar sign.
-pub fn length(form: &str) -> usize {
+pub(crate) fn length(form: &str) -> usize {
     let after = &form[1..];
     if after.starts_with('$') {
         return 2;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 /// One request to an engine.
 #[derive(Debug, Clone)]
-pub(crate) struct Call {
+pub(crate) struct ApiCall {
     pub method: String,
     /// The decoded parts of the path, without the API version.
     pub path: Vec<String>,
@@ -20,7 +20,7 @@ pub(crate) struct Call {
 
 /// An engine's answer to a call.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Answer {
+pub(crate) enum SimulatedResponse {
     Empty(u16),
     Json(u16, Value),
     /// Frames of a log, or progress messages.
@@ -45,7 +45,7 @@ pub struct Refusal {
     pub message: String,
 }
 
-pub(crate) type Outcome = Result<Answer, Refusal>;
+pub(crate) type ApiResult = Result<SimulatedResponse, Refusal>;
 
 impl Refusal {
     fn new(status: u16, message: impl Into<String>) -> Self {
@@ -77,7 +77,7 @@ impl Refusal {
         Refusal::new(503, message)
     }
 
-    /// Refuses something that a real engine could do.
+    /// Refuses a call that real engines support, but the simulation does not.
     pub(crate) fn not_simulated(what: impl std::fmt::Display) -> Self {
         Refusal::new(501, format!("the simulated engine does not know {what}"))
     }
@@ -105,9 +105,9 @@ impl std::fmt::Display for Refusal {
 
 impl std::error::Error for Refusal {}
 
-impl Call {
+impl ApiCall {
     /// Reads the target of a request: the path with its parameters.
-    pub(crate) fn new(method: &str, target: &str, body: Bytes, arrived: u64) -> Call {
+    pub(crate) fn new(method: &str, target: &str, body: Bytes, arrived: u64) -> ApiCall {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let mut path: Vec<String> = path.split('/').skip(1).map(decoded).collect();
         let is_version = |part: &String| {
@@ -121,7 +121,7 @@ impl Call {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             (decoded(name), decoded(value))
         });
-        Call {
+        ApiCall {
             method: method.to_owned(),
             path,
             parameters: parameters.collect(),
@@ -170,17 +170,17 @@ impl Call {
     }
 }
 
-impl Answer {
-    pub(crate) fn ok(body: Value) -> Outcome {
-        Ok(Answer::Json(200, body))
+impl SimulatedResponse {
+    pub(crate) fn ok(body: Value) -> ApiResult {
+        Ok(SimulatedResponse::Json(200, body))
     }
 
-    pub(crate) fn created(id: &str) -> Outcome {
-        Ok(Answer::Json(201, json!({ "ID": id })))
+    pub(crate) fn created(id: &str) -> ApiResult {
+        Ok(SimulatedResponse::Json(201, json!({ "ID": id })))
     }
 
-    pub(crate) fn done() -> Outcome {
-        Ok(Answer::Empty(204))
+    pub(crate) fn done() -> ApiResult {
+        Ok(SimulatedResponse::Empty(204))
     }
 }
 
@@ -208,7 +208,7 @@ mod tests {
     #[test]
     fn path_parameters_and_filters_are_decoded() {
         let target = "/v1.41/images/localhost%3A5000/a/json?all=true&filters=%7B%22label%22%3A%5B%22a%3Db%22%5D%7D";
-        let call = Call::new("GET", target, Bytes::new(), 0);
+        let call = ApiCall::new("GET", target, Bytes::new(), 0);
         assert_eq!(call.path, ["images", "localhost:5000", "a", "json"]);
         assert!(call.flag("all") && !call.flag("size"));
         assert_eq!(call.filters().unwrap()["label"], ["a=b"]);

@@ -1,4 +1,4 @@
-//! Removes from API reports what differs between two equal deployments.
+//! Normalizes API reports, so that equal deployments have equal reports.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use crate::fields::Fields;
 
-/// Fields that say nothing about a deployment, or only how old and how large it is.
+/// Fields that are irrelevant to a deployment, or only contain ages and sizes.
 const IGNORED: [&str; 20] = [
     "Created",
     "CreatedAt",
@@ -43,9 +43,9 @@ const ADDRESSES: [&str; 10] = [
     "GlobalIPv6Address",
 ];
 
-/// Returns API reports without what differs between two equal deployments. Ids become the names of
-/// their objects, as far as the reports contain these. Times, versions and generated ids disappear,
-/// and so do addresses from the ranges that engines use by default.
+/// Returns API reports without the values that differ between two equal deployments. Ids become the
+/// names of their objects, as far as the reports contain these. Times, versions and generated ids
+/// disappear, and so do addresses from the ranges that engines use by default.
 pub fn comparable(reports: &Value) -> Value {
     let mut names = HashMap::new();
     collect_names(reports, &mut names);

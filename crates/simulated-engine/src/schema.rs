@@ -1,20 +1,20 @@
-//! Gives JSON objects the form that an engine gives them.
+//! Normalizes JSON objects as the serialization of an engine does.
 //!
 //! An engine reads a request into Go structures and writes its answers from them. Both have effects
 //! that clients depend on: fields that the engine's version does not know disappear, and missing ones
 //! get their zero value, or are left out if they are declared with `omitempty`.
 //!
-//! The files `schema/*.types` declare the structures. A line without indentation begins a type. Each
-//! other line is a field: its name, its shape, `?` if it is left out while empty, and the version of
-//! the Engine API that introduced it (`1.44`) or removed it (`until:1.42`). `+ NAME` includes the
-//! fields of another type. These are the shapes:
+//! The files `schema/*.types` declare the structures. A line without indentation begins a type.
+//! Each other line is a field: its name, its type, `?` if it is left out while empty, and the
+//! version of the Engine API that introduced it (`1.44`) or removed it (`until:1.42`). `+ NAME`
+//! includes the fields of another type. These are the field types:
 //!
-//! | shape | content |
+//! | type | content |
 //! |---|---|
 //! | `text`, `number`, `float`, `flag` | a scalar |
 //! | `words` | a list of texts, for which a request may contain a single text |
-//! | `[SHAPE]`, `{SHAPE}` | a list, or a map with texts as keys |
-//! | `*SHAPE` | a value that may be absent, which differs from an empty one |
+//! | `[TYPE]`, `{TYPE}` | a list, or a map with texts as keys |
+//! | `*TYPE` | a value that may be absent, which differs from an empty one |
 //! | `set` | the value of a map whose keys are a set |
 //! | `size` | height and width of a console |
 //! | `any` | not declared |
@@ -39,14 +39,14 @@ static TYPES: LazyLock<HashMap<&'static str, Vec<Field>>> = LazyLock::new(|| {
 #[derive(Debug, Clone)]
 struct Field {
     name: &'static str,
-    shape: Shape,
+    field_type: FieldType,
     omitted_if_empty: bool,
     since: ApiVersion,
     until: ApiVersion,
 }
 
 #[derive(Debug, Clone)]
-enum Shape {
+enum FieldType {
     Text,
     Number,
     Float,
@@ -55,9 +55,9 @@ enum Shape {
     Size,
     Any,
     Set,
-    List(Box<Shape>),
-    Map(Box<Shape>),
-    Optional(Box<Shape>),
+    List(Box<FieldType>),
+    Map(Box<FieldType>),
+    Optional(Box<FieldType>),
     Type(&'static str),
 }
 
@@ -68,40 +68,40 @@ enum Shape {
 /// Refuses a value of another type, as an engine does, and a field that no version is known to have.
 /// The latter means that the declarations are incomplete.
 pub(crate) fn form(type_name: &'static str, value: Value, version: ApiVersion) -> Result<Value, Refusal> {
-    fill(&Shape::Type(type_name), value, version, type_name)
+    fill(&FieldType::Type(type_name), value, version, type_name)
 }
 
-fn fill(shape: &Shape, value: Value, version: ApiVersion, place: &str) -> Result<Value, Refusal> {
+fn fill(field_type: &FieldType, value: Value, version: ApiVersion, place: &str) -> Result<Value, Refusal> {
     if value.is_null() {
-        return match shape {
-            Shape::Type(name) => fill_type(name, Map::new(), version),
+        return match field_type {
+            FieldType::Type(name) => fill_type(name, Map::new(), version),
             other => Ok(empty(other)),
         };
     }
-    match (shape, value) {
-        (Shape::Optional(inner), value) => fill(inner, value, version, place),
-        (Shape::Type(name), Value::Object(fields)) => fill_type(name, fields, version),
-        (Shape::List(item), Value::Array(items)) => {
+    match (field_type, value) {
+        (FieldType::Optional(inner), value) => fill(inner, value, version, place),
+        (FieldType::Type(name), Value::Object(fields)) => fill_type(name, fields, version),
+        (FieldType::List(item), Value::Array(items)) => {
             let items = items.into_iter().map(|one| fill(item, one, version, place));
             items.collect::<Result<Vec<_>, _>>().map(Value::Array)
         }
-        (Shape::Map(item), Value::Object(fields)) => {
+        (FieldType::Map(item), Value::Object(fields)) => {
             let fields = fields
                 .into_iter()
                 .map(|(key, one)| Ok((key, fill(item, one, version, place)?)));
             fields.collect::<Result<Map<_, _>, Refusal>>().map(Value::Object)
         }
-        (Shape::Words, Value::String(word)) => Ok(json!([word])),
-        (Shape::Float, Value::Number(number)) => Ok(match number.as_f64() {
+        (FieldType::Words, Value::String(word)) => Ok(json!([word])),
+        (FieldType::Float, Value::Number(number)) => Ok(match number.as_f64() {
             Some(whole) if whole.fract() == 0.0 => json!(whole as i64),
             _ => Value::Number(number),
         }),
-        (Shape::Any, value)
-        | (Shape::Text, value @ Value::String(_))
-        | (Shape::Flag, value @ Value::Bool(_))
-        | (Shape::Words | Shape::Size, value @ Value::Array(_))
-        | (Shape::Set, value @ Value::Object(_)) => Ok(value),
-        (Shape::Number, Value::Number(number)) if number.is_i64() || number.is_u64() => Ok(Value::Number(number)),
+        (FieldType::Any, value)
+        | (FieldType::Text, value @ Value::String(_))
+        | (FieldType::Flag, value @ Value::Bool(_))
+        | (FieldType::Words | FieldType::Size, value @ Value::Array(_))
+        | (FieldType::Set, value @ Value::Object(_)) => Ok(value),
+        (FieldType::Number, Value::Number(number)) if number.is_i64() || number.is_u64() => Ok(Value::Number(number)),
         (_, value) => Err(Refusal::invalid(format!(
             "json: cannot unmarshal {} into Go struct field {place}",
             kind(&value)
@@ -132,30 +132,32 @@ fn fill_type(name: &'static str, given: Map<String, Value>, version: ApiVersion)
         if version < field.since || version >= field.until {
             continue;
         }
-        let value = fill(&field.shape, value, version, field.name)?;
-        if !(field.omitted_if_empty && is_empty(&field.shape, &value)) {
+        let value = fill(&field.field_type, value, version, field.name)?;
+        if !(field.omitted_if_empty && is_empty(&field.field_type, &value)) {
             filled.insert(field.name.to_owned(), value);
         }
     }
     Ok(Value::Object(filled))
 }
 
-fn empty(shape: &Shape) -> Value {
-    match shape {
-        Shape::Text => json!(""),
-        Shape::Number | Shape::Float => json!(0),
-        Shape::Flag => json!(false),
-        Shape::Size => json!([0, 0]),
-        Shape::Set | Shape::Type(_) => json!({}),
-        Shape::Words | Shape::Any | Shape::List(_) | Shape::Map(_) | Shape::Optional(_) => Value::Null,
+fn empty(field_type: &FieldType) -> Value {
+    match field_type {
+        FieldType::Text => json!(""),
+        FieldType::Number | FieldType::Float => json!(0),
+        FieldType::Flag => json!(false),
+        FieldType::Size => json!([0, 0]),
+        FieldType::Set | FieldType::Type(_) => json!({}),
+        FieldType::Words | FieldType::Any | FieldType::List(_) | FieldType::Map(_) | FieldType::Optional(_) => {
+            Value::Null
+        }
     }
 }
 
 /// Returns whether `omitempty` leaves the value out. It never leaves out a structure.
-fn is_empty(shape: &Shape, value: &Value) -> bool {
-    match (shape, value) {
+fn is_empty(field_type: &FieldType, value: &Value) -> bool {
+    match (field_type, value) {
         (_, Value::Null) => true,
-        (Shape::Optional(_) | Shape::Type(_), _) => false,
+        (FieldType::Optional(_) | FieldType::Type(_), _) => false,
         (_, Value::Array(items)) => items.is_empty(),
         (_, Value::Object(fields)) => fields.is_empty(),
         (_, Value::String(text)) => text.is_empty(),
@@ -206,10 +208,10 @@ fn fields_of(name: &str, declared: &HashMap<&'static str, Vec<&'static str>>) ->
 
 fn field(line: &'static str) -> Field {
     let mut words = line.split(' ');
-    let (name, shape) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let (name, field_type) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let mut field = Field {
         name,
-        shape: shape_of(shape),
+        field_type: field_type_of(field_type),
         omitted_if_empty: false,
         since: ApiVersion::OLDEST,
         until: ApiVersion::NEVER,
@@ -228,22 +230,22 @@ fn field(line: &'static str) -> Field {
     field
 }
 
-fn shape_of(text: &'static str) -> Shape {
-    let inner = |text: &'static str| Box::new(shape_of(text));
+fn field_type_of(text: &'static str) -> FieldType {
+    let inner = |text: &'static str| Box::new(field_type_of(text));
     match text {
-        "text" => Shape::Text,
-        "number" => Shape::Number,
-        "float" => Shape::Float,
-        "flag" => Shape::Flag,
-        "words" => Shape::Words,
-        "size" => Shape::Size,
-        "any" => Shape::Any,
-        "set" => Shape::Set,
+        "text" => FieldType::Text,
+        "number" => FieldType::Number,
+        "float" => FieldType::Float,
+        "flag" => FieldType::Flag,
+        "words" => FieldType::Words,
+        "size" => FieldType::Size,
+        "any" => FieldType::Any,
+        "set" => FieldType::Set,
         _ => match text.split_at(1) {
-            ("*", rest) => Shape::Optional(inner(rest)),
-            ("[", rest) => Shape::List(inner(rest.trim_end_matches(']'))),
-            ("{", rest) => Shape::Map(inner(rest.trim_end_matches('}'))),
-            _ => Shape::Type(text),
+            ("*", rest) => FieldType::Optional(inner(rest)),
+            ("[", rest) => FieldType::List(inner(rest.trim_end_matches(']'))),
+            ("{", rest) => FieldType::Map(inner(rest.trim_end_matches('}'))),
+            _ => FieldType::Type(text),
         },
     }
 }

@@ -1,4 +1,4 @@
-//! Serves the Engine API over Unix sockets. The rules are in [`State`].
+//! Serves the Engine API over Unix sockets. [`State`] handles the calls.
 
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,20 +19,20 @@ use tokio::net::UnixListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::call::{Answer, Call, Outcome};
+use crate::call::{ApiCall, ApiResult, SimulatedResponse};
 use crate::state::State;
 
 /// The state that all engines share.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct SharedState {
     state: Mutex<State>,
     /// Wakes calls that wait.
     changed: watch::Sender<()>,
 }
 
-impl Shared {
-    pub(crate) fn new(state: State) -> Shared {
-        Shared {
+impl SharedState {
+    pub(crate) fn new(state: State) -> SharedState {
+        SharedState {
             state: Mutex::new(state),
             changed: watch::Sender::new(()),
         }
@@ -52,7 +52,7 @@ impl Shared {
 }
 
 /// Accepts connections to the engine of a host until the task is cancelled.
-pub(crate) async fn serve(listener: UnixListener, shared: Arc<Shared>, host: usize) {
+pub(crate) async fn serve(listener: UnixListener, shared: Arc<SharedState>, host: usize) {
     let mut connections = JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {
         let shared = Arc::clone(&shared);
@@ -67,7 +67,7 @@ pub(crate) async fn serve(listener: UnixListener, shared: Arc<Shared>, host: usi
 }
 
 async fn respond(
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     host: usize,
     mut request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
@@ -76,45 +76,45 @@ async fn respond(
     let body = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
     let arrived = shared.with(|state| state.changes());
-    let call = Call::new(head.method.as_str(), target, body, arrived);
+    let call = ApiCall::new(head.method.as_str(), target, body, arrived);
     let outcome = loop {
         let mut changed = shared.changed.subscribe();
         match shared.with(|state| state.answer(host, &call)) {
-            Ok(Answer::Later) => {}
+            Ok(SimulatedResponse::Later) => {}
             outcome => break outcome,
         }
         if changed.changed().await.is_err() {
-            break Ok(Answer::Empty(500));
+            break Ok(SimulatedResponse::Empty(500));
         }
     };
-    if outcome == Ok(Answer::Attached) {
+    if outcome == Ok(SimulatedResponse::Attached) {
         // The command has ended already, so its output is empty.
         tokio::spawn(async move { upgrade.await.map(drop) });
     }
     Ok(response(outcome))
 }
 
-fn response(outcome: Outcome) -> Response<Full<Bytes>> {
+fn response(outcome: ApiResult) -> Response<Full<Bytes>> {
     let (status, kind, body) = match outcome {
-        Ok(Answer::Empty(status)) => (status, "text/plain", Vec::new()),
-        Ok(Answer::Json(status, value)) => (
+        Ok(SimulatedResponse::Empty(status)) => (status, "text/plain", Vec::new()),
+        Ok(SimulatedResponse::Json(status, value)) => (
             status,
             "application/json",
             serde_json::to_vec(&value).unwrap_or_default(),
         ),
-        Ok(Answer::Stream(bytes)) => (200, "application/json", bytes),
-        Ok(Answer::Archive { stat, archive }) => {
+        Ok(SimulatedResponse::Stream(bytes)) => (200, "application/json", bytes),
+        Ok(SimulatedResponse::Archive { stat, archive }) => {
             let stat = STANDARD.encode(stat.to_string());
             let response = Response::builder().header("X-Docker-Container-Path-Stat", stat);
             let response = response.header(CONTENT_TYPE, "application/x-tar");
             return response.body(Full::from(archive)).unwrap_or_default();
         }
-        Ok(Answer::Attached) => {
+        Ok(SimulatedResponse::Attached) => {
             let response = Response::builder().status(101).header(CONNECTION, "Upgrade");
             let response = response.header(UPGRADE, "tcp").body(Full::default());
             return response.unwrap_or_default();
         }
-        Ok(Answer::Later) => (500, "text/plain", Vec::new()),
+        Ok(SimulatedResponse::Later) => (500, "text/plain", Vec::new()),
         Err(refusal) => {
             let body = json!({ "message": refusal.message }).to_string();
             (refusal.status, "application/json", body.into_bytes())

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::net::UnixListener;
 use tokio::task::JoinSet;
 
-use crate::server::{Shared, serve};
+use crate::server::{SharedState, serve};
 use crate::state::{ImageConfig, State};
 
 /// The pool to which the hosts of a cluster belong.
@@ -20,7 +20,7 @@ const POOL: &str = "lab";
 /// Several engines that answer over Unix sockets until this value is dropped.
 #[derive(Debug)]
 pub struct Simulation {
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
     engines: Engines,
     folder: TempDir,
     _servers: JoinSet<()>,
@@ -53,7 +53,7 @@ impl Simulation {
         let folder = tempfile::Builder::new().prefix("hoist-sim-").tempdir();
         let folder = folder.expect("a temporary folder");
         let hosts: Vec<String> = state.host_names().cloned().collect();
-        let shared = Arc::new(Shared::new(state));
+        let shared = Arc::new(SharedState::new(state));
         let mut servers = JoinSet::new();
         let mut engines = IndexMap::new();
         for (index, name) in hosts.into_iter().enumerate() {
@@ -93,8 +93,8 @@ impl Simulation {
         })
     }
 
-    /// Returns all objects by kind and name, without what differs between two equal deployments:
-    /// ids, times, versions, assigned addresses and generated names.
+    /// Returns all objects by kind and name, without the values that differ between two equal
+    /// deployments: ids, times, versions, assigned addresses and generated names.
     pub fn objects(&self) -> Value {
         self.shared.with(State::objects)
     }

@@ -21,14 +21,14 @@ use indexmap::IndexMap;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::call::{Answer, Call, Refusal};
+use crate::call::{ApiCall, Refusal, SimulatedResponse};
 use crate::version::ApiVersion;
-use cluster::Cluster;
-use containers::Container;
+use cluster::SimulatedCluster;
+use containers::SimulatedContainer;
 use identity::Ids;
-use images::{Image, Registry};
-use networks::Network;
-use volumes::Volume;
+use images::{SimulatedImage, SimulatedRegistry};
+use networks::SimulatedNetwork;
+use volumes::SimulatedVolume;
 
 pub use images::ImageConfig;
 
@@ -57,10 +57,10 @@ const USUAL_PATHS: [&str; 18] = [
 /// The engines of a simulation and the cluster that they form.
 #[derive(Debug)]
 pub struct State {
-    hosts: IndexMap<String, Host>,
-    cluster: Option<Cluster>,
+    hosts: IndexMap<String, SimulatedHost>,
+    cluster: Option<SimulatedCluster>,
     ids: Ids,
-    registry: Registry,
+    registry: SimulatedRegistry,
     now: Timestamp,
     /// The number of calls so far that may have changed something.
     changes: u64,
@@ -70,15 +70,15 @@ pub struct State {
 
 /// One host with its engine.
 #[derive(Debug)]
-struct Host {
+struct SimulatedHost {
     api: ApiVersion,
-    containers: IndexMap<String, Container>,
+    containers: IndexMap<String, SimulatedContainer>,
     /// Exit codes of removed containers, with the change that removed them.
     removed: BTreeMap<String, (u64, i64)>,
-    images: Vec<Image>,
-    networks: IndexMap<String, Network>,
-    volumes: IndexMap<String, Volume>,
-    /// Drivers of volumes besides `local`.
+    images: Vec<SimulatedImage>,
+    networks: IndexMap<String, SimulatedNetwork>,
+    volumes: IndexMap<String, SimulatedVolume>,
+    /// Volume drivers other than `local`.
     volume_drivers: BTreeSet<String>,
     /// Generic resources that the host offers, by kind.
     resources: BTreeMap<String, i64>,
@@ -88,11 +88,11 @@ struct Host {
     real_time: bool,
     /// Fields of `HostConfig` that the kernel does not support.
     discarded: Vec<String>,
-    faults: Vec<faults::Fault>,
+    faults: Vec<faults::InjectedFault>,
     /// Existing paths on the host.
     paths: BTreeSet<String>,
     /// Files that clients wrote to the host through bind mounts.
-    files: containers::Files,
+    files: containers::StoredFiles,
     /// Commands in containers, with their exit codes.
     commands: BTreeMap<String, Value>,
 }
@@ -104,13 +104,13 @@ impl State {
             hosts: IndexMap::new(),
             cluster: None,
             ids: Ids::default(),
-            registry: Registry::default(),
+            registry: SimulatedRegistry::default(),
             now,
             changes: 0,
             holds_health: false,
         };
         for name in hosts {
-            let host = Host {
+            let host = SimulatedHost {
                 api: ApiVersion::NEWEST,
                 containers: IndexMap::new(),
                 removed: BTreeMap::new(),
@@ -124,7 +124,7 @@ impl State {
                 discarded: Vec::new(),
                 faults: Vec::new(),
                 paths: USUAL_PATHS.map(str::to_owned).into(),
-                files: containers::Files::new(),
+                files: containers::StoredFiles::new(),
                 commands: BTreeMap::new(),
             };
             state.hosts.insert((*name).to_owned(), host);
@@ -133,9 +133,9 @@ impl State {
     }
 
     /// Returns the answer of a host's engine to a call.
-    pub(crate) fn answer(&mut self, host: usize, call: &Call) -> Result<Answer, Refusal> {
+    pub(crate) fn answer(&mut self, host: usize, call: &ApiCall) -> Result<SimulatedResponse, Refusal> {
         let outcome = self.route(host, call);
-        if call.method != "GET" && !matches!(outcome, Ok(Answer::Later)) {
+        if call.method != "GET" && !matches!(outcome, Ok(SimulatedResponse::Later)) {
             self.note_change();
         }
         outcome
@@ -154,9 +154,9 @@ impl State {
             Value::Null => Bytes::new(),
             body => Bytes::from(body.to_string()),
         };
-        let call = Call::new(method, target, body, self.changes);
+        let call = ApiCall::new(method, target, body, self.changes);
         match self.answer(index, &call)? {
-            Answer::Json(_, value) => Ok(value),
+            SimulatedResponse::Json(_, value) => Ok(value),
             _ => Ok(Value::Null),
         }
     }
@@ -189,15 +189,15 @@ impl State {
         }
     }
 
-    /// Adds a path to a host, as if an operator had created it there.
+    /// Adds a path to a host, like an operator who creates it there.
     pub fn make_path(&mut self, host: &str, path: &str) {
         if let Some(host) = self.hosts.get_mut(host) {
             host.paths.insert(path.to_owned());
         }
     }
 
-    /// Makes an engine refuse to remove a network, as if it had kept the endpoint of a removed
-    /// container.
+    /// Makes an engine refuse to remove a network, like a real engine that keeps the endpoint of a
+    /// removed container.
     pub fn hold_network(&mut self, host: &str, network: &str) {
         if let Some(host) = self.hosts.get_mut(host) {
             host.held_networks.insert(network.to_owned());

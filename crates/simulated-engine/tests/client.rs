@@ -23,7 +23,7 @@ async fn create(engine: &Engine, name: &str, command: &str) -> String {
 }
 
 #[tokio::test]
-async fn programs_end_with_the_code_that_their_command_says() {
+async fn command_determines_the_exit_code() {
     let (_simulation, engine) = start().await;
     let web = create(&engine, "web", "httpd -f").await;
     let check = create(&engine, "check", "ls; exit 3").await;
@@ -74,12 +74,15 @@ async fn copied_files_stay_in_volumes() {
     let files = &simulation.objects()["desk"]["volumes"]["data"]["Files"];
     assert!(files.get("/pages/index.html").is_some(), "{files:#}");
 
-    let (from, to) = (engine.hold("data").await.unwrap(), engine.hold("copy").await.unwrap());
+    let (from, to) = (
+        engine.hold_volume("data").await.unwrap(),
+        engine.hold_volume("copy").await.unwrap(),
+    );
     let copied = copy((&engine, &from), (&engine, &to), |_| {}).await.unwrap();
     assert_eq!(copied.digest, engine.digest_of_volume(&to).await.unwrap().digest);
     assert_eq!(copied.bytes, 5);
-    engine.let_go("data").await.unwrap();
-    engine.let_go("copy").await.unwrap();
+    engine.release_volume("data").await.unwrap();
+    engine.release_volume("copy").await.unwrap();
     let volumes = &simulation.objects()["desk"]["volumes"];
     assert_eq!(volumes["copy"]["Files"], volumes["data"]["Files"]);
 }

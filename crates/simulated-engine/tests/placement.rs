@@ -52,7 +52,7 @@ async fn replicas_spread_over_hosts_and_leave_drained_ones() {
 }
 
 #[tokio::test]
-async fn replicas_without_a_suitable_host_wait_for_one() {
+async fn replicas_without_an_eligible_host_wait_for_one() {
     let placement = json!({"Constraints": ["node.labels.disk == ssd"], "MaxReplicas": 1});
     let simulation = cluster_with(service(2, &placement)).await;
     assert_eq!(tasks(&simulation), [" pending", " pending"]);

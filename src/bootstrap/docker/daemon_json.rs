@@ -42,7 +42,7 @@ const RESET_ON_RELOAD: [&str; 3] = [
 
 /// The result of a merge.
 #[derive(Debug, PartialEq)]
-pub(in crate::bootstrap) struct Merged {
+pub(in crate::bootstrap) struct MergedConfig {
     /// The new text; `None` if the existing file needs no change.
     pub text: Option<String>,
     /// Whether a running engine can apply all differences without a restart.
@@ -54,7 +54,7 @@ pub(in crate::bootstrap) struct Merged {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(in crate::bootstrap) enum Conflict {
+pub(in crate::bootstrap) enum ConfigConflict {
     /// The file is not a JSON object.
     Invalid(String),
     /// The `hosts` key is set, which conflicts with sockets that systemd passes to the engine.
@@ -68,12 +68,11 @@ pub(in crate::bootstrap) fn merge(
     record: Option<&str>,
     settings: &Map<String, Value>,
     api: Api,
-) -> Result<Merged, Conflict> {
+) -> Result<MergedConfig, ConfigConflict> {
     let before = match existing.map(str::trim) {
         None | Some("") => Map::new(),
-        Some(text) => {
-            serde_json::from_str::<Map<String, Value>>(text).map_err(|error| Conflict::Invalid(error.to_string()))?
-        }
+        Some(text) => serde_json::from_str::<Map<String, Value>>(text)
+            .map_err(|error| ConfigConflict::Invalid(error.to_string()))?,
     };
     let mut after = before.clone();
     // Treat an unreadable record as missing. The settings that it listed then stay.
@@ -82,7 +81,7 @@ pub(in crate::bootstrap) fn merge(
         .unwrap_or_default();
     let record = apply(settings, &recorded, &mut after);
     if after.contains_key("hosts") {
-        return Err(Conflict::Hosts {
+        return Err(ConfigConflict::Hosts {
             by_settings: settings.contains_key("hosts"),
         });
     }
@@ -100,7 +99,7 @@ pub(in crate::bootstrap) fn merge(
     } else {
         format!("{:#}\n", Value::Object(record))
     };
-    Ok(Merged {
+    Ok(MergedConfig {
         text,
         reloadable,
         record,
@@ -182,7 +181,7 @@ mod tests {
         serde_json::from_str(text).unwrap()
     }
 
-    fn merged(existing: &str, own: &str, api: Api) -> Merged {
+    fn merged(existing: &str, own: &str, api: Api) -> MergedConfig {
         merge(Some(existing), None, &settings(own), api).unwrap()
     }
 
@@ -198,8 +197,8 @@ mod tests {
 
     #[test]
     fn existing_settings_keep_their_order() {
-        let there = r#"{"log-driver": "local", "data-root": "/srv/docker", "dns": ["10.0.0.2"]}"#;
-        let text = merged(there, r#"{"log-driver": "journald", "mtu": 1400}"#, Api::Tls)
+        let existing = r#"{"log-driver": "local", "data-root": "/srv/docker", "dns": ["10.0.0.2"]}"#;
+        let text = merged(existing, r#"{"log-driver": "journald", "mtu": 1400}"#, Api::Tls)
             .text
             .unwrap();
         let keys: Vec<String> = settings(&text).keys().cloned().collect();
@@ -255,14 +254,14 @@ mod tests {
 
     #[test]
     fn removed_setting_is_restored_to_its_previous_value() {
-        let there = r#"{"mtu": 1500, "debug": true}"#;
+        let existing = r#"{"mtu": 1500, "debug": true}"#;
         let set = settings(r#"{"mtu": 1400, "log-driver": "local"}"#);
-        let with = merge(Some(there), None, &set, Api::Ssh).unwrap();
+        let with = merge(Some(existing), None, &set, Api::Ssh).unwrap();
         let (text, record) = (with.text.unwrap(), with.record);
         let again = merge(Some(&text), Some(&record), &set, Api::Ssh).unwrap();
         assert_eq!((again.text, &again.record), (None, &record));
         let without = merge(Some(&text), Some(&record), &Map::new(), Api::Ssh).unwrap();
-        assert_eq!(settings(&without.text.unwrap()), settings(there));
+        assert_eq!(settings(&without.text.unwrap()), settings(existing));
         assert_eq!(without.record, "{}\n");
 
         // A value that someone changed in the meantime stays.
@@ -312,21 +311,21 @@ mod tests {
         for text in ["{\"a\": ", "[]", "nonsense", "{\"a\": 1,}"] {
             assert!(matches!(
                 merge(Some(text), None, &Map::new(), Api::Tls),
-                Err(Conflict::Invalid(_))
+                Err(ConfigConflict::Invalid(_))
             ));
         }
     }
 
     #[test]
     fn hosts_setting_is_a_conflict() {
-        let there = r#"{"hosts": ["tcp://0.0.0.0:2375"]}"#;
+        let existing = r#"{"hosts": ["tcp://0.0.0.0:2375"]}"#;
         assert_eq!(
-            merge(Some(there), None, &Map::new(), Api::Tls),
-            Err(Conflict::Hosts { by_settings: false })
+            merge(Some(existing), None, &Map::new(), Api::Tls),
+            Err(ConfigConflict::Hosts { by_settings: false })
         );
         assert_eq!(
-            merge(None, None, &settings(there), Api::Tls),
-            Err(Conflict::Hosts { by_settings: true })
+            merge(None, None, &settings(existing), Api::Tls),
+            Err(ConfigConflict::Hosts { by_settings: true })
         );
     }
 }

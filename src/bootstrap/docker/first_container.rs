@@ -11,10 +11,10 @@ use sha2::{Digest, Sha256};
 
 use minijinja::context;
 
-use crate::bootstrap::facts::Survey;
-use crate::bootstrap::ssh::session::Session;
+use crate::bootstrap::facts::HostSurvey;
+use crate::bootstrap::ssh::session::SshSession;
 use crate::bootstrap::templates::render;
-use crate::bootstrap::{BootstrapError, BootstrapProgress, Facts, OnProgress};
+use crate::bootstrap::{BootstrapError, BootstrapProgress, Facts, OnBootstrapProgress};
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::{Engine, EngineError, RetryPolicy, models, retry};
 
@@ -46,11 +46,11 @@ const MEMORY: i64 = 64 << 20;
 /// [`BootstrapError::FirstContainer`] with the engine's message.
 pub(in crate::bootstrap) async fn verify(
     host: &str,
-    session: &Session,
-    survey: &Survey,
+    session: &SshSession,
+    survey: &HostSurvey,
     engine: &Engine,
     engine_version: &str,
-    progress: OnProgress<'_>,
+    progress: OnBootstrapProgress<'_>,
 ) -> Result<(), BootstrapError> {
     let record = record(&survey.facts, engine_version);
     if survey.state.first_container.as_deref() == Some(record.as_str()) {
@@ -60,11 +60,11 @@ pub(in crate::bootstrap) async fn verify(
     // The test may take longer than OpenSSH keeps an idle connection open.
     let _occupant = session.occupy().await?;
     let notices = run(engine, &survey.facts).await.map_err(|failure| match failure {
-        Failure::Refused(reason) => BootstrapError::FirstContainer {
+        RunFailure::Refused(reason) => BootstrapError::FirstContainer {
             host: host.to_string(),
             reason,
         },
-        Failure::Engine(source) => BootstrapError::Engine {
+        RunFailure::Engine(source) => BootstrapError::Engine {
             host: host.to_string(),
             action: STEP.to_string(),
             source: Box::new(source),
@@ -93,7 +93,7 @@ pub(in crate::bootstrap) async fn verify(
 
 /// Why the container did not run.
 #[derive(Debug)]
-enum Failure {
+enum RunFailure {
     /// The engine refused or the container failed. Contains the reason.
     Refused(String),
     /// The engine did not answer.
@@ -117,14 +117,14 @@ fn record(facts: &Facts, engine_version: &str) -> String {
 }
 
 /// Runs the test container, then removes it and its image. Returns messages for the user.
-async fn run(engine: &Engine, facts: &Facts) -> Result<Vec<String>, Failure> {
+async fn run(engine: &Engine, facts: &Facts) -> Result<Vec<String>, RunFailure> {
     let Some(program) = executable(&facts.architecture) else {
         return Ok(vec![format!(
             "cannot test whether Docker starts containers: Hoist has no test program for the architecture {}",
             facts.architecture
         )]);
     };
-    let archive = packed(&program).map_err(|error| Failure::Refused(error.to_string()))?;
+    let archive = packed(&program).map_err(|error| RunFailure::Refused(error.to_string()))?;
     let is_interference = |error: &EngineError| error.is_not_found() || error.is_conflict();
     let run = retry(ATTEMPTS, is_interference, || async {
         let ran = run_once(engine, archive.clone()).await;
@@ -133,15 +133,15 @@ async fn run(engine: &Engine, facts: &Facts) -> Result<Vec<String>, Failure> {
     });
     match tokio::time::timeout(TIMEOUT, run).await {
         Ok(Ok((0, warnings))) => Ok(notices(warnings)),
-        Ok(Ok((code, _))) => Err(Failure::Refused(format!(
+        Ok(Ok((code, _))) => Err(RunFailure::Refused(format!(
             "the test container exited with code {code} instead of 0"
         ))),
-        Ok(Err(EngineError::Call { message, .. })) => Err(Failure::Refused(message)),
-        Ok(Err(error)) => Err(Failure::Engine(error)),
+        Ok(Err(EngineError::Call { message, .. })) => Err(RunFailure::Refused(message)),
+        Ok(Err(error)) => Err(RunFailure::Engine(error)),
         Err(_) => {
-            // Best effort: the engine hangs, and the error is reported either way.
+            // Best effort: the engine hangs, and the error is reported in any case.
             let _ = tokio::time::timeout(REMOVAL_TIMEOUT, remove(engine)).await;
-            Err(Failure::Refused(format!(
+            Err(RunFailure::Refused(format!(
                 "the test container did not exit within {} s",
                 TIMEOUT.as_secs()
             )))
@@ -167,10 +167,10 @@ async fn run_once(engine: &Engine, archive: Vec<u8>) -> Result<(i64, Vec<String>
         }),
         ..Default::default()
     };
-    let made = engine.create_container(NAME, None, body).await?;
-    engine.start_container(&made.id).await?;
-    let code = engine.wait_exit(&made.id, ExitCondition::NotRunning).await?;
-    Ok((code, made.warnings))
+    let created = engine.create_container(NAME, None, body).await?;
+    engine.start_container(&created.id).await?;
+    let code = engine.wait_exit(&created.id, ExitCondition::NotRunning).await?;
+    Ok((code, created.warnings))
 }
 
 async fn remove(engine: &Engine) -> Result<(), EngineError> {

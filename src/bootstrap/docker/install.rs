@@ -9,10 +9,10 @@ use globset::Glob;
 use minijinja::context;
 
 use super::security_modules::missing_packages;
-use crate::bootstrap::facts::Survey;
-use crate::bootstrap::ssh::session::{Output, Session};
+use crate::bootstrap::facts::HostSurvey;
+use crate::bootstrap::ssh::session::{ScriptOutput, SshSession};
 use crate::bootstrap::templates::render;
-use crate::bootstrap::{BootstrapError, BootstrapProgress, Install, OnProgress, Settings};
+use crate::bootstrap::{BootstrapError, BootstrapProgress, BootstrapSettings, Install, OnBootstrapProgress};
 
 /// Pauses between attempts. There is one more attempt than pauses.
 const PAUSES: [Duration; 4] = [
@@ -31,7 +31,7 @@ const OLDEST_MAJOR: u32 = 20;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::bootstrap) struct InstallAction {
     pub docker: DockerAction,
-    /// Packages that the engine needs besides Docker: see [`super::security_modules`].
+    /// Packages that the engine needs in addition to Docker: see [`super::security_modules`].
     pub others: Vec<&'static str>,
 }
 
@@ -59,7 +59,10 @@ impl InstallAction {
 }
 
 /// Returns the install action, or the reason why Docker cannot be installed.
-pub(in crate::bootstrap) fn install_action(settings: &Settings, survey: &Survey) -> Result<InstallAction, String> {
+pub(in crate::bootstrap) fn install_action(
+    settings: &BootstrapSettings,
+    survey: &HostSurvey,
+) -> Result<InstallAction, String> {
     let docker = docker_action(settings, survey)?;
     let others = match settings.install {
         // Hoist must not install anything. If a package is missing, the test container reports the
@@ -70,15 +73,15 @@ pub(in crate::bootstrap) fn install_action(settings: &Settings, survey: &Survey)
     Ok(InstallAction { docker, others })
 }
 
-fn docker_action(settings: &Settings, survey: &Survey) -> Result<DockerAction, String> {
+fn docker_action(settings: &BootstrapSettings, survey: &HostSurvey) -> Result<DockerAction, String> {
     let facts = &survey.facts;
     let wanted = settings.version.as_deref();
     let runs_other = (survey.state.replaced_version.as_deref()).is_some_and(|running| !is_version(running, wanted));
     let action = match facts.docker_version.as_deref() {
-        Some(there) if is_version(there, wanted) => {
-            let major = there.split('.').next().and_then(|major| major.parse::<u32>().ok());
+        Some(existing) if is_version(existing, wanted) => {
+            let major = existing.split('.').next().and_then(|major| major.parse::<u32>().ok());
             if major.is_some_and(|major| major < OLDEST_MAJOR) {
-                return Err(format!("it has Docker {there}, but 20.10 or later is required"));
+                return Err(format!("it has Docker {existing}, but 20.10 or later is required"));
             }
             if survey.state.pending || runs_other {
                 DockerAction::Repair
@@ -86,10 +89,10 @@ fn docker_action(settings: &Settings, survey: &Survey) -> Result<DockerAction, S
                 DockerAction::Nothing
             }
         }
-        there if settings.install == Install::Never => {
-            return Err(match (there, wanted) {
-                (Some(there), Some(wanted)) => {
-                    format!("it has Docker {there}, but `version: {wanted}` and `install: never` are set")
+        existing if settings.install == Install::Never => {
+            return Err(match (existing, wanted) {
+                (Some(existing), Some(wanted)) => {
+                    format!("it has Docker {existing}, but `version: {wanted}` and `install: never` are set")
                 }
                 _ => "Docker is not installed, and `install: never` is set".to_string(),
             });
@@ -112,12 +115,12 @@ fn docker_action(settings: &Settings, survey: &Survey) -> Result<DockerAction, S
 ///
 /// [`BootstrapError::Install`] with the package manager's reason and its last lines.
 pub(in crate::bootstrap) async fn install(
-    session: &Session,
+    session: &SshSession,
     host: &str,
     action: &InstallAction,
-    settings: &Settings,
-    survey: &Survey,
-    progress: OnProgress<'_>,
+    settings: &BootstrapSettings,
+    survey: &HostSurvey,
+    progress: OnBootstrapProgress<'_>,
 ) -> Result<(), BootstrapError> {
     let Some(manager) = survey.facts.package_manager.as_deref().filter(|_| !action.is_nothing()) else {
         return Ok(());
@@ -163,15 +166,15 @@ pub(in crate::bootstrap) async fn install(
 
 /// Returns whether an installed version matches: a pattern such as `28.*`, or the beginning of a
 /// version, such as `28` or `28.1`.
-fn is_version(there: &str, wanted: Option<&str>) -> bool {
+fn is_version(existing: &str, wanted: Option<&str>) -> bool {
     let Some(wanted) = wanted else { return true };
     [wanted.to_string(), format!("{wanted}[-.+~]*")]
         .iter()
-        .any(|pattern| Glob::new(pattern).is_ok_and(|glob| glob.compile_matcher().is_match(there)))
+        .any(|pattern| Glob::new(pattern).is_ok_and(|glob| glob.compile_matcher().is_match(existing)))
 }
 
 /// Returns the line that names the package manager's error.
-fn reason(output: &Output) -> String {
+fn reason(output: &ScriptOutput) -> String {
     let lines = output.last_lines(40);
     let telling = |line: &&String| {
         ["E: ", "Error: ", "error: ", "Problem: ", "dpkg: error"]
@@ -301,7 +304,7 @@ mod tests {
 
     #[test]
     fn install_error_shows_the_cause_instead_of_the_summary() {
-        let output = Output {
+        let output = ScriptOutput {
             status: Some(1),
             stdout: "Err:1 http://mirror bookworm InRelease\nE: Failed to fetch http://mirror: Connection refused\n\
                      E: Some index files failed to download.\n"

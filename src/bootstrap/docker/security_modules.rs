@@ -4,10 +4,10 @@
 //! loader or the policy is missing, no container starts. Docker's packages only recommend these
 //! packages, so minimal installations lack them.
 
-use crate::bootstrap::facts::Survey;
+use crate::bootstrap::facts::HostSurvey;
 
 /// Returns the missing packages, by their names in the host's distribution.
-pub(in crate::bootstrap) fn missing_packages(survey: &Survey) -> Vec<&'static str> {
+pub(in crate::bootstrap) fn missing_packages(survey: &HostSurvey) -> Vec<&'static str> {
     let manager = survey.facts.package_manager.as_deref().unwrap_or_default();
     let mut packages = Vec::new();
     if survey.facts.apparmor && !survey.state.apparmor_parser {
@@ -30,7 +30,7 @@ mod tests {
     use super::*;
     use crate::bootstrap::test_survey;
 
-    fn missing(manager: &str, change: impl FnOnce(&mut Survey)) -> Vec<&'static str> {
+    fn missing(manager: &str, change: impl FnOnce(&mut HostSurvey)) -> Vec<&'static str> {
         let mut survey = test_survey();
         survey.facts.package_manager = Some(manager.to_string());
         change(&mut survey);
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn apparmor_package_depends_on_the_package_manager() {
-        let apparmor = |survey: &mut Survey| survey.facts.apparmor = true;
+        let apparmor = |survey: &mut HostSurvey| survey.facts.apparmor = true;
         assert_eq!(missing("apt", apparmor), ["apparmor"]);
         assert_eq!(missing("zypper", apparmor), ["apparmor-parser"]);
         assert!(missing("dnf", apparmor).is_empty());
@@ -48,7 +48,7 @@ mod tests {
     #[test]
     fn selinux_requires_the_container_policy() {
         for mode in ["enforcing", "permissive"] {
-            let selinux = |survey: &mut Survey| survey.facts.selinux = Some(mode.to_string());
+            let selinux = |survey: &mut HostSurvey| survey.facts.selinux = Some(mode.to_string());
             assert_eq!(missing("dnf", selinux), ["container-selinux"]);
             assert_eq!(missing("zypper", selinux), ["container-selinux"]);
             assert!(missing("apt", selinux).is_empty());
@@ -58,7 +58,7 @@ mod tests {
     #[test]
     fn installed_or_disabled_modules_need_no_packages() {
         assert!(missing("apt", |_| ()).is_empty());
-        let both = |survey: &mut Survey| {
+        let both = |survey: &mut HostSurvey| {
             survey.facts.apparmor = true;
             survey.facts.selinux = Some("enforcing".to_string());
             survey.state.apparmor_parser = true;

@@ -40,7 +40,7 @@ pub(in crate::bootstrap) async fn verify_api(endpoint: &Endpoint) -> Result<Stri
             identity,
         } => {
             let anonymous = ClientIdentity {
-                authority: identity.authority.clone(),
+                ca: identity.ca.clone(),
                 certificate: String::new(),
                 key: String::new(),
             };
@@ -70,15 +70,15 @@ pub(in crate::bootstrap) async fn verify_api(endpoint: &Endpoint) -> Result<Stri
     }
 }
 
-struct Answer {
+struct ApiResponse {
     status: u16,
     body: String,
 }
 
-fn version_of(answer: Answer) -> Result<String, VerifyError> {
+fn version_of(answer: ApiResponse) -> Result<String, VerifyError> {
     let version = serde_json::from_str::<serde_json::Value>(&answer.body)
         .ok()
-        .and_then(|said| Some(said.get("Version")?.as_str()?.to_string()));
+        .and_then(|response| Some(response.get("Version")?.as_str()?.to_string()));
     match version {
         Some(version) if answer.status == 200 => Ok(version),
         _ => Err(VerifyError::WrongEngine(format!(
@@ -89,7 +89,7 @@ fn version_of(answer: Answer) -> Result<String, VerifyError> {
     }
 }
 
-async fn over_tls(address: &str, port: u16, identity: &ClientIdentity) -> Result<Answer, VerifyError> {
+async fn over_tls(address: &str, port: u16, identity: &ClientIdentity) -> Result<ApiResponse, VerifyError> {
     let wrong_engine = |error: &dyn std::error::Error| VerifyError::WrongEngine(cause_chain(error));
     let config = tls::client_config(identity).map_err(VerifyError::WrongEngine)?;
     let name = ServerName::try_from(address.to_string()).map_err(|error| wrong_engine(&error))?;
@@ -103,7 +103,7 @@ async fn over_tls(address: &str, port: u16, identity: &ClientIdentity) -> Result
     ask(secured.map_err(VerifyError::WrongEngine)?).await
 }
 
-async fn in_plaintext(address: &str, port: u16) -> Result<Answer, VerifyError> {
+async fn in_plaintext(address: &str, port: u16) -> Result<ApiResponse, VerifyError> {
     ask(connect(address, port).await?).await
 }
 
@@ -113,30 +113,30 @@ async fn connect(address: &str, port: u16) -> Result<TcpStream, VerifyError> {
         .map_err(VerifyError::Unreachable)
 }
 
-async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<Answer, VerifyError> {
+async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<ApiResponse, VerifyError> {
     let talk = async {
         // With HTTP/1.0, the answer is not chunked and ends with the connection.
         stream
             .write_all(b"GET /version HTTP/1.0\r\nHost: docker\r\n\r\n")
             .await?;
         stream.flush().await?;
-        let mut said = Vec::new();
-        let ended = (&mut stream).take(LONGEST_ANSWER).read_to_end(&mut said).await;
+        let mut response = Vec::new();
+        let ended = (&mut stream).take(LONGEST_ANSWER).read_to_end(&mut response).await;
         // An error after the first byte is ignored, because the engine has answered.
-        if said.is_empty() {
+        if response.is_empty() {
             ended?;
         }
-        Ok::<_, std::io::Error>(said)
+        Ok::<_, std::io::Error>(response)
     };
-    let said = within(talk).await.map_err(VerifyError::WrongEngine)?;
-    let text = String::from_utf8_lossy(&said);
+    let response = within(talk).await.map_err(VerifyError::WrongEngine)?;
+    let text = String::from_utf8_lossy(&response);
     let status = text.split_whitespace().nth(1).and_then(|word| word.parse().ok());
     let status = status.ok_or_else(|| VerifyError::WrongEngine("the answer is not HTTP".to_string()))?;
     let body = text
         .split_once("\r\n\r\n")
         .map(|(_, body)| body.to_string())
         .unwrap_or_default();
-    Ok(Answer { status, body })
+    Ok(ApiResponse { status, body })
 }
 
 async fn within<T>(step: impl Future<Output = std::io::Result<T>>) -> Result<T, String> {

@@ -11,7 +11,7 @@ use futures_util::future::{join_all, try_join_all};
 use tokio::time::Instant;
 
 use super::leave::{ask_to_leave, leave};
-use super::next_step::{EngineState, NodeState, Pending, Refusal, Step, next_step};
+use super::next_step::{EngineState, MembershipBlocker, MembershipStep, NodeState, Pending, next_step};
 use super::observe::{AbsentHosts, Membership, Participant, observe, observe_known};
 use super::overlay_range::overlay_addresses;
 use super::stored_state::stored_state;
@@ -35,7 +35,7 @@ const STEP_LIMIT: Duration = Duration::from_secs(120);
 /// an engine that returns to its cluster, the longer `RETURN_LIMIT` applies.
 const JOIN_LIMIT: Duration = Duration::from_secs(40);
 const RETURN_LIMIT: Duration = Duration::from_secs(100);
-/// Time limit for an engine that fails after its promotion. It looks for managers at an address
+/// Time limit for an engine that fails after its promotion. It searches for managers at an address
 /// without one, and cannot learn another address.
 const PROMOTION_LIMIT: Duration = Duration::from_secs(10);
 const REPORT_AFTER: Duration = Duration::from_secs(3);
@@ -45,14 +45,14 @@ const JOIN_ATTEMPTS: usize = 5;
 pub(super) struct MembershipChange<'a> {
     pub pool: &'a str,
     pub hosts: Vec<Participant<'a>>,
-    pub source: Source<'a>,
+    pub source: HostScope<'a>,
     /// Names of the hosts that must leave the cluster.
     pub leaving: BTreeSet<&'a str>,
     pub progress: OnHostProgress<'a>,
 }
 
 /// The hosts that a change covers.
-pub(super) enum Source<'a> {
+pub(super) enum HostScope<'a> {
     /// Ready hosts: those that are in no cluster join the pool's cluster.
     ReadyHosts {
         ready: &'a [ReadyHost],
@@ -104,7 +104,7 @@ impl MembershipChange<'_> {
     }
 
     async fn take_steps(&self, managers: usize, state: &mut ChangeState) -> Result<Membership, BootstrapError> {
-        let mut last = (Step::Done, Instant::now());
+        let mut last = (MembershipStep::Done, Instant::now());
         loop {
             let membership = self.observe(state).await?;
             if self.restart_engines(&membership, state).await? {
@@ -112,7 +112,7 @@ impl MembershipChange<'_> {
             }
             let step = next_step(&membership.members, managers);
             if state.short_log.is_some()
-                && !matches!(step, Step::Wait(_) | Step::Promote(_))
+                && !matches!(step, MembershipStep::Wait(_) | MembershipStep::Promote(_))
                 && let Some(manager) = &membership.manager
             {
                 match manager.tune_cluster(&log(LogSettings::USUAL)).await {
@@ -120,7 +120,7 @@ impl MembershipChange<'_> {
                     Err(error) => state.trouble = Some(cause_chain(&error)),
                 }
             }
-            if step == Step::Done {
+            if step == MembershipStep::Done {
                 return Ok(membership);
             }
             if step != last.0 {
@@ -128,21 +128,21 @@ impl MembershipChange<'_> {
             } else if last.1.elapsed() > limit(&step) {
                 return Err(self.stalled(&membership, &step, state));
             }
-            if let Step::Wait(Pending::Member(place)) = &step {
-                self.note_delay(&membership, *place, last.1.elapsed(), state);
+            if let MembershipStep::Wait(Pending::Member(index)) = &step {
+                self.note_delay(&membership, *index, last.1.elapsed(), state);
             }
             match self.start(&membership, &step, state).await {
                 Ok(()) => {}
-                Err(Failure::Engine(error)) => state.trouble = Some(cause_chain(&error)),
-                Err(Failure::Final(error)) => return Err(error),
+                Err(StepStartError::Engine(error)) => state.trouble = Some(cause_chain(&error)),
+                Err(StepStartError::Final(error)) => return Err(error),
             }
             tokio::time::sleep(INTERVAL).await;
         }
     }
 
     /// Reports a host that delays the change, and marks it as overdue after its time limit.
-    fn note_delay(&self, membership: &Membership, place: usize, waited: Duration, state: &mut ChangeState) {
-        let (member, name) = (membership.members[place], &membership.identities[place].name);
+    fn note_delay(&self, membership: &Membership, index: usize, waited: Duration, state: &mut ChangeState) {
+        let (member, name) = (membership.members[index], &membership.identities[index].name);
         let timeout = match (member.engine, member.node) {
             (_, None) => JOIN_LIMIT,
             // No replicas run there yet, so leaving and joining again costs nothing.
@@ -161,8 +161,8 @@ impl MembershipChange<'_> {
 
     async fn observe(&self, state: &mut ChangeState) -> Result<Membership, BootstrapError> {
         let mut membership = match &self.source {
-            Source::ReadyHosts { absent, .. } => observe(self.pool, &self.hosts, *absent).await?,
-            Source::Cluster(id) => observe_known(self.pool, id, &self.hosts, &self.leaving).await,
+            HostScope::ReadyHosts { absent, .. } => observe(self.pool, &self.hosts, *absent).await?,
+            HostScope::Cluster(id) => observe_known(self.pool, id, &self.hosts, &self.leaving).await,
         };
         for (member, identity) in membership.members.iter_mut().zip(&membership.identities) {
             member.leaves |= self.leaving.contains(identity.name.as_str());
@@ -186,7 +186,7 @@ impl MembershipChange<'_> {
                 (self.progress)(&identity.name, BootstrapProgress::Joined);
             }
         }
-        if let Source::ReadyHosts { rejoin, .. } = self.source {
+        if let HostScope::ReadyHosts { rejoin, .. } = self.source {
             super::rejoin::decide(&mut membership, &self.hosts, rejoin)?;
         }
         Ok(membership)
@@ -196,18 +196,18 @@ impl MembershipChange<'_> {
     /// before. Returns whether one was restarted.
     ///
     /// An engine remembers the address through which it joined. When it later becomes a manager, it
-    /// looks for the other managers only there. If that host no longer exists, the engine fails
+    /// searches for the other managers only there. If that host no longer exists, the engine fails
     /// permanently (*swarmkit, node*: `JoinAddr`). A restart clears the address.
     async fn restart_engines(&self, membership: &Membership, state: &mut ChangeState) -> Result<bool, BootstrapError> {
-        let Source::ReadyHosts { ready, .. } = &self.source else {
+        let HostScope::ReadyHosts { ready, .. } = &self.source else {
             return Ok(false);
         };
         let is_new = |host: &&ReadyHost| {
-            let place = membership
+            let index = membership
                 .identities
                 .iter()
                 .position(|identity| identity.name == host.host.name);
-            let works = place.is_some_and(|place| membership.members[place].engine == EngineState::Worker);
+            let works = index.is_some_and(|index| membership.members[index].engine == EngineState::Worker);
             let node = membership.node_of(&host.host.name);
             works && node.is_some_and(|node| !node.labels.contains_key(labels::HOST))
         };
@@ -220,38 +220,43 @@ impl MembershipChange<'_> {
         Ok(restarted.contains(&true))
     }
 
-    async fn start(&self, membership: &Membership, step: &Step, state: &mut ChangeState) -> Result<(), Failure> {
-        let name = |place: usize| membership.identities[place].name.as_str();
+    async fn start(
+        &self,
+        membership: &Membership,
+        step: &MembershipStep,
+        state: &mut ChangeState,
+    ) -> Result<(), StepStartError> {
+        let name = |index: usize| membership.identities[index].name.as_str();
         let manager = || {
             membership
                 .manager
                 .as_ref()
-                .ok_or_else(|| Failure::Final(self.failed("no manager answers")))
+                .ok_or_else(|| StepStartError::Final(self.failed("no manager answers")))
         };
         match step {
-            Step::CreateCluster(place) => self.create_cluster(name(*place), state).await,
-            Step::Join(places) => {
-                let names: Vec<&str> = places.iter().map(|place| name(*place)).collect();
+            MembershipStep::CreateCluster(index) => self.create_cluster(name(*index), state).await,
+            MembershipStep::Join(indexes) => {
+                let names: Vec<&str> = indexes.iter().map(|index| name(*index)).collect();
                 self.join(membership, &names, state).await
             }
-            Step::Reset(place) => {
-                state.overdue.remove(name(*place));
-                let resets = state.resets.entry(name(*place).to_owned()).or_default();
+            MembershipStep::Reset(index) => {
+                state.overdue.remove(name(*index));
+                let resets = state.resets.entry(name(*index).to_owned()).or_default();
                 *resets += 1;
                 if *resets > JOIN_ATTEMPTS {
-                    let reason = format!("host `{}` did not join after {JOIN_ATTEMPTS} attempts", name(*place));
-                    return Err(Failure::Final(self.failed(reason)));
+                    let reason = format!("host `{}` did not join after {JOIN_ATTEMPTS} attempts", name(*index));
+                    return Err(StepStartError::Final(self.failed(reason)));
                 }
                 // The engine will join through an address again, so it needs another restart.
-                state.restarted.remove(name(*place));
-                let Some(engine) = &membership.identities[*place].engine else {
+                state.restarted.remove(name(*index));
+                let Some(engine) = &membership.identities[*index].engine else {
                     return Ok(());
                 };
-                self.leave(name(*place), engine).await.map_err(Failure::Final)
+                self.leave(name(*index), engine).await.map_err(StepStartError::Final)
             }
-            Step::Promote(place) | Step::Demote(place) => {
-                let manages = matches!(step, Step::Promote(_));
-                let Some(node) = &membership.identities[*place].node else {
+            MembershipStep::Promote(index) | MembershipStep::Demote(index) => {
+                let manages = matches!(step, MembershipStep::Promote(_));
+                let Some(node) = &membership.identities[*index].node else {
                     return Ok(());
                 };
                 let change = NodeChange {
@@ -274,29 +279,32 @@ impl MembershipChange<'_> {
                 manager()?.change_node(node, &change).await?;
                 Ok(())
             }
-            Step::Leave(place) => {
-                let identity = &membership.identities[*place];
+            MembershipStep::Leave(index) => {
+                let identity = &membership.identities[*index];
                 if let Some(engine) = &identity.engine
-                    && membership.members[*place].engine != EngineState::Silent
+                    && membership.members[*index].engine != EngineState::Silent
                 {
-                    self.leave(&identity.name, engine).await.map_err(Failure::Final)?;
+                    self.leave(&identity.name, engine)
+                        .await
+                        .map_err(StepStartError::Final)?;
                 }
                 let Some(node) = &identity.node else { return Ok(()) };
-                // The host knows the tokens. After an interruption, its node leads here again.
+                // The host knows the tokens. After an interruption, the next run finds its node and
+                // repeats this.
                 manager()?.rotate_join_tokens().await?;
                 match manager()?.remove_node(node, true).await {
                     Err(error) if !error.is_not_found() => Err(error.into()),
                     _ => Ok(()),
                 }
             }
-            Step::Refuse(refusal) => Err(Failure::Final(self.refused(membership, *refusal))),
-            Step::Wait(_) | Step::Done => Ok(()),
+            MembershipStep::Refuse(refusal) => Err(StepStartError::Final(self.refused(membership, *refusal))),
+            MembershipStep::Wait(_) | MembershipStep::Done => Ok(()),
         }
     }
 
     /// Makes an engine leave the cluster, if necessary and possible over SSH.
     async fn leave(&self, name: &str, engine: &Engine) -> Result<(), BootstrapError> {
-        if let Source::ReadyHosts { ready, .. } = &self.source
+        if let HostScope::ReadyHosts { ready, .. } = &self.source
             && let Some(host) = ready.iter().find(|host| host.host.name == name)
         {
             return leave(&host.host, engine, &host.runtime_directory).await;
@@ -304,23 +312,23 @@ impl MembershipChange<'_> {
         ask_to_leave(self.pool, name, engine).await
     }
 
-    async fn create_cluster(&self, name: &str, state: &mut ChangeState) -> Result<(), Failure> {
+    async fn create_cluster(&self, name: &str, state: &mut ChangeState) -> Result<(), StepStartError> {
         let Some(host) = self.hosts.iter().find(|host| host.name == name) else {
             return Ok(());
         };
-        self.check_no_state_is_left().await.map_err(Failure::Final)?;
+        self.check_no_state_is_left().await.map_err(StepStartError::Final)?;
         (self.progress)(name, BootstrapProgress::Joining);
         state.joined.insert(name.to_owned());
         let addresses = self.hosts.iter().map(|host| host.address);
         let listen = listen(host.address);
         let networks = match self.source {
-            Source::ReadyHosts {
+            HostScope::ReadyHosts {
                 networks: Some(range), ..
             } => Some(range),
             _ => overlay_addresses(addresses),
         };
-        let made = host.engine.init_cluster(host.address, &listen, networks);
-        made.await?;
+        let created = host.engine.init_cluster(host.address, &listen, networks);
+        created.await?;
         Ok(())
     }
 
@@ -328,13 +336,13 @@ impl MembershipChange<'_> {
     /// reports that it is in no cluster, but may hold the only copy of a cluster's state. Joining
     /// or creating a cluster would delete that state.
     async fn check_no_state_is_left(&self) -> Result<(), BootstrapError> {
-        let Source::ReadyHosts { ready, .. } = &self.source else {
+        let HostScope::ReadyHosts { ready, .. } = &self.source else {
             return Ok(());
         };
-        let looks = ready
+        let queries = ready
             .iter()
             .map(|host| stored_state(&host.host, &host.engine, &host.runtime_directory));
-        let found = try_join_all(looks).await?;
+        let found = try_join_all(queries).await?;
         match ready.iter().zip(found).find(|(_, stored)| stored.is_some()) {
             None => Ok(()),
             Some((host, _)) => Err(self.failed(format!(
@@ -346,7 +354,12 @@ impl MembershipChange<'_> {
 
     /// Joins all hosts in parallel. Hosts that fail still count as outside the cluster, so a later
     /// step tries them again.
-    async fn join(&self, membership: &Membership, names: &[&str], state: &mut ChangeState) -> Result<(), Failure> {
+    async fn join(
+        &self,
+        membership: &Membership,
+        names: &[&str],
+        state: &mut ChangeState,
+    ) -> Result<(), StepStartError> {
         let Some(manager) = &membership.manager else {
             return Ok(());
         };
@@ -378,56 +391,57 @@ impl MembershipChange<'_> {
         }
         match failures.is_empty() {
             true => Ok(()),
-            false => Err(Failure::Final(self.failed(failures.join("; ")))),
+            false => Err(StepStartError::Final(self.failed(failures.join("; ")))),
         }
     }
 
-    fn refused(&self, membership: &Membership, refusal: Refusal) -> BootstrapError {
-        let name = |place: usize| &membership.identities[place].name;
+    fn refused(&self, membership: &Membership, refusal: MembershipBlocker) -> BootstrapError {
+        let name = |index: usize| &membership.identities[index].name;
         let reason = match refusal {
-            Refusal::Locked(place) => format!(
+            MembershipBlocker::Locked(index) => format!(
                 "host `{}` is locked: run `docker swarm unlock` on it, with the key that `docker swarm unlock-key` prints \
                  on another manager",
-                name(place)
+                name(index)
             ),
-            Refusal::MayKnowCluster(place) => format!(
+            MembershipBlocker::MayKnowCluster(index) => format!(
                 "host `{}` does not answer, and it may have the only copy of the cluster's state: start it, or, if it \
                  is permanently lost, remove it from `x-hosts` or with the provider's own tools",
-                name(place)
+                name(index)
             ),
-            Refusal::MajorityNeeds(place) => format!(
+            MembershipBlocker::MajorityNeeds(index) => format!(
                 "host `{}` must stay a manager: too few of the other managers answer; start them first",
-                name(place)
+                name(index)
             ),
-            Refusal::LastManager(place) => format!(
+            MembershipBlocker::LastManager(index) => format!(
                 "host `{}` is the last manager, and no other host that answers can replace it",
-                name(place)
+                name(index)
             ),
         };
         self.failed(reason)
     }
 
     /// Returns an error that names the host that blocks the step, with its engine's own reason.
-    fn stalled(&self, membership: &Membership, step: &Step, state: &ChangeState) -> BootstrapError {
+    fn stalled(&self, membership: &Membership, step: &MembershipStep, state: &ChangeState) -> BootstrapError {
         let seconds = limit(step).as_secs();
-        let late = |place: usize| {
-            let identity = &membership.identities[place];
-            let did_not = match membership.members[place].node {
+        let late = |index: usize| {
+            let identity = &membership.identities[index];
+            let did_not = match membership.members[index].node {
                 None => "did not join the cluster",
                 Some(NodeState::Worker { .. } | NodeState::Manager { reachable: true, .. }) => "did not become ready",
                 Some(NodeState::Manager { .. }) => "was not reachable by the other managers",
                 Some(NodeState::Promoted) => "did not become a manager",
                 Some(NodeState::Demoted { .. }) => "did not become a worker",
             };
-            let cause = identity.said.clone().or_else(|| state.trouble.clone());
+            let cause = identity.error_message.clone().or_else(|| state.trouble.clone());
             let cause = cause.map_or_else(String::new, |cause| format!(": {cause}"));
             format!("host `{}` {did_not} within {seconds} s{cause}", identity.name)
         };
         self.failed(match step {
-            Step::Wait(Pending::Leader) => membership.without_leader(),
-            Step::Wait(Pending::Member(place)) | Step::Promote(place) | Step::Demote(place) | Step::Leave(place) => {
-                late(*place)
-            }
+            MembershipStep::Wait(Pending::Leader) => membership.without_leader(),
+            MembershipStep::Wait(Pending::Member(index))
+            | MembershipStep::Promote(index)
+            | MembershipStep::Demote(index)
+            | MembershipStep::Leave(index) => late(*index),
             _ => {
                 let cause = state.trouble.as_deref().unwrap_or("the hosts did not join");
                 format!("no progress within {seconds} s: {cause}")
@@ -444,15 +458,15 @@ impl MembershipChange<'_> {
 }
 
 /// Why a step could not start.
-enum Failure {
+enum StepStartError {
     /// A temporary failure. The next observation decides how to continue.
     Engine(EngineError),
     Final(BootstrapError),
 }
 
-impl From<EngineError> for Failure {
-    fn from(error: EngineError) -> Failure {
-        Failure::Engine(error)
+impl From<EngineError> for StepStartError {
+    fn from(error: EngineError) -> StepStartError {
+        StepStartError::Engine(error)
     }
 }
 
@@ -463,9 +477,9 @@ fn log(log: LogSettings) -> ClusterSettings {
     }
 }
 
-fn limit(step: &Step) -> Duration {
+fn limit(step: &MembershipStep) -> Duration {
     match step {
-        Step::Wait(Pending::Leader) => LEADER_LIMIT,
+        MembershipStep::Wait(Pending::Leader) => LEADER_LIMIT,
         _ => STEP_LIMIT,
     }
 }

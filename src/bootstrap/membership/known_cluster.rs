@@ -9,7 +9,7 @@ use std::path::Path;
 
 const FILE: &str = "cluster";
 
-pub fn had_cluster(folder: &Path) -> bool {
+pub fn is_cluster_recorded(folder: &Path) -> bool {
     folder.join(FILE).exists()
 }
 
@@ -51,12 +51,12 @@ mod tests {
     fn cluster_is_remembered_until_forgotten() {
         let state = tempfile::tempdir().unwrap();
         let folder = state.path().join("pools/dev");
-        assert!(!had_cluster(&folder));
+        assert!(!is_cluster_recorded(&folder));
         remember_cluster(&folder, "k3s").unwrap();
         remember_cluster(&folder, "k3s").unwrap();
-        assert!(had_cluster(&folder));
+        assert!(is_cluster_recorded(&folder));
         forget_cluster(&folder).unwrap();
         forget_cluster(&folder).unwrap();
-        assert!(!had_cluster(&folder));
+        assert!(!is_cluster_recorded(&folder));
     }
 }

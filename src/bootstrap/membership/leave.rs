@@ -13,10 +13,12 @@ use hoist_engine::{Engine, labels};
 /// Time limit for removing leftover containers. An engine needs less to remove a stopped one.
 const REMOVAL: Duration = Duration::from_secs(20);
 
-/// Makes the engine of a host leave its cluster, and removes the containers of the cluster's replicas.
+/// Makes the engine of a host leave its cluster, and removes the containers of the cluster's
+/// replicas.
 ///
 /// An engine cannot leave while it waits on a dead connection to a manager, or for an address that
-/// its host no longer has. It may hang again after a restart, so its state is then deleted over SSH.
+/// its host no longer has. It may hang again after a restart, so its state is then deleted over
+/// SSH.
 ///
 /// # Errors
 ///

@@ -25,9 +25,9 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use self::carry_out::{MembershipChange, Source};
+use self::carry_out::{HostScope, MembershipChange};
 pub use self::leave::leave;
-use self::next_step::{EngineState, Member, NodeState, Step, next_step, possible_managers};
+use self::next_step::{EngineState, Member, MembershipStep, NodeState, next_step, possible_managers};
 pub use self::node_labels::{check_name, label_differences};
 pub use self::observe::AbsentHosts;
 use self::observe::{Participant, node_state};
@@ -101,7 +101,7 @@ pub async fn join(
     let change = MembershipChange {
         pool,
         hosts: ready.iter().map(Participant::from).collect(),
-        source: Source::ReadyHosts {
+        source: HostScope::ReadyHosts {
             ready,
             absent: options.absent,
             rejoin: options.rejoin,
@@ -166,7 +166,10 @@ pub fn manager_change(nodes: &[ObservedNode], managers: usize) -> Option<usize> 
         joined_now: false,
     };
     let members: Vec<Member> = nodes.iter().map(member).collect();
-    let changes = matches!(next_step(&members, managers), Step::Promote(_) | Step::Demote(_));
+    let changes = matches!(
+        next_step(&members, managers),
+        MembershipStep::Promote(_) | MembershipStep::Demote(_)
+    );
     let can = |member: &&Member| {
         member.engine != EngineState::Silent || !matches!(member.node, Some(NodeState::Worker { .. }))
     };

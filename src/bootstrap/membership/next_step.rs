@@ -2,8 +2,7 @@
 //! majority.
 //!
 //! Pure: callers describe engines and nodes as [`Member`]s. The caller only starts a step, and then
-//! calls [`next_step`] again with the new state of the engines. Interrupted runs continue in the
-//! same way.
+//! calls [`next_step`] again with the new state of the engines. Interrupted runs continue likewise.
 
 /// A host of the pool or another node of its cluster, as seen by its own engine and by the
 /// managers.
@@ -60,7 +59,7 @@ pub enum NodeState {
 
 /// The next action. Numbers are indexes into the slice of members.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum MembershipStep {
     /// No host is in a cluster: create one on this host.
     CreateCluster(usize),
     /// Join these hosts as workers, which changes no majority.
@@ -73,7 +72,7 @@ pub enum Step {
     Leave(usize),
     /// Wait for a running operation to finish.
     Wait(Pending),
-    Refuse(Refusal),
+    Refuse(MembershipBlocker),
     Done,
 }
 
@@ -88,7 +87,7 @@ pub enum Pending {
 
 /// Why the remaining changes are not possible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Refusal {
+pub enum MembershipBlocker {
     /// This engine waits for its unlock key.
     Locked(usize),
     /// This host does not answer and may belong to the pool's cluster, so no new cluster may be
@@ -144,14 +143,14 @@ pub fn possible_managers(wanted: usize, hosts: usize) -> usize {
 }
 
 /// Returns the next step towards a cluster of all staying members with this number of `managers`.
-pub fn next_step(members: &[Member], managers: usize) -> Step {
+pub fn next_step(members: &[Member], managers: usize) -> MembershipStep {
     if let Some(locked) = members.iter().position(|member| member.engine == EngineState::Locked) {
-        return Step::Refuse(Refusal::Locked(locked));
+        return MembershipStep::Refuse(MembershipBlocker::Locked(locked));
     }
     if let Some(orphaned) =
         (members.iter()).position(|member| member.engine == EngineState::Orphaned && !member.votes())
     {
-        return Step::Reset(orphaned);
+        return MembershipStep::Reset(orphaned);
     }
     if !members.iter().any(Member::leads) {
         return without_leader(members);
@@ -159,55 +158,55 @@ pub fn next_step(members: &[Member], managers: usize) -> Step {
     next_entry(members)
         .or_else(|| next_role(members, managers))
         .or_else(|| next_departure(members))
-        .unwrap_or(Step::Done)
+        .unwrap_or(MembershipStep::Done)
 }
 
-fn without_leader(members: &[Member]) -> Step {
+fn without_leader(members: &[Member]) -> MembershipStep {
     use EngineState::{Inactive, Silent};
     if members.iter().any(|member| !matches!(member.engine, Silent | Inactive)) {
-        return Step::Wait(Pending::Leader);
+        return MembershipStep::Wait(Pending::Leader);
     }
     if let Some(silent) = members.iter().position(|member| member.engine == Silent) {
-        return Step::Refuse(Refusal::MayKnowCluster(silent));
+        return MembershipStep::Refuse(MembershipBlocker::MayKnowCluster(silent));
     }
     match members.iter().position(Member::stays) {
-        Some(first) => Step::CreateCluster(first),
+        Some(first) => MembershipStep::CreateCluster(first),
         // No engine answers, which does not mean that the cluster no longer exists.
-        None => Step::Wait(Pending::Leader),
+        None => MembershipStep::Wait(Pending::Leader),
     }
 }
 
 /// Returns the next step for hosts that are not fully in the cluster.
-fn next_entry(members: &[Member]) -> Option<Step> {
+fn next_entry(members: &[Member]) -> Option<MembershipStep> {
     let mut outside = Vec::new();
-    for (place, member) in members.iter().enumerate().filter(|(_, member)| member.stays()) {
+    for (index, member) in members.iter().enumerate().filter(|(_, member)| member.stays()) {
         match (member.engine, member.node) {
             // The engine has lost its state, but the managers still count it as one of them. Demote
             // it first.
             (EngineState::Inactive | EngineState::Orphaned, _) if member.votes() => {
-                return Some(demote(members, place));
+                return Some(demote(members, index));
             }
-            (EngineState::Inactive, _) => outside.push(place),
+            (EngineState::Inactive, _) => outside.push(index),
             (EngineState::Pending | EngineState::Error, _) | (EngineState::Worker | EngineState::Manager, None) => {
-                return Some(Step::Wait(Pending::Member(place)));
+                return Some(MembershipStep::Wait(Pending::Member(index)));
             }
             // The engine and the managers report different states, so one of them is not up to date
             // yet.
             (EngineState::Worker, Some(node)) if !matches!(node, NodeState::Worker { ready: true }) => {
-                return Some(Step::Wait(Pending::Member(place)));
+                return Some(MembershipStep::Wait(Pending::Member(index)));
             }
             (EngineState::Manager, Some(node)) if !matches!(node, NodeState::Manager { reachable: true, .. }) => {
-                return Some(Step::Wait(Pending::Member(place)));
+                return Some(MembershipStep::Wait(Pending::Member(index)));
             }
             _ => {}
         }
     }
-    (!outside.is_empty()).then_some(Step::Join(outside))
+    (!outside.is_empty()).then_some(MembershipStep::Join(outside))
 }
 
 /// Returns the next promotion or demotion. Promotes before it demotes, changes one manager at a
 /// time, and demotes the leader last.
-fn next_role(members: &[Member], managers: usize) -> Option<Step> {
+fn next_role(members: &[Member], managers: usize) -> Option<MembershipStep> {
     let staying = |member: &&Member| member.stays() && member.votes();
     let capable = members.iter().filter(|member| staying(member) || member.can_manage());
     let wanted = possible_managers(managers, capable.count());
@@ -224,7 +223,7 @@ fn next_role(members: &[Member], managers: usize) -> Option<Step> {
     if working == 0
         && let Some(last) = members.iter().position(|member| member.leads() && member.leaves)
     {
-        return Some(Step::Refuse(Refusal::LastManager(last)));
+        return Some(MembershipStep::Refuse(MembershipBlocker::LastManager(last)));
     }
     let surplus = members.iter().filter(staying).count() > wanted;
     let goes = |member: &Member| member.own && member.votes() && (member.leaves || surplus);
@@ -235,13 +234,15 @@ fn next_role(members: &[Member], managers: usize) -> Option<Step> {
     let step = demote(members, first);
     match silent_manager(members) {
         // Without the silent manager, the others have a majority of their own.
-        Some(silent) if matches!(step, Step::Refuse(Refusal::MajorityNeeds(_))) => Some(demote(members, silent)),
+        Some(silent) if matches!(step, MembershipStep::Refuse(MembershipBlocker::MajorityNeeds(_))) => {
+            Some(demote(members, silent))
+        }
         _ => Some(step),
     }
 }
 
 /// Returns the next promotion, if a worker can be promoted.
-fn next_promotion(members: &[Member]) -> Option<Step> {
+fn next_promotion(members: &[Member]) -> Option<MembershipStep> {
     let able = members.iter().enumerate().filter(|(_, member)| member.can_manage());
     let (able, _) = able.min_by_key(|(_, member)| member.joined_now)?;
     // Demote a silent manager first. With both counted, the majority would need one more reachable
@@ -253,7 +254,7 @@ fn next_promotion(members: &[Member]) -> Option<Step> {
     let reachable = members.iter().filter(|member| member.reachable()).count();
     // A single manager depends on its second one as soon as that joins. This is safe, because the
     // cluster adds a member only once it answers.
-    (voters == 1 || reachable >= majority(voters + 1)).then_some(Step::Promote(able))
+    (voters == 1 || reachable >= majority(voters + 1)).then_some(MembershipStep::Promote(able))
 }
 
 fn silent_manager(members: &[Member]) -> Option<usize> {
@@ -262,25 +263,25 @@ fn silent_manager(members: &[Member]) -> Option<usize> {
         .position(|member| member.own && member.votes() && !member.reachable())
 }
 
-fn demote(members: &[Member], place: usize) -> Step {
-    if matches!(members[place].node, Some(NodeState::Demoted { .. })) {
-        return Step::Wait(Pending::Member(place));
+fn demote(members: &[Member], index: usize) -> MembershipStep {
+    if matches!(members[index].node, Some(NodeState::Demoted { .. })) {
+        return MembershipStep::Wait(Pending::Member(index));
     }
     let voters = members.iter().filter(|member| member.votes()).count();
     let others = members
         .iter()
         .enumerate()
-        .filter(|(other, member)| *other != place && member.reachable());
+        .filter(|(other, member)| *other != index && member.reachable());
     match others.count() {
-        0 => Step::Refuse(Refusal::LastManager(place)),
-        left if left >= majority(voters - 1) => Step::Demote(place),
-        _ => Step::Refuse(Refusal::MajorityNeeds(place)),
+        0 => MembershipStep::Refuse(MembershipBlocker::LastManager(index)),
+        left if left >= majority(voters - 1) => MembershipStep::Demote(index),
+        _ => MembershipStep::Refuse(MembershipBlocker::MajorityNeeds(index)),
     }
 }
 
-fn next_departure(members: &[Member]) -> Option<Step> {
+fn next_departure(members: &[Member]) -> Option<MembershipStep> {
     let leaves = |member: &Member| member.own && member.leaves && member.node.is_some() && !member.votes();
-    members.iter().position(leaves).map(Step::Leave)
+    members.iter().position(leaves).map(MembershipStep::Leave)
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub struct AbsentHosts<'a> {
 pub(super) struct Membership {
     pub members: Vec<Member>,
     /// The hosts or nodes of `members`, in the same order.
-    pub identities: Vec<Identity>,
+    pub identities: Vec<MemberIdentity>,
     /// A manager that answers for the cluster; `None` if the cluster has no leader.
     pub manager: Option<Engine>,
     /// The cluster's id; empty if it has no leader.
@@ -63,13 +63,13 @@ pub(super) struct Membership {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Identity {
+pub(super) struct MemberIdentity {
     /// Hoist's name of the host, or the machine's own name if it is not in the pool.
     pub name: String,
     pub node: Option<String>,
     pub engine: Option<Engine>,
     /// The problem that the engine reports.
-    pub said: Option<String>,
+    pub error_message: Option<String>,
     /// Whether the engine answers and belongs to this cluster. It can then leave and join again,
     /// because the other managers have its state.
     pub belongs: bool,
@@ -138,7 +138,7 @@ pub(super) async fn observe_known(
         let engine = match state {
             Ok(SwarmState::Manager { .. }) => EngineState::Manager,
             Ok(SwarmState::Worker { .. }) => EngineState::Worker,
-            Ok(SwarmState::Inactive | SwarmState::Troubled { .. }) | Err(_) => EngineState::Silent,
+            Ok(SwarmState::Inactive | SwarmState::Degraded { .. }) | Err(_) => EngineState::Silent,
         };
         if state.as_ref().is_ok_and(|state| state.node_id().is_some()) {
             membership.add_host(host, state, engine);
@@ -163,10 +163,10 @@ async fn states(hosts: &[Participant<'_>]) -> Vec<Result<SwarmState, EngineError
     join_all(asked).await
 }
 
-fn said(state: &Result<SwarmState, EngineError>) -> Option<String> {
+fn error_message(state: &Result<SwarmState, EngineError>) -> Option<String> {
     match state {
-        Ok(SwarmState::Troubled { state, reason, .. }) if reason.is_empty() => Some(state.clone()),
-        Ok(SwarmState::Troubled { reason, .. }) => Some(reason.clone()),
+        Ok(SwarmState::Degraded { state, reason, .. }) if reason.is_empty() => Some(state.clone()),
+        Ok(SwarmState::Degraded { reason, .. }) => Some(reason.clone()),
         Ok(_) => None,
         Err(error) => Some(cause_chain(error)),
     }
@@ -181,11 +181,11 @@ impl Membership {
             leaves: false,
             joined_now: false,
         });
-        self.identities.push(Identity {
+        self.identities.push(MemberIdentity {
             name: name.to_owned(),
             node: node.map(|node| node.id.clone()),
             engine: None,
-            said: None,
+            error_message: None,
             belongs: false,
             state: None,
         });
@@ -223,7 +223,7 @@ impl Membership {
         self.add(engine, node.as_ref(), true, host.name);
         if let Some(identity) = self.identities.last_mut() {
             identity.engine = Some(host.engine.clone());
-            identity.said = said(state);
+            identity.error_message = error_message(state);
             identity.belongs = belongs;
             identity.state = state.as_ref().ok().cloned();
         }
@@ -238,8 +238,8 @@ impl Membership {
             .filter_map(|identity| identity.node.clone())
             .collect();
         let settled = |host: &Participant<'_>| {
-            let place = self.identities.iter().position(|identity| identity.name == host.name);
-            place.is_some_and(|place| !matches!(self.members[place].engine, EngineState::Pending | EngineState::Error))
+            let index = self.identities.iter().position(|identity| identity.name == host.name);
+            index.is_some_and(|index| !matches!(self.members[index].engine, EngineState::Pending | EngineState::Error))
         };
         let all_settled = hosts.iter().all(settled);
         let names: Vec<&str> = hosts
@@ -314,7 +314,7 @@ fn knows(state: &SwarmState, id: &str, addresses: &[String]) -> bool {
         SwarmState::Manager { cluster_id, .. } if !cluster_id.is_empty() => cluster_id == id,
         SwarmState::Manager { managers, .. }
         | SwarmState::Worker { managers, .. }
-        | SwarmState::Troubled { managers, .. } => managers.iter().any(|manager| addresses.contains(manager)),
+        | SwarmState::Degraded { managers, .. } => managers.iter().any(|manager| addresses.contains(manager)),
     }
 }
 
@@ -399,7 +399,7 @@ fn is_elsewhere(state: &SwarmState, addresses: &[String]) -> bool {
         SwarmState::Manager { cluster_id, .. } if !cluster_id.is_empty() => return false,
         SwarmState::Manager { managers, .. }
         | SwarmState::Worker { managers, .. }
-        | SwarmState::Troubled { managers, .. } => managers,
+        | SwarmState::Degraded { managers, .. } => managers,
     };
     let is_other = !known.is_empty() && !known.iter().any(|manager| addresses.contains(manager));
     // The certificates of a newly created cluster cannot have expired, so this engine belongs to an
@@ -440,9 +440,9 @@ fn engine_state(
                 _ => EngineState::Orphaned,
             });
         }
-        SwarmState::Troubled { state, .. } if state == "locked" => return Ok(EngineState::Locked),
-        SwarmState::Troubled { state, managers, .. } if state == "pending" => (managers, EngineState::Pending),
-        SwarmState::Troubled { managers, .. } => (managers, EngineState::Error),
+        SwarmState::Degraded { state, .. } if state == "locked" => return Ok(EngineState::Locked),
+        SwarmState::Degraded { state, managers, .. } if state == "pending" => (managers, EngineState::Pending),
+        SwarmState::Degraded { managers, .. } => (managers, EngineState::Error),
         SwarmState::Worker { managers, .. } => (managers, EngineState::Worker),
     };
     if known.is_empty() || known.iter().any(|manager| cluster.managers.contains(manager)) {

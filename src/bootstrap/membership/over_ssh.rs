@@ -1,15 +1,17 @@
 //! Asks a host about its cluster over SSH, if its Docker API cannot be used: this machine has no
-//! certificate yet, the engine's certificate lacks the host's new address, or the API has a new port.
+//! certificate yet, the engine's certificate lacks the host's new address, or the API has a new
+//! port.
 
 use std::path::Path;
 use std::time::Duration;
 
 use crate::bootstrap::templates::CLUSTER_NODES;
-use crate::bootstrap::{BootstrapError, Session};
+use crate::bootstrap::{BootstrapError, SshSession};
 use crate::hosts::Host;
 use hoist_engine::observation::ObservedNode;
 
-/// Time limit for a login that only identifies a machine. Bootstrap waits longer, and reports errors.
+/// Time limit for a login that only identifies a machine. Bootstrap waits longer, and reports
+/// errors.
 const LOGIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// Returns the id of the host's node, empty if it has none, and the nodes that the host can list.
@@ -23,7 +25,7 @@ pub async fn nodes_over_ssh(
     host: &Host,
     runtime_directory: &Path,
 ) -> Result<(String, Vec<ObservedNode>), BootstrapError> {
-    let session = Session::connect(host, runtime_directory, LOGIN_LIMIT, &|_| ()).await?;
+    let session = SshSession::connect(host, runtime_directory, LOGIN_LIMIT, &|_| ()).await?;
     let output = session.run_as_root("identifying the machine", CLUSTER_NODES).await?;
     let mut lines = output.stdout.lines();
     let own = lines.next().unwrap_or_default().to_owned();

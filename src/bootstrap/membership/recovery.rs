@@ -1,9 +1,9 @@
 //! Chooses how to recover a cluster that has permanently lost the majority of its managers.
 //!
-//! Pure: callers pass the state of each host as a [`HostReport`]. `stored_state` reads the state
-//! from the hosts and executes the chosen recovery.
+//! Pure: callers pass the state of each host as a [`HostClusterState`]. `stored_state` reads the
+//! state from the hosts and executes the chosen recovery.
 
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 
 /// How recent the cluster state on a manager's disk is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,18 +17,21 @@ pub struct StoredState {
 
 /// The state of one host in a pool whose cluster has no leader.
 #[derive(Debug, Clone, PartialEq)]
-pub struct HostReport {
+pub struct HostClusterState {
     pub host: String,
     /// The answer of the host's engine; `None` if the host is not running or was never reached.
-    pub answer: Option<Answer>,
+    pub answer: Option<QuorumAnswer>,
     /// The manager's stored state; `None` if there is none or the host did not answer.
     pub stored: Option<StoredState>,
 }
 
-impl HostReport {
+impl HostClusterState {
     /// Returns whether the host may be a manager but cannot answer.
-    pub fn is_away(&self) -> bool {
-        matches!(self.answer, None | Some(Answer::Silent(_) | Answer::NoEngine))
+    pub fn may_be_silent_manager(&self) -> bool {
+        matches!(
+            self.answer,
+            None | Some(QuorumAnswer::Silent(_) | QuorumAnswer::NoEngine)
+        )
     }
 }
 
@@ -55,7 +58,7 @@ pub enum NoRecovery {
     NoState { host: String, others: Vec<String> },
     /// One of these hosts may have the state, which a new cluster would abandon.
     #[error("no host that answers has the cluster's state, but {} may have it", hosts.iter().map(|host| format!("`{host}`")).collect::<Vec<_>>().join(", "))]
-    MayBeAway { hosts: Vec<String> },
+    StateUnreachable { hosts: Vec<String> },
 }
 
 impl NoRecovery {
@@ -71,7 +74,7 @@ impl NoRecovery {
                 "start the other hosts: no host that answers has a copy".to_owned()
             }
             NoRecovery::NoState { others, .. } => format!("use a host that has it: {}", others.join(", ")),
-            NoRecovery::MayBeAway { .. } => {
+            NoRecovery::StateUnreachable { .. } => {
                 "start the missing hosts; remove permanently lost ones from `x-hosts` or with the provider's own tools"
                     .to_owned()
             }
@@ -84,10 +87,10 @@ impl NoRecovery {
 /// # Errors
 ///
 /// A host must be started or unlocked first, or the host `named` has no stored state.
-pub fn choose(reports: &[HostReport], named: Option<&str>) -> Result<Recovery, NoRecovery> {
-    let name = |report: &HostReport| report.host.clone();
-    let asked = |report: &&HostReport| named.is_none_or(|named| report.host == named);
-    if let Some(locked) = (reports.iter().filter(asked)).find(|report| report.answer == Some(Answer::Locked)) {
+pub fn choose(reports: &[HostClusterState], named: Option<&str>) -> Result<Recovery, NoRecovery> {
+    let name = |report: &HostClusterState| report.host.clone();
+    let asked = |report: &&HostClusterState| named.is_none_or(|named| report.host == named);
+    if let Some(locked) = (reports.iter().filter(asked)).find(|report| report.answer == Some(QuorumAnswer::Locked)) {
         return Err(NoRecovery::Locked { host: name(locked) });
     }
     let having = || reports.iter().filter(|report| report.stored.is_some());
@@ -105,14 +108,18 @@ pub fn choose(reports: &[HostReport], named: Option<&str>) -> Result<Recovery, N
     if let Some(chosen) = chosen {
         return Ok(Recovery::RestoreFrom {
             host: name(chosen),
-            expired: chosen.answer == Some(Answer::CertificateExpired),
+            expired: chosen.answer == Some(QuorumAnswer::CertificateExpired),
         });
     }
-    let hosts: Vec<String> = reports.iter().filter(|report| report.is_away()).map(name).collect();
+    let hosts: Vec<String> = reports
+        .iter()
+        .filter(|report| report.may_be_silent_manager())
+        .map(name)
+        .collect();
     if !hosts.is_empty() {
-        return Err(NoRecovery::MayBeAway { hosts });
+        return Err(NoRecovery::StateUnreachable { hosts });
     }
-    let member = |report: &&HostReport| report.answer.as_ref().is_some_and(Answer::is_member);
+    let member = |report: &&HostClusterState| report.answer.as_ref().is_some_and(QuorumAnswer::is_member);
     Ok(Recovery::CreateCluster {
         leave: reports.iter().filter(member).map(name).collect(),
     })
@@ -122,8 +129,8 @@ pub fn choose(reports: &[HostReport], named: Option<&str>) -> Result<Recovery, N
 mod tests {
     use super::*;
 
-    fn report(host: &str, answer: Option<Answer>, stored: Option<(Option<(u64, u64)>, u64)>) -> HostReport {
-        HostReport {
+    fn report(host: &str, answer: Option<QuorumAnswer>, stored: Option<(Option<(u64, u64)>, u64)>) -> HostClusterState {
+        HostClusterState {
             host: host.to_owned(),
             answer,
             stored: stored.map(|(log, written)| StoredState { log, written }),
@@ -139,7 +146,8 @@ mod tests {
 
     #[test]
     fn newest_stored_state_is_restored() {
-        let leaderless = |host: &str, term, index| report(host, Some(Answer::NoLeader), Some((Some((term, index)), 7)));
+        let leaderless =
+            |host: &str, term, index| report(host, Some(QuorumAnswer::NoLeader), Some((Some((term, index)), 7)));
         let managers = [
             leaderless("lab-1", 3, 900),
             leaderless("lab-2", 4, 10),
@@ -157,22 +165,29 @@ mod tests {
 
     #[test]
     fn expired_manager_with_the_latest_state_is_restored() {
-        let expired = |host: &str, written| report(host, Some(Answer::CertificateExpired), Some((None, written)));
+        let expired = |host: &str, written| report(host, Some(QuorumAnswer::CertificateExpired), Some((None, written)));
         let managers = [expired("lab-1", 100), expired("lab-2", 300)];
         assert_eq!(choose(&managers, None), from("lab-2", true));
     }
 
     #[test]
     fn no_cluster_is_created_if_a_host_may_have_the_state() {
-        let worker = || report("lab-1", Some(Answer::Worker), None);
+        let worker = || report("lab-1", Some(QuorumAnswer::Worker), None);
         let leave = vec!["lab-1".to_owned()];
         assert_eq!(choose(&[worker()], None), Ok(Recovery::CreateCluster { leave }));
-        for answer in [None, Some(Answer::NoEngine), Some(Answer::Silent(String::new()))] {
+        for answer in [
+            None,
+            Some(QuorumAnswer::NoEngine),
+            Some(QuorumAnswer::Silent(String::new())),
+        ] {
             let hosts = vec!["lab-2".to_owned()];
             let away = report("lab-2", answer, None);
-            assert_eq!(choose(&[worker(), away], None), Err(NoRecovery::MayBeAway { hosts }));
+            assert_eq!(
+                choose(&[worker(), away], None),
+                Err(NoRecovery::StateUnreachable { hosts })
+            );
         }
-        let locked = report("lab-2", Some(Answer::Locked), None);
+        let locked = report("lab-2", Some(QuorumAnswer::Locked), None);
         assert!(matches!(
             choose(&[worker(), locked], None),
             Err(NoRecovery::Locked { .. })

@@ -37,7 +37,7 @@ pub(super) fn decide(
         if member.joined_now || member.node == Some(NodeState::Promoted) || !node.labels.contains_key(labels::HOST) {
             continue;
         }
-        match obstacle(state, host.address, member.engine == EngineState::Orphaned) {
+        match blocker(state, host.address, member.engine == EngineState::Orphaned) {
             None => {}
             Some(_) if allowed => member.engine = EngineState::Orphaned,
             Some((reason, alternative)) => {
@@ -52,12 +52,12 @@ pub(super) fn decide(
     Ok(())
 }
 
-/// Returns why an engine cannot take part in its cluster, and what else would help. `given_up`:
-/// waiting has not helped.
-fn obstacle(state: &SwarmState, address: &str, given_up: bool) -> Option<(String, Option<String>)> {
+/// Returns why an engine cannot take part in its cluster, and an alternative remedy. `given_up`
+/// means that waiting has not helped.
+fn blocker(state: &SwarmState, address: &str, given_up: bool) -> Option<(String, Option<String>)> {
     let (SwarmState::Manager { node_address, .. }
     | SwarmState::Worker { node_address, .. }
-    | SwarmState::Troubled { node_address, .. }) = state
+    | SwarmState::Degraded { node_address, .. }) = state
     else {
         return None;
     };
@@ -74,7 +74,7 @@ fn obstacle(state: &SwarmState, address: &str, given_up: bool) -> Option<(String
     }
     match state {
         _ if state.certificate_expired() => Some(("its cluster certificate has expired".to_owned(), None)),
-        SwarmState::Troubled { state, reason, .. } if given_up => {
+        SwarmState::Degraded { state, reason, .. } if given_up => {
             let reason = if reason.is_empty() {
                 "it finds no manager"
             } else {
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn only_lasting_obstacles_need_a_new_join() {
-        for (state, said, address, given_up, expected) in [
+        for (state, message, address, given_up, expected) in [
             ("pending", "", "10.0.0.5", false, None),
             ("pending", "", "db.example.org", false, None),
             (
@@ -125,15 +125,15 @@ mod tests {
                 Some("its address has changed from 10.0.0.5 to 10.0.0.6"),
             ),
         ] {
-            let state = SwarmState::Troubled {
+            let state = SwarmState::Degraded {
                 state: state.into(),
-                reason: said.into(),
+                reason: message.into(),
                 node_id: "n1".into(),
                 node_address: "10.0.0.5".into(),
                 managers: Vec::new(),
             };
             assert_eq!(
-                obstacle(&state, address, given_up).map(|found| found.0).as_deref(),
+                blocker(&state, address, given_up).map(|found| found.0).as_deref(),
                 expected
             );
         }

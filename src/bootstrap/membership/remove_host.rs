@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::carry_out::{MembershipChange, Source};
+use super::carry_out::{HostScope, MembershipChange};
 use super::during;
 use super::leave::ask_to_leave;
 use super::observe::Participant;
@@ -88,7 +88,7 @@ pub(super) async fn change_members(
             .map(|(name, engine)| (name.as_str(), engine))
             .map(participant)
             .collect(),
-        source: Source::Cluster(id),
+        source: HostScope::Cluster(id),
         leaving: leaving.into_iter().collect(),
         progress: &|_, _| (),
     };

@@ -7,7 +7,7 @@ use super::during;
 use super::listen;
 use super::recovery::StoredState;
 use crate::bootstrap::BootstrapError;
-use crate::bootstrap::ssh::session::{Output, Session};
+use crate::bootstrap::ssh::session::{ScriptOutput, SshSession};
 use crate::bootstrap::templates::{CLUSTER_STATE, FORGET_CLUSTER, KEEP_CLUSTER_STATE, with_variables};
 use crate::hosts::Host;
 use hoist_engine::error::cause_chain;
@@ -36,7 +36,8 @@ pub async fn stored_state(
     Ok(read(&output.stdout))
 }
 
-/// Deletes the stored cluster state of the host and restarts its engine, which is then in no cluster.
+/// Deletes the stored cluster state of the host and restarts its engine, which is then in no
+/// cluster.
 pub(super) async fn forget(host: &Host, engine: &Engine, runtime_directory: &Path) -> Result<(), BootstrapError> {
     let step = "leaving the cluster";
     run(host, engine, runtime_directory, step, FORGET_CLUSTER, &[]).await?;
@@ -60,7 +61,7 @@ pub async fn restore_from(
 ) -> Result<String, BootstrapError> {
     let state = engine.swarm_state().await;
     let known = match state.map_err(during(&host.name, "reading its Swarm state"))? {
-        SwarmState::Manager { node_address, .. } | SwarmState::Troubled { node_address, .. } => Some(node_address),
+        SwarmState::Manager { node_address, .. } | SwarmState::Degraded { node_address, .. } => Some(node_address),
         _ => None,
     };
     let address = known
@@ -70,7 +71,7 @@ pub async fn restore_from(
     let step = "copying the stored cluster state";
     let restart = [("restart", if expired { "yes" } else { "" })];
     let copied = run(host, engine, runtime_directory, step, KEEP_CLUSTER_STATE, &restart).await?;
-    let made = engine.force_new_cluster(&address, &listen(&address)).await;
+    let created = engine.force_new_cluster(&address, &listen(&address)).await;
     // The engine continues even if the call timed out.
     let leads = wait_until(LEADER_LIMIT, Duration::from_millis(500), || async {
         Ok::<_, std::convert::Infallible>(match engine.nodes().await {
@@ -79,7 +80,7 @@ pub async fn restore_from(
             Err(error) => Progress::Pending(cause_chain(&error)),
         })
     });
-    match (leads.await, made) {
+    match (leads.await, created) {
         (Ok(()), _) => {
             // Ignore a timeout: later checks of the services report replicas that are still
             // missing.
@@ -127,7 +128,7 @@ async fn run(
     step: &'static str,
     script: &str,
     variables: &[(&str, &str)],
-) -> Result<Output, BootstrapError> {
+) -> Result<ScriptOutput, BootstrapError> {
     let info = engine.info().await;
     let info = info.map_err(during(&host.name, "reading the path of its data directory"))?;
     let root = info.docker_root_dir.unwrap_or_else(|| "/var/lib/docker".to_owned());
@@ -138,14 +139,14 @@ async fn run(
         reason: format!("invalid path of the engine's data directory: {error}"),
         output: Vec::new(),
     })?;
-    let session = Session::connect(host, runtime_directory, SSH_LIMIT, &|_| ()).await?;
+    let session = SshSession::connect(host, runtime_directory, SSH_LIMIT, &|_| ()).await?;
     session.run_as_root_to_success(step, &script).await
 }
 
 /// Parses the script's output. The first line is the time of the last write; the optional second
 /// line has term and index.
-fn read(said: &str) -> Option<StoredState> {
-    let mut lines = said.lines();
+fn read(response: &str) -> Option<StoredState> {
+    let mut lines = response.lines();
     let written = lines.next()?.trim().parse().ok()?;
     let log = lines.next().and_then(|line| {
         let (term, index) = line.split_once(' ')?;

@@ -1,4 +1,4 @@
-//! Stores the private key of a pool's CA on an operator's machine, as it is or encrypted.
+//! Stores the private key of a pool's CA on an operator's machine, in plain text or encrypted.
 
 use std::io::Write;
 use std::num::NonZeroU32;
@@ -11,7 +11,7 @@ use aws_lc_rs::pbkdf2;
 use serde::{Deserialize, Serialize};
 
 use super::TrustError;
-use super::x509::{Authority, Certificate, PublicKey, random};
+use super::x509::{Certificate, CertificateAuthority, PublicKey, random};
 use crate::private_file;
 
 pub(super) const PLAIN: &str = "ca-key.pem";
@@ -53,7 +53,7 @@ impl StoredKey {
         let content = std::fs::read_to_string(path).ok()?;
         let stored = serde_json::from_str(&content).ok().or_else(|| {
             Some(StoredKey {
-                public_key: Authority::with_key(ca, &content)?.certificate.key,
+                public_key: CertificateAuthority::with_key(ca, &content)?.certificate.key,
                 protection: Protection::None,
                 content,
             })
@@ -105,30 +105,33 @@ impl CaAccess {
         }
     }
 
-    pub(super) fn open(&self, stored: &StoredKey, ca: &Certificate) -> Result<Authority, TrustError> {
+    pub(super) fn open(&self, stored: &StoredKey, ca: &Certificate) -> Result<CertificateAuthority, TrustError> {
         let mut decrypted = self.decrypted.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(authority) = decrypted.as_deref().and_then(|key| Authority::with_key(ca, key)) {
-            return Ok(authority);
+        if let Some(signing_ca) = decrypted
+            .as_deref()
+            .and_then(|key| CertificateAuthority::with_key(ca, key))
+        {
+            return Ok(signing_ca);
         }
         let key = decrypted.insert(self.decrypt(stored)?);
-        Authority::with_key(ca, key).ok_or_else(|| locked("decryption does not return the key"))
+        CertificateAuthority::with_key(ca, key).ok_or_else(|| locked("decryption does not return the key"))
     }
 
-    /// Writes a key beside the former one. [`commit`] completes the change.
+    /// Writes a key next to the former one. [`commit`] completes the change.
     pub(super) fn prepare(
         &self,
         folder: &Path,
-        authority: &Authority,
+        signing_ca: &CertificateAuthority,
         protection: Protection,
     ) -> Result<(), TrustError> {
         let stored = StoredKey {
-            public_key: authority.certificate.key.clone(),
-            content: self.encrypt(authority.secret_key(), &protection)?,
+            public_key: signing_ca.certificate.key.clone(),
+            content: self.encrypt(signing_ca.secret_key(), &protection)?,
             protection,
         };
         // A key that cannot be decrypted would be lost.
         *self.decrypted.lock().unwrap_or_else(PoisonError::into_inner) = None;
-        self.open(&stored, &authority.certificate)?;
+        self.open(&stored, &signing_ca.certificate)?;
         let text = match stored.protection {
             Protection::None => stored.content,
             _ => format!("{:#}\n", serde_json::json!(stored)),

@@ -1,7 +1,7 @@
 //! Stores the keys and certificates of a pool on this machine. `docs/operators.md` lists the files.
 //!
-//! Runs on the same machine share a file lock. `trust.json` is written after the keys that it names.
-//! `ca.pem` and `cert.pem` follow from it, for `DOCKER_CERT_PATH`.
+//! Runs on the same machine share a file lock. `trust.json` is written after the keys that it
+//! names. `ca.pem` and `cert.pem` follow from it, for `DOCKER_CERT_PATH`.
 
 mod changes;
 
@@ -15,8 +15,8 @@ use sha2::{Digest, Sha256};
 
 use super::ca_key::{self, StoredKey};
 use super::record::SignedRecord;
-use super::x509::{Authority, Certificate, PublicKey, now};
-use super::{CaAccess, Enrolment, Protection, Record, TrustError, client_certificate};
+use super::x509::{Certificate, CertificateAuthority, PublicKey, now};
+use super::{CaAccess, Enrolment, Protection, TrustError, TrustRecord, client_certificate};
 use crate::private_file;
 use hoist_engine::ClientIdentity;
 
@@ -39,7 +39,7 @@ pub struct CertificateStore {
     loaded: Mutex<Option<Arc<Trust>>>,
 }
 
-/// What this machine knows about a pool, and its identity there.
+/// This machine's trust record of a pool, and its identity in that pool.
 #[derive(Debug)]
 pub struct Trust {
     pub(super) signed: SignedRecord,
@@ -54,7 +54,7 @@ pub struct Trust {
 }
 
 impl Trust {
-    pub fn record(&self) -> &Record {
+    pub fn record(&self) -> &TrustRecord {
         &self.signed.record
     }
 
@@ -79,7 +79,7 @@ impl Trust {
     ///
     /// Engines with that CA would refuse this machine.
     pub fn current_identity(&self) -> Result<Arc<ClientIdentity>, TrustError> {
-        let Record { ca, revoked, .. } = self.record();
+        let TrustRecord { ca, revoked, .. } = self.record();
         let generation = ca.number;
         if ca.certificate.expires < now() {
             let expired = ca.certificate.expires;
@@ -96,7 +96,7 @@ impl Trust {
             .filter(|one| one.is_signed_by(&ca.certificate));
         let (current, identity) = current.zip(self.identity.as_ref()).ok_or(TrustError::NotRenewed)?;
         Ok(Arc::new(ClientIdentity {
-            authority: ca.certificate.pem.clone(),
+            ca: ca.certificate.pem.clone(),
             certificate: current.pem.clone(),
             key: identity.key.clone(),
         }))
@@ -134,7 +134,7 @@ impl CertificateStore {
         &self.pool
     }
 
-    /// Returns what this machine knows; `None` if it has no trust record.
+    /// Returns this machine's trust in the pool; `None` if it has no trust record.
     ///
     /// # Errors
     ///
@@ -160,19 +160,15 @@ impl CertificateStore {
             return Ok(trust.identity.clone());
         }
         Ok(match (self.read(CAS)?, self.read(CERTIFICATE)?, self.read(KEY)?) {
-            (Some(authority), Some(certificate), Some(key)) => Some(Arc::new(ClientIdentity {
-                authority,
-                certificate,
-                key,
-            })),
+            (Some(ca), Some(certificate), Some(key)) => Some(Arc::new(ClientIdentity { ca, certificate, key })),
             _ => None,
         })
     }
 
     pub(super) fn pool_key(&self) -> Result<Option<Vec<u8>>, TrustError> {
         if self.unmigrated_ca()?.is_some() {
-            // The former version derived the key in this way. With another one, the migration would
-            // restart all services that have configs or secrets.
+            // The former version derived the key like this. With a different key, the migration
+            // would restart all services that have configs or secrets.
             let derive = |key| Sha256::digest(format!("hoist content digests\n{key}")).to_vec();
             return Ok(self.read(ca_key::PLAIN)?.map(derive));
         }
@@ -186,18 +182,18 @@ impl CertificateStore {
 
     /// Fails if the pool exists and this machine cannot sign certificates for it.
     pub fn check_can_sign(&self) -> Result<(), TrustError> {
-        (self.trust()?).map_or(Ok(()), |trust| self.authority(trust.record()).map(drop))
+        (self.trust()?).map_or(Ok(()), |trust| self.signing_ca(trust.record()).map(drop))
     }
 
     /// Returns the current CA of `record` with its key, which is decrypted if necessary.
-    pub(in crate::bootstrap) fn authority(&self, record: &Record) -> Result<Authority, TrustError> {
+    pub(in crate::bootstrap) fn signing_ca(&self, record: &TrustRecord) -> Result<CertificateAuthority, TrustError> {
         let (generation, ca) = (record.ca.number, &record.ca.certificate);
         let stored = StoredKey::find(&self.folder, ca).ok_or(TrustError::NoCaKey { generation })?;
         self.access.open(&stored, ca)
     }
 
-    /// Reads the folder and brings `ca.pem` and `cert.pem` up to date. `offered` are further client
-    /// certificates, of any origin. The caller holds the lock.
+    /// Reads the folder and brings `ca.pem` and `cert.pem` up to date. `offered` contains
+    /// additional, unverified client certificates. The caller holds the lock.
     fn load(&self, mut offered: Vec<Certificate>) -> Result<Arc<Trust>, TrustError> {
         let text = self.read(RECORD)?.ok_or(TrustError::NotEnrolled)?;
         let signed = SignedRecord::read(&text).ok_or_else(|| self.damaged(RECORD))?;
@@ -209,15 +205,15 @@ impl CertificateStore {
         offered.extend(Certificate::all(&self.read(CERTIFICATE)?.unwrap_or_default()));
         let mut certificates = client_certificate::select(record, &key, &offered, now());
         if ca_key == Some(Protection::None) && client_certificate::is_due(record, &certificates, now()) {
-            offered.extend(self.sign_own(record, &self.authority(record)?)?);
+            offered.extend(self.sign_own(record, &self.signing_ca(record)?)?);
             certificates = client_certificate::select(record, &key, &offered, now());
         }
         let identity = ClientIdentity {
-            authority: record.cas_in_use().map(|ca| ca.certificate.pem.as_str()).collect(),
+            ca: record.cas_in_use().map(|ca| ca.certificate.pem.as_str()).collect(),
             certificate: certificates.iter().map(|one| one.pem.as_str()).collect(),
             key: pair.serialize_pem(),
         };
-        self.write(CAS, &identity.authority)?;
+        self.write(CAS, &identity.ca)?;
         if !certificates.is_empty() {
             self.write(CERTIFICATE, &identity.certificate)?;
         }
@@ -233,7 +229,7 @@ impl CertificateStore {
     }
 
     /// Replaces the keys for which `record` names a successor that is in the folder.
-    fn commit_keys(&self, record: &Record) -> Result<(), TrustError> {
+    fn commit_keys(&self, record: &TrustRecord) -> Result<(), TrustError> {
         let next = self.read(NEXT_KEY)?.and_then(|text| KeyPair::from_pem(&text).ok());
         if next.is_some_and(|next| record.operators.iter().any(|one| one.key == PublicKey::of(&next))) {
             let path = self.folder.join(NEXT_KEY);
@@ -243,10 +239,14 @@ impl CertificateStore {
     }
 
     /// Signs a certificate for this machine; `None` if it is no operator.
-    fn sign_own(&self, record: &Record, authority: &Authority) -> Result<Option<Certificate>, TrustError> {
+    fn sign_own(
+        &self,
+        record: &TrustRecord,
+        signing_ca: &CertificateAuthority,
+    ) -> Result<Option<Certificate>, TrustError> {
         let key = PublicKey::of(&self.key_pair()?);
         let own = record.operators.iter().find(|operator| operator.key == key);
-        own.map(|own| authority.sign_operator(&own.name, &key, now()))
+        own.map(|own| signing_ca.sign_operator(&own.name, &key, now()))
             .transpose()
     }
 
@@ -284,7 +284,8 @@ impl CertificateStore {
         TrustError::unusable(format!("{} is missing or damaged", self.folder.join(name).display()))
     }
 
-    /// Locks the folder until the returned file is dropped. Nothing waits for a host meanwhile.
+    /// Locks the folder until the returned file is dropped. The lock is never held while waiting
+    /// for a host.
     fn lock(&self) -> Result<fs::File, TrustError> {
         let path = self.folder.join("lock");
         let locked = || {

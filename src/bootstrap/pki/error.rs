@@ -27,7 +27,7 @@ pub enum TrustError {
     CaKeyLocked { reason: String },
     #[error("a former version of Hoist created it, and it is not migrated yet")]
     NotMigrated,
-    /// `adoptable` says whether `--adopt` would take the host over.
+    /// `adoptable` indicates whether `--adopt` would take the host over.
     #[error("host `{host}` {owner}; Hoist has not changed it")]
     ForeignHost {
         host: String,

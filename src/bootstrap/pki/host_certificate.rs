@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::x509::{Authority, Certificate, DAY, PublicKey, date, now};
+use super::x509::{Certificate, CertificateAuthority, DAY, PublicKey, date, now};
 use super::{HostTrust, Trust};
-use crate::bootstrap::{BootstrapError, Session};
+use crate::bootstrap::{BootstrapError, SshSession};
 use crate::hosts::Host;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
@@ -14,7 +14,8 @@ const CREATE_KEY: &str = include_str!("../../../provision/pki/create-key.sh");
 /// Certificates that expire within this time are renewed. One `up` a year is then enough.
 const RENEW_BEFORE: i64 = 400 * DAY;
 
-/// Returns the host's certificate if it can stay. `names` are all names and addresses of the engine.
+/// Returns the host's certificate if it can stay. `names` are all names and addresses of the
+/// engine.
 pub(in crate::bootstrap) fn usable(host: &HostTrust, trust: &Trust, names: &[String]) -> Option<Certificate> {
     let certificate = host.certificate.as_ref()?;
     let serves = host.key.as_ref() == Some(&certificate.key)
@@ -26,11 +27,11 @@ pub(in crate::bootstrap) fn usable(host: &HostTrust, trust: &Trust, names: &[Str
     (serves && !(is_due && trust.ca_key.is_some())).then(|| certificate.clone())
 }
 
-/// Makes the host create a key beside its current one, and signs the public part.
+/// Makes the host create a key next to its current one, and signs the public part.
 pub(in crate::bootstrap) async fn issue(
     host: &Host,
-    session: &Session,
-    authority: &Authority,
+    session: &SshSession,
+    signing_ca: &CertificateAuthority,
     names: &[String],
 ) -> Result<Certificate, BootstrapError> {
     let step = "creating the key of the engine";
@@ -42,10 +43,11 @@ pub(in crate::bootstrap) async fn issue(
         reason: "`ssh-keygen` printed no public key".to_owned(),
         output: output.last_lines(5),
     })?;
-    (authority.sign_host(&host.name, names, &key, now())).map_err(|error| error.of_pool(&host.pool))
+    (signing_ca.sign_host(&host.name, names, &key, now())).map_err(|error| error.of_pool(&host.pool))
 }
 
-/// The node label `dev.hoist.trust`. It tells when to examine a host over SSH, and proves nothing.
+/// The node label `dev.hoist.trust`. It indicates when to examine a host over SSH, and is not
+/// trusted.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NodeTrust {
     pub pool_id: String,

@@ -8,9 +8,9 @@ use base64::Engine;
 
 use super::record::SignedRecord;
 use super::x509::{Certificate, PublicKey, fingerprint, now};
-use super::{CertificateStore, Enrolment, Record, TrustError, client_certificate, ownership};
+use super::{CertificateStore, Enrolment, TrustError, TrustRecord, client_certificate, ownership};
 use crate::bootstrap::templates::with_variables;
-use crate::bootstrap::{BootstrapError, Output, Session, known_cluster};
+use crate::bootstrap::{BootstrapError, ScriptOutput, SshSession, known_cluster};
 use crate::hosts::Host;
 
 const READ: &str = include_str!("../../../provision/pki/read-trust.sh");
@@ -33,7 +33,7 @@ pub struct HostTrust {
     pub cluster: Option<String>,
     /// The CA whose clients the engine accepts.
     pub ca: Option<Certificate>,
-    /// The engine's certificate, and the public part of the key beside it.
+    /// The engine's certificate, and the public part of the key next to it.
     pub certificate: Option<Certificate>,
     pub key: Option<PublicKey>,
     pub requests: Vec<Enrolment>,
@@ -45,7 +45,7 @@ pub struct HostTrust {
 }
 
 impl HostTrust {
-    pub(in crate::bootstrap) async fn read(session: &Session) -> Result<HostTrust, BootstrapError> {
+    pub(in crate::bootstrap) async fn read(session: &SshSession) -> Result<HostTrust, BootstrapError> {
         let output = run(session, "reading its certificates", READ, &[]).await?;
         let mut found = HostTrust {
             host: session.host().to_owned(),
@@ -97,8 +97,8 @@ impl HostTrust {
         (self.ca.as_ref()).filter(|ca| self.signed.is_none() && ca.pool() == Some(pool))
     }
 
-    /// Returns when the certificate expires that an operator would fetch from this host now.
-    pub fn operator_expiry(&self, record: &Record, operator: &Enrolment) -> Option<i64> {
+    /// Returns the expiry time of the certificate that an operator would fetch from this host now.
+    pub fn operator_expiry(&self, record: &TrustRecord, operator: &Enrolment) -> Option<i64> {
         let offered: Vec<_> = Certificate::all(&self.operator_certificates).collect();
         Some(
             client_certificate::select(record, &operator.key, &offered, now())
@@ -127,7 +127,7 @@ impl HostTrust {
     /// gets certificates for the operators.
     pub(in crate::bootstrap) async fn update(
         &self,
-        session: &Session,
+        session: &SshSession,
         store: &CertificateStore,
         sign: bool,
     ) -> Result<(), BootstrapError> {
@@ -138,7 +138,7 @@ impl HostTrust {
             return Ok(());
         }
         let record = trust.record();
-        let signed = sign.then(|| client_certificate::sign_ahead(record, &store.authority(record)?, now()));
+        let signed = sign.then(|| client_certificate::sign_ahead(record, &store.signing_ca(record)?, now()));
         let certificates = signed.transpose().map_err(failed)?.unwrap_or_default();
         let pool_key = hex::encode(store.pool_key().map_err(failed)?.unwrap_or_default());
         let decided: Vec<_> = (record.operators.iter().chain(&record.revoked))
@@ -158,7 +158,7 @@ impl HostTrust {
 
 /// An SSH connection to a host, with the host's report.
 pub struct HostLogin {
-    session: Session,
+    session: SshSession,
     pub report: HostTrust,
 }
 
@@ -169,7 +169,7 @@ impl HostLogin {
     ///
     /// The login fails, or the user cannot become root.
     pub async fn open(host: &Host, runtime_directory: &Path, timeout: Duration) -> Result<HostLogin, BootstrapError> {
-        let session = Session::connect(host, runtime_directory, timeout.min(LOGIN_LIMIT), &|_| ()).await?;
+        let session = SshSession::connect(host, runtime_directory, timeout.min(LOGIN_LIMIT), &|_| ()).await?;
         let report = HostTrust::read(&session).await?;
         Ok(HostLogin { session, report })
     }
@@ -204,17 +204,17 @@ impl HostLogin {
 ///
 /// The login fails, or the user cannot become root.
 pub async fn release(host: &Host, runtime_directory: &Path) -> Result<(), BootstrapError> {
-    let session = Session::connect(host, runtime_directory, LOGIN_LIMIT, &|_| ()).await?;
+    let session = SshSession::connect(host, runtime_directory, LOGIN_LIMIT, &|_| ()).await?;
     run(&session, "deleting the pool key", RELEASE, &[]).await.map(drop)
 }
 
 /// Runs a script as root. An error quotes only stderr, because stdout may contain keys.
 async fn run(
-    session: &Session,
+    session: &SshSession,
     step: &'static str,
     script: &str,
     variables: &[(&str, &str)],
-) -> Result<Output, BootstrapError> {
+) -> Result<ScriptOutput, BootstrapError> {
     let failed = |reason| BootstrapError::Step {
         host: session.host().to_owned(),
         step,

@@ -18,5 +18,5 @@ pub use certificate_store::{CertificateStore, Trust, pool_key};
 pub use error::TrustError;
 pub use host_certificate::NodeTrust;
 pub use host_trust::{HostLogin, HostTrust, release};
-pub use record::{Enrolment, Record};
+pub use record::{Enrolment, TrustRecord};
 pub use x509::{Certificate, DAY, date, now};

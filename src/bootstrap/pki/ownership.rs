@@ -1,12 +1,13 @@
-//! Decides whether a host belongs to a pool or is free to join it, before anything is written. Pure.
+//! Decides whether a host belongs to a pool or is free to join it, before anything is written.
+//! Pure.
 
 use super::record::Relation;
-use super::{HostTrust, Record, TrustError};
+use super::{HostTrust, TrustError, TrustRecord};
 
 /// The pool as this machine knows it.
 pub(super) struct OwnPool<'a> {
     pub name: &'a str,
-    pub record: Option<&'a Record>,
+    pub record: Option<&'a TrustRecord>,
     /// The id of its cluster.
     pub cluster: Option<&'a str>,
 }
@@ -38,12 +39,12 @@ pub(super) fn check(host: &HostTrust, own: &OwnPool, adopt: bool) -> Result<(), 
                     other: theirs.ca.number,
                 });
             }
-            // Another operator may have created the cluster again, so `membership` judges it.
+            // Another operator may have created the cluster again, so `membership` checks it.
             _ if host.pool_key().is_some() => return Ok(()),
             _ => {}
         },
         (None, ours) if host.has_files => {
-            let mut cas = ours.into_iter().flat_map(Record::cas);
+            let mut cas = ours.into_iter().flat_map(TrustRecord::cas);
             let has_our_ca = cas.any(|ca| Some(&ca.certificate) == host.ca.as_ref());
             let is_in_our_cluster = host.cluster.is_some() && other_cluster.is_none();
             if !has_our_ca && !is_in_our_cluster {

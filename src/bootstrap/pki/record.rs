@@ -1,18 +1,18 @@
 //! Defines the trust record of a pool: its CAs by generation and its operators. Pure.
 //!
 //! Each host and each operator has a copy. The current CA signs the record, and each CA signs its
-//! successor. So a host can pass on a newer record, but cannot make one up.
+//! successor. So a host can pass on a newer record, but cannot forge one.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::TrustError;
-use super::x509::{Authority, Certificate, PublicKey, fingerprint};
+use super::x509::{Certificate, CertificateAuthority, PublicKey, fingerprint};
 
 /// The content of `trust.json`. It has no secrets.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct Record {
+pub struct TrustRecord {
     pub pool: String,
     /// The fingerprint of the pool key. It distinguishes pools of the same name.
     pub pool_id: String,
@@ -80,14 +80,14 @@ impl Enrolment {
 pub(super) enum Relation {
     SameOrOlder,
     Newer,
-    /// The same pool with a CA that does not follow from ours, and is none of ours.
+    /// The same pool, with a CA that is neither a known one nor a successor of the current one.
     UnknownCa,
     OtherPool,
 }
 
-impl Record {
-    pub(super) fn new(pool: &str, pool_key: &[u8], number: u64, ca: &Certificate, operator: Enrolment) -> Record {
-        Record {
+impl TrustRecord {
+    pub(super) fn new(pool: &str, pool_key: &[u8], number: u64, ca: &Certificate, operator: Enrolment) -> TrustRecord {
+        TrustRecord {
             pool: pool.to_owned(),
             pool_id: fingerprint(pool_key),
             serial: 0,
@@ -128,21 +128,25 @@ impl Record {
     }
 
     /// Creates the next CA. `current` is `None` if its key is lost.
-    pub(super) fn add_ca(&mut self, current: Option<&Authority>, now: i64) -> Result<Authority, TrustError> {
+    pub(super) fn add_ca(
+        &mut self,
+        current: Option<&CertificateAuthority>,
+        now: i64,
+    ) -> Result<CertificateAuthority, TrustError> {
         let number = self.ca.number.saturating_add(1);
-        let authority = Authority::create(&self.pool, number, now)?;
+        let signing_ca = CertificateAuthority::create(&self.pool, number, now)?;
         let mut next = Generation {
             number,
-            certificate: authority.certificate.clone(),
+            certificate: signing_ca.certificate.clone(),
             endorsement: None,
         };
         next.endorsement = current.map(|ca| ca.sign_text(&next.endorsed_text())).transpose()?;
         self.former_cas.push(std::mem::replace(&mut self.ca, next));
-        Ok(authority)
+        Ok(signing_ca)
     }
 
-    /// Returns what `other` is, compared with this record.
-    pub(super) fn compare(&self, other: &Record) -> Relation {
+    /// Returns how `other` relates to this record.
+    pub(super) fn compare(&self, other: &TrustRecord) -> Relation {
         if (&self.pool, &self.pool_id) != (&other.pool, &other.pool_id) {
             return Relation::OtherPool;
         }
@@ -164,7 +168,7 @@ impl Record {
 /// A record that its own current CA has signed, with the text of its file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SignedRecord {
-    pub record: Record,
+    pub record: TrustRecord,
     pub(super) text: String,
 }
 
@@ -179,20 +183,20 @@ fn signed_text(record: &serde_json::Value) -> String {
 }
 
 impl SignedRecord {
-    pub(super) fn sign(record: Record, authority: &Authority) -> Result<SignedRecord, TrustError> {
+    pub(super) fn sign(record: TrustRecord, signing_ca: &CertificateAuthority) -> Result<SignedRecord, TrustError> {
         let value = serde_json::json!(record);
         let file = RecordFile {
-            signature: authority.sign_text(&signed_text(&value))?,
+            signature: signing_ca.sign_text(&signed_text(&value))?,
             record: value,
         };
         let text = format!("{:#}\n", serde_json::json!(file));
         Ok(SignedRecord { record, text })
     }
 
-    /// Reads a file; `None` if its form or its signature is invalid.
+    /// Reads a file; `None` if its format or its signature is invalid.
     pub(super) fn read(text: &str) -> Option<SignedRecord> {
         let file: RecordFile = serde_json::from_str(text).ok()?;
-        let record = Record::deserialize(&file.record).ok()?;
+        let record = TrustRecord::deserialize(&file.record).ok()?;
         let key = &record.ca.certificate.key;
         let is_signed = key.signed_text(&signed_text(&file.record), &file.signature);
         let text = text.to_owned();

@@ -4,20 +4,20 @@ use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
 use super::record::SignedRecord;
-use super::x509::{Authority, PublicKey};
+use super::x509::{CertificateAuthority, PublicKey};
 use super::*;
 use crate::bootstrap::known_cluster;
 
 /// The state directory of one operator.
-struct Machine(TempDir);
+struct TestOperator(TempDir);
 
-impl Machine {
-    fn new() -> Machine {
-        Machine(tempfile::tempdir().unwrap())
+impl TestOperator {
+    fn new() -> TestOperator {
+        TestOperator(tempfile::tempdir().unwrap())
     }
 
-    fn with_pool() -> Machine {
-        let machine = Machine::new();
+    fn with_pool() -> TestOperator {
+        let machine = TestOperator::new();
         machine.store().trust_or_create().unwrap();
         machine
     }
@@ -40,8 +40,8 @@ impl Machine {
         self.store().trust().unwrap().unwrap()
     }
 
-    fn authority(&self) -> Authority {
-        self.store().authority(self.trust().record()).unwrap()
+    fn signing_ca(&self) -> CertificateAuthority {
+        self.store().signing_ca(self.trust().record()).unwrap()
     }
 
     fn files(&self) -> Vec<fs::DirEntry> {
@@ -51,8 +51,8 @@ impl Machine {
             .collect()
     }
 
-    fn copy(&self) -> Machine {
-        let copy = Machine::new();
+    fn copy(&self) -> TestOperator {
+        let copy = TestOperator::new();
         for file in self.files() {
             let content = fs::read(file.path()).unwrap();
             crate::private_file::write(&copy.store().folder().join(file.file_name()), content).unwrap();
@@ -68,13 +68,13 @@ impl Machine {
             has_files: true,
             signed: Some(trust.signed.clone()),
             stored_pool_key: self.store().pool_key().unwrap().unwrap(),
-            operator_certificates: client_certificate::sign_ahead(trust.record(), &self.authority(), now()).unwrap(),
+            operator_certificates: client_certificate::sign_ahead(trust.record(), &self.signing_ca(), now()).unwrap(),
             ..HostTrust::default()
         }
     }
 
-    fn enrol_another(&self) -> Machine {
-        let other = Machine::new();
+    fn enrol_another(&self) -> TestOperator {
+        let other = TestOperator::new();
         let waiting = other.store().enrol(&[&self.host()]).unwrap();
         assert_eq!(
             waiting.current_identity().unwrap_err(),
@@ -89,7 +89,7 @@ impl Machine {
 
 #[test]
 fn concurrent_runs_create_one_ca_in_private_files() {
-    let machine = Machine::new();
+    let machine = TestOperator::new();
     let created = std::thread::scope(|scope| {
         let runs = [(); 4].map(|()| scope.spawn(|| machine.store().trust_or_create().unwrap()));
         runs.map(|run| run.join().unwrap())
@@ -103,7 +103,7 @@ fn concurrent_runs_create_one_ca_in_private_files() {
 
 #[test]
 fn damaged_files_are_errors_and_stay() {
-    let machine = Machine::with_pool();
+    let machine = TestOperator::with_pool();
     let store = machine.store();
     fs::write(store.folder().join("pool-key"), "").unwrap();
     assert!(store.pool_key().is_err());
@@ -115,7 +115,7 @@ fn damaged_files_are_errors_and_stay() {
 
 #[test]
 fn operator_finds_one_short_certificate_on_each_day_of_a_year() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let bob = ann.enrol_another().trust();
     assert!(bob.ca_key.is_none() && bob.current_identity().is_ok());
     let offered: Vec<_> = Certificate::all(&ann.host().operator_certificates).collect();
@@ -130,14 +130,14 @@ fn operator_finds_one_short_certificate_on_each_day_of_a_year() {
 
 #[test]
 fn operators_follow_rotations_unless_they_are_revoked() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let (bob, eve, before) = (ann.enrol_another(), ann.enrol_another(), ann.host());
     let revoked = eve.store().request().unwrap();
     ann.store().replace_ca(&[], false).unwrap();
     ann.store().replace_ca(std::slice::from_ref(&revoked), false).unwrap();
     let during = bob.store().refresh(&[&before, &ann.host(), &before]).unwrap();
     assert_eq!((during.record().ca.number, during.certificates.len()), (3, 2));
-    ann.store().update(Record::finish_rotation).unwrap();
+    ann.store().update(TrustRecord::finish_rotation).unwrap();
     assert_eq!(bob.store().refresh(&[&ann.host()]).unwrap().certificates.len(), 1);
     let refused = eve.store().refresh(&[&ann.host()]).unwrap().current_identity();
     assert!(matches!(refused, Err(TrustError::Revoked { generation: 3, .. })));
@@ -146,8 +146,8 @@ fn operators_follow_rotations_unless_they_are_revoked() {
 
 #[test]
 fn host_cannot_make_up_a_ca() {
-    let ann = Machine::with_pool();
-    let root_on_host = Machine::new();
+    let ann = TestOperator::with_pool();
+    let root_on_host = TestOperator::new();
     root_on_host.store().enrol(&[&ann.host()]).unwrap();
     assert!(root_on_host.store().replace_ca(&[], false).is_err());
     root_on_host.store().replace_ca(&[], true).unwrap();
@@ -157,12 +157,12 @@ fn host_cannot_make_up_a_ca() {
         planted.check_owner(&ann.store(), true),
         Err(TrustError::OtherCa { .. })
     ));
-    assert!(Machine::new().store().enrol(&[&planted, &ann.host()]).is_err());
+    assert!(TestOperator::new().store().enrol(&[&planted, &ann.host()]).is_err());
 }
 
 #[test]
 fn former_ca_key_cannot_continue_the_record() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let (thief, before) = (ann.copy(), ann.host());
     let own = ann.store().replace_ca(&[], false).unwrap();
     thief.store().update(|record| record.serial = 1000).unwrap();
@@ -175,7 +175,7 @@ fn former_ca_key_cannot_continue_the_record() {
 
 #[test]
 fn copy_of_the_holders_folder_is_useless_with_the_next_ca() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let copy = ann.copy();
     assert_eq!(ann.store().replace_ca(&[], false).unwrap().certificates.len(), 2);
     assert_eq!(ann.store().replace_ca(&[], false).unwrap().certificates.len(), 3);
@@ -186,9 +186,9 @@ fn copy_of_the_holders_folder_is_useless_with_the_next_ca() {
 #[test]
 fn interrupted_rotation_keeps_the_key_that_the_record_names() {
     for record_is_written in [false, true] {
-        let ann = Machine::with_pool();
+        let ann = TestOperator::with_pool();
         let (store, mut record) = (ann.store(), ann.trust().record().clone());
-        let next = record.add_ca(Some(&ann.authority()), now()).unwrap();
+        let next = record.add_ca(Some(&ann.signing_ca()), now()).unwrap();
         CaAccess::default()
             .prepare(store.folder(), &next, Protection::None)
             .unwrap();
@@ -199,14 +199,14 @@ fn interrupted_rotation_keeps_the_key_that_the_record_names() {
             )
             .unwrap();
         }
-        assert_eq!(ann.authority().certificate == next.certificate, record_is_written);
+        assert_eq!(ann.signing_ca().certificate == next.certificate, record_is_written);
         assert!(ann.trust().current_identity().is_ok());
     }
 }
 
 #[test]
 fn expired_ca_is_named_and_can_be_replaced() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let (store, mut record) = (ann.store(), ann.trust().record().clone());
     let expired = record.add_ca(None, now() - 4000 * DAY).unwrap();
     fs::write(store.folder().join("ca-key.pem"), expired.secret_key()).unwrap();
@@ -224,7 +224,7 @@ fn expired_ca_is_named_and_can_be_replaced() {
 
 #[test]
 fn encrypted_key_is_needed_only_to_sign() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let is_plain = || ann.store().folder().join("ca-key.pem").exists();
     let commands = |decrypt: &str| Protection::Commands {
         encrypt: "base64".into(),
@@ -248,8 +248,8 @@ fn encrypted_key_is_needed_only_to_sign() {
 
 #[test]
 fn migration_keeps_the_digests_of_secrets() {
-    let ann = Machine::new();
-    let former = Authority::create("dev", 0, now()).unwrap();
+    let ann = TestOperator::new();
+    let former = CertificateAuthority::create("dev", 0, now()).unwrap();
     ann.store()
         .adopt_unmigrated_ca(&former.certificate, &former.secret_key())
         .unwrap();
@@ -257,12 +257,12 @@ fn migration_keeps_the_digests_of_secrets() {
     assert_eq!(ann.store().trust_or_create().unwrap_err(), TrustError::NotMigrated);
     assert_eq!(ann.store().start_migration().unwrap().certificates.len(), 2);
     assert_eq!(ann.store().pool_key().unwrap(), key);
-    assert_ne!(ann.authority().certificate.key, former.certificate.key);
+    assert_ne!(ann.signing_ca().certificate.key, former.certificate.key);
 }
 
 #[test]
 fn only_free_and_own_hosts_are_accepted() {
-    let (ann, other) = (Machine::with_pool(), Machine::with_pool());
+    let (ann, other) = (TestOperator::with_pool(), TestOperator::with_pool());
     known_cluster::remember_cluster(ann.store().folder(), "own").unwrap();
     let in_cluster = |id: &str, host| HostTrust {
         cluster: Some(id.into()),
@@ -294,21 +294,21 @@ fn only_free_and_own_hosts_are_accepted() {
         );
     }
     assert_eq!(
-        ann.host().check_owner(&Machine::new().store(), true),
+        ann.host().check_owner(&TestOperator::new().store(), true),
         Err(TrustError::NotEnrolled)
     );
 }
 
 #[test]
 fn host_certificate_is_renewed_early_by_holders_of_the_key() {
-    let ann = Machine::with_pool();
+    let ann = TestOperator::with_pool();
     let bob = ann.enrol_another();
     let names = ["10.0.0.5", "fd00::5", "lab-1", "not a name"].map(str::to_owned);
     let key = PublicKey::of(&rcgen::KeyPair::generate().unwrap());
-    let stays = |signer: &Machine, signed: &[String], age: i64, on_host: &PublicKey| {
+    let stays = |signer: &TestOperator, signed: &[String], age: i64, on_host: &PublicKey| {
         let host = HostTrust {
             certificate: signer
-                .authority()
+                .signing_ca()
                 .sign_host("lab-1", signed, &key, now() - age * DAY)
                 .ok(),
             key: Some(on_host.clone()),
@@ -321,5 +321,5 @@ fn host_certificate_is_renewed_early_by_holders_of_the_key() {
     assert_eq!(stays(&ann, &names, 900, &key), [false, false]);
     assert_eq!(stays(&ann, &names[1..], 0, &key), [false, false]);
     assert_eq!(stays(&ann, &names, 0, &ann.trust().key), [false, false]);
-    assert_eq!(stays(&Machine::with_pool(), &names, 0, &key), [false, false]);
+    assert_eq!(stays(&TestOperator::with_pool(), &names, 0, &key), [false, false]);
 }

@@ -63,7 +63,8 @@ impl PublicKey {
         fingerprint(&self.0)
     }
 
-    /// Returns whether [`Authority::sign_text`] made this signature with the private key.
+    /// Returns whether [`CertificateAuthority::sign_text`] created this signature with the private
+    /// key.
     pub(super) fn signed_text(&self, text: &str, signature: &str) -> bool {
         hex::decode(signature).is_ok_and(|signature| self.signed(text.as_bytes(), &signature))
     }
@@ -184,30 +185,31 @@ impl From<Certificate> for String {
 }
 
 /// A CA with its private key.
-pub(in crate::bootstrap) struct Authority {
+pub(in crate::bootstrap) struct CertificateAuthority {
     pub certificate: Certificate,
     key: KeyPair,
 }
 
-impl Authority {
-    /// Creates a CA. Each generation has its own name, by which engines ask for a client certificate.
-    pub(super) fn create(pool: &str, generation: u64, now: i64) -> Result<Authority, TrustError> {
+impl CertificateAuthority {
+    /// Creates a CA. Each generation has its own name, by which engines ask for a client
+    /// certificate.
+    pub(super) fn create(pool: &str, generation: u64, now: i64) -> Result<CertificateAuthority, TrustError> {
         let key = KeyPair::generate()?;
         let mut parameters = parameters(&format!("Hoist CA {generation} of pool {pool}"), now, CA_VALID)?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = parameters.self_signed(&key)?.pem().try_into();
-        Ok(Authority {
+        Ok(CertificateAuthority {
             certificate: certificate.map_err(TrustError::unusable)?,
             key,
         })
     }
 
     /// Combines a certificate with its private key in PEM; `None` if they do not belong together.
-    pub(super) fn with_key(certificate: &Certificate, key: &str) -> Option<Authority> {
+    pub(super) fn with_key(certificate: &Certificate, key: &str) -> Option<CertificateAuthority> {
         let key = KeyPair::from_pem(key).ok()?;
         let certificate = certificate.clone();
-        (PublicKey::of(&key) == certificate.key).then_some(Authority { certificate, key })
+        (PublicKey::of(&key) == certificate.key).then_some(CertificateAuthority { certificate, key })
     }
 
     /// Returns the private key in PEM.

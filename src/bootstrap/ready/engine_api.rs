@@ -7,13 +7,13 @@ use std::time::Duration;
 use minijinja::context;
 use tokio::time::Instant;
 
-use super::{Bootstrap, PROVING, STARTING};
+use super::{Bootstrap, STARTING, VERIFYING};
 use crate::bootstrap::docker::first_container;
 use crate::bootstrap::docker::verify_api::{VerifyError, verify_api};
-use crate::bootstrap::facts::Survey;
+use crate::bootstrap::facts::HostSurvey;
 use crate::bootstrap::pki::TrustError;
 use crate::bootstrap::ssh::reach::new_engine;
-use crate::bootstrap::ssh::session::Session;
+use crate::bootstrap::ssh::session::SshSession;
 use crate::bootstrap::templates::CLOSE_API;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, applied_settings};
 use hoist_engine::{Endpoint, tls};
@@ -24,8 +24,8 @@ const PORT_TIMEOUT: Duration = Duration::from_secs(10);
 impl Bootstrap<'_> {
     pub(super) async fn verify_first_container(
         &self,
-        session: &Session,
-        survey: &Survey,
+        session: &SshSession,
+        survey: &HostSurvey,
         endpoint: &Endpoint,
         version: &str,
     ) -> Result<(), BootstrapError> {
@@ -33,21 +33,21 @@ impl Bootstrap<'_> {
         first_container::verify(&self.host.name, session, survey, &engine, version, self.progress).await
     }
 
-    /// Verifies the API and returns the engine's version. A failure restarts nothing, because its cause
-    /// may be on this machine or on the network.
+    /// Verifies the API and returns the engine's version. A failure restarts nothing, because its
+    /// cause may be on this machine or on the network.
     pub(super) async fn verify_api(
         &self,
-        session: &Session,
+        session: &SshSession,
         endpoint: &Endpoint,
         changed: bool,
     ) -> Result<String, BootstrapError> {
-        (self.progress)(BootstrapProgress::ProvingApi);
+        (self.progress)(BootstrapProgress::VerifyingApi);
         let deadline = Instant::now() + PORT_TIMEOUT;
         loop {
             match verify_api(endpoint).await {
                 Ok(version) => return Ok(version),
                 Err(VerifyError::Open) => {
-                    session.run_as_root(PROVING, CLOSE_API).await?;
+                    session.run_as_root(VERIFYING, CLOSE_API).await?;
                     return Err(BootstrapError::ApiOpen {
                         host: self.host.name.clone(),
                         address: self.host.login.address.clone(),
@@ -60,7 +60,7 @@ impl Bootstrap<'_> {
                 Err(VerifyError::WrongEngine(reason)) => {
                     return Err(match tls::refusal(&self.host.name, &reason) {
                         Some(reason) => self.untrusted(TrustError::Tls { reasons: vec![reason] }),
-                        None => self.failed(PROVING, reason, Vec::new()),
+                        None => self.failed(VERIFYING, reason, Vec::new()),
                     });
                 }
                 Err(VerifyError::Unreachable(reason)) => {
@@ -73,12 +73,12 @@ impl Bootstrap<'_> {
     /// Distinguishes a port that is blocked on the network from an engine that does not listen.
     async fn unreachable(
         &self,
-        session: &Session,
+        session: &SshSession,
         endpoint: &Endpoint,
         reason: String,
     ) -> Result<BootstrapError, BootstrapError> {
-        let script = self.rendered("listening.sh", context! { port => self.settings.port }, PROVING)?;
-        let output = session.run_as_root(PROVING, &script).await?;
+        let script = self.rendered("listening.sh", context! { port => self.settings.port }, VERIFYING)?;
+        let output = session.run_as_root(VERIFYING, &script).await?;
         if output.stdout.lines().any(|line| line == "listening") {
             let address = match endpoint {
                 Endpoint::Tls { address, .. } | Endpoint::Tcp { address, .. } => address.clone(),
@@ -97,8 +97,8 @@ impl Bootstrap<'_> {
 
     pub(super) async fn ready_over_ssh(
         &self,
-        session: Session,
-        survey: Survey,
+        session: SshSession,
+        survey: HostSurvey,
         private_address: String,
         changed: bool,
     ) -> Result<ReadyHost, BootstrapError> {
@@ -108,7 +108,7 @@ impl Bootstrap<'_> {
         } else {
             session
         };
-        (self.progress)(BootstrapProgress::ProvingApi);
+        (self.progress)(BootstrapProgress::VerifyingApi);
         let tunnel = Arc::new(session.forward_docker_socket().await?);
         let socket = tunnel.socket().to_path_buf();
         let endpoint = Endpoint::Unix { socket };
@@ -121,10 +121,10 @@ impl Bootstrap<'_> {
             Err(VerifyError::Unreachable(reason) | VerifyError::WrongEngine(reason)) => {
                 let reason =
                     format!("{reason}; sshd must allow stream local forwarding (`AllowStreamLocalForwarding`)");
-                Err(self.failed(PROVING, reason, Vec::new()))
+                Err(self.failed(VERIFYING, reason, Vec::new()))
             }
             Err(VerifyError::Open) => Err(self.failed(
-                PROVING,
+                VERIFYING,
                 "it accepts connections without a certificate".to_string(),
                 Vec::new(),
             )),
@@ -133,7 +133,7 @@ impl Bootstrap<'_> {
 
     pub(super) fn ready_host(
         &self,
-        survey: Survey,
+        survey: HostSurvey,
         private_address: String,
         endpoint: Endpoint,
         tunnel: Option<Arc<Tunnel>>,
@@ -151,7 +151,7 @@ impl Bootstrap<'_> {
     /// Describes the host, with its verified engine, as a [`ReadyHost`].
     pub(super) fn described(
         &self,
-        survey: Survey,
+        survey: HostSurvey,
         private_address: String,
         endpoint: Endpoint,
         tunnel: Option<Arc<Tunnel>>,

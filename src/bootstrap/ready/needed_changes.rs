@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use super::{Bootstrap, WRITING};
 use crate::bootstrap::docker::install::{DockerAction, InstallAction, install_action};
-use crate::bootstrap::facts::{Survey, survey};
-use crate::bootstrap::files::{ApplyMethod, Files, Refusal, management_address, needed};
+use crate::bootstrap::facts::{HostSurvey, survey};
+use crate::bootstrap::files::{ApplyMethod, FileChanges, FilesError, management_address, needed};
 use crate::bootstrap::pki::{Certificate, HostTrust, Trust, TrustError, host_certificate};
 use crate::bootstrap::preflight::{firewall_note, preflight};
 use crate::bootstrap::ssh::options::real_address;
-use crate::bootstrap::ssh::session::Session;
+use crate::bootstrap::ssh::session::SshSession;
 use crate::bootstrap::{Api, BootstrapError, BootstrapProgress, Sudo};
 
 /// The changes that a host needs, and the data that they were derived from.
-pub(super) struct Work {
-    pub session: Session,
-    pub survey: Survey,
+pub(super) struct NeededChanges {
+    pub session: SshSession,
+    pub survey: HostSurvey,
     pub action: InstallAction,
-    pub files: Files,
+    pub files: FileChanges,
     pub report: HostTrust,
     pub trust: Arc<Trust>,
     /// The engine's certificate, if the API uses TLS and the certificate can stay.
@@ -26,7 +26,7 @@ pub(super) struct Work {
     pub private_address: String,
 }
 
-impl Work {
+impl NeededChanges {
     /// Returns why the running engine would have to stop; `None` if it can keep running or is not
     /// running.
     pub fn why_it_stops(&self) -> Option<&'static str> {
@@ -53,13 +53,13 @@ impl Work {
 
 impl Bootstrap<'_> {
     /// Inspects the host and decides which changes it needs. Changes nothing.
-    pub(super) async fn examine(&self) -> Result<Work, BootstrapError> {
+    pub(super) async fn examine(&self) -> Result<NeededChanges, BootstrapError> {
         let session = self.connect().await?;
         let survey = survey(&session, &self.host.name, self.progress).await?;
         preflight(self.host, &survey)?;
         let report = HostTrust::read(&session).await?;
         let trust = self.trust_for(&report).map_err(|error| self.untrusted(error))?;
-        let action = install_action(self.settings, &survey).map_err(|reason| self.unsuitable(reason))?;
+        let action = install_action(self.settings, &survey).map_err(|reason| self.unsupported(reason))?;
         let address = real_address(self.host).await;
         let private_address = self.private_address(&survey, &address);
 
@@ -73,7 +73,7 @@ impl Bootstrap<'_> {
         files.new_key = tls && certificate.is_none();
         if files.new_key {
             // Fail before the host is drained.
-            (self.certificate_store.authority(trust.record())).map_err(|error| self.untrusted(error))?;
+            (self.certificate_store.signing_ca(trust.record())).map_err(|error| self.untrusted(error))?;
         }
         for note in &files.notes {
             (self.progress)(BootstrapProgress::Notice(note.clone()));
@@ -89,7 +89,7 @@ impl Bootstrap<'_> {
         if let Some(note) = firewall_note(self.settings, &survey) {
             (self.progress)(BootstrapProgress::Notice(note));
         }
-        Ok(Work {
+        Ok(NeededChanges {
             session,
             survey,
             action,
@@ -107,7 +107,7 @@ impl Bootstrap<'_> {
         let store = self.certificate_store;
         report.check_owner(store, self.settings.adopt)?;
         store.trust_or_create()?;
-        // A newer CA on the host replaces that of this machine, never the other way round.
+        // A newer CA on the host replaces that of this machine, but an older one never does.
         let trust = store.refresh(&[report])?;
         if self.settings.api == Api::Tls {
             trust.current_identity()?;
@@ -115,7 +115,7 @@ impl Bootstrap<'_> {
         Ok(trust)
     }
 
-    fn private_address(&self, survey: &Survey, address: &str) -> String {
+    fn private_address(&self, survey: &HostSurvey, address: &str) -> String {
         let own = survey.facts.private_address.map(|address| address.to_string());
         self.host
             .private_address
@@ -130,7 +130,7 @@ impl Bootstrap<'_> {
         let all = [address, &self.host.login.address, &self.host.name];
         let mut names: Vec<String> = Vec::new();
         for name in all {
-            if !names.iter().any(|there| there == name) {
+            if !names.iter().any(|existing| existing == name) {
                 names.push(name.to_string());
             }
         }
@@ -138,7 +138,7 @@ impl Bootstrap<'_> {
     }
 
     /// Returns the login user if it must join the group `docker` to access the engine's socket.
-    pub(super) fn new_group_member<'s>(&self, survey: &'s Survey) -> Option<&'s str> {
+    pub(super) fn new_group_member<'s>(&self, survey: &'s HostSurvey) -> Option<&'s str> {
         let member = survey.state.groups.iter().any(|group| group == "docker");
         let needed = self.settings.api == Api::Ssh && survey.facts.sudo != Sudo::Root && !member;
         needed.then_some(survey.facts.user.as_str())
@@ -146,8 +146,8 @@ impl Bootstrap<'_> {
 
     pub(super) fn must_change(
         &self,
-        survey: &Survey,
-        files: &Files,
+        survey: &HostSurvey,
+        files: &FileChanges,
         action: &InstallAction,
         new_member: Option<&str>,
     ) -> bool {
@@ -163,19 +163,19 @@ impl Bootstrap<'_> {
             || !files.sockets.iter().all(|socket| up(socket))
     }
 
-    fn refused(&self, refusal: Refusal) -> BootstrapError {
+    fn refused(&self, refusal: FilesError) -> BootstrapError {
         match refusal {
-            Refusal::DaemonJson(reason) => BootstrapError::DaemonJson {
+            FilesError::DaemonJson(reason) => BootstrapError::DaemonJson {
                 host: self.host.name.clone(),
                 reason,
             },
-            Refusal::Unsuitable(reason) => self.unsuitable(reason),
-            Refusal::Fault(reason) => self.failed(WRITING, reason, Vec::new()),
+            FilesError::Unsupported(reason) => self.unsupported(reason),
+            FilesError::Fault(reason) => self.failed(WRITING, reason, Vec::new()),
         }
     }
 
-    fn unsuitable(&self, reason: String) -> BootstrapError {
-        BootstrapError::Unsuitable {
+    fn unsupported(&self, reason: String) -> BootstrapError {
+        BootstrapError::Unsupported {
             host: self.host.name.clone(),
             reason,
         }

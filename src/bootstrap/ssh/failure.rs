@@ -10,7 +10,7 @@ use crate::hosts::Host;
 
 /// Why one connection attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::bootstrap) struct Failure {
+pub(in crate::bootstrap) struct ConnectFailure {
     pub kind: FailureKind,
     pub reason: String,
 }
@@ -29,7 +29,7 @@ pub(in crate::bootstrap) enum FailureKind {
     Hopeless,
 }
 
-impl Failure {
+impl ConnectFailure {
     pub fn into_error(self, host: &Host, waited: Duration) -> BootstrapError {
         let (host, address, reason) = (host.name.clone(), host.login.address.clone(), self.reason);
         match self.kind {
@@ -48,28 +48,28 @@ impl Failure {
 
 /// Classifies the log of a failed `ssh`. `pinned` means that Hoist knows the host's key, so any
 /// other key counts as a changed one.
-pub(in crate::bootstrap) fn classify(log: &str, pinned: bool) -> Failure {
-    let said = |words: &str| log.contains(words);
-    let kind = if said("REMOTE HOST IDENTIFICATION HAS CHANGED") {
+pub(in crate::bootstrap) fn classify(log: &str, pinned: bool) -> ConnectFailure {
+    let logged = |words: &str| log.contains(words);
+    let kind = if logged("REMOTE HOST IDENTIFICATION HAS CHANGED") {
         FailureKind::ChangedHostKey
-    } else if said("host key is known for") || said("Host key verification failed") {
+    } else if logged("host key is known for") || logged("Host key verification failed") {
         if pinned {
             FailureKind::ChangedHostKey
         } else {
             FailureKind::UnknownHostKey
         }
-    } else if said("System is booting up") || said("System is going down") {
+    } else if logged("System is booting up") || logged("System is going down") {
         FailureKind::NoAnswer
-    } else if said("Permission denied (") || said("Too many authentication failures") {
+    } else if logged("Permission denied (") || logged("Too many authentication failures") {
         FailureKind::LoginRefused
-    } else if said("Could not resolve hostname") {
+    } else if logged("Could not resolve hostname") {
         FailureKind::NameUnknown
-    } else if said("Bad configuration option") || said("Bad owner or permissions") || said("terminating, ") {
+    } else if logged("Bad configuration option") || logged("Bad owner or permissions") || logged("terminating, ") {
         FailureKind::Hopeless
     } else {
         FailureKind::NoAnswer
     };
-    Failure {
+    ConnectFailure {
         kind,
         reason: reason(log, kind),
     }

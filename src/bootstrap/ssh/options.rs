@@ -52,7 +52,7 @@ pub async fn real_address(host: &Host) -> String {
     if login.address.parse::<std::net::IpAddr>().is_ok() {
         return login.address.clone();
     }
-    let said = tokio::process::Command::new("ssh")
+    let response = tokio::process::Command::new("ssh")
         .arg("-G")
         .arg("--")
         .arg(&login.address)
@@ -60,8 +60,9 @@ pub async fn real_address(host: &Host) -> String {
         .kill_on_drop(true)
         .output()
         .await;
-    let said = said.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
-    said.ok()
+    let response = response.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
+    response
+        .ok()
         .and_then(|text| {
             Some(
                 text.lines()
@@ -141,7 +142,7 @@ pub(in crate::bootstrap) fn write_known_hosts(folder: &Path, host: &Host, key: &
         .lines()
         .map(|key| format!("{} {key}\n", alias(host)))
         .collect();
-    if !std::fs::read_to_string(&path).is_ok_and(|there| there == lines) {
+    if !std::fs::read_to_string(&path).is_ok_and(|existing| existing == lines) {
         crate::private_file::write(&path, lines)?;
     }
     Ok(path)

@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::options::real_address;
-use super::session::Session;
-use crate::bootstrap::{Api, BootstrapError, CertificateStore, Settings, Tunnel};
+use super::session::SshSession;
+use crate::bootstrap::{Api, BootstrapError, BootstrapSettings, CertificateStore, Tunnel};
 use crate::hosts::Host;
 use hoist_engine::{Endpoint, Engine};
 
@@ -17,14 +17,14 @@ use hoist_engine::{Endpoint, Engine};
 /// dropped.
 pub async fn reach(
     host: &Host,
-    settings: &Settings,
+    settings: &BootstrapSettings,
     certificate_store: &CertificateStore,
     runtime_directory: &Path,
 ) -> Result<Option<(Engine, Option<Arc<Tunnel>>)>, BootstrapError> {
     let engine = |endpoint: &Endpoint| new_engine(host, endpoint);
     match settings.api {
         Api::Ssh => {
-            let session = Session::connect(host, runtime_directory, settings.ssh_timeout, &|_| ()).await?;
+            let session = SshSession::connect(host, runtime_directory, settings.ssh_timeout, &|_| ()).await?;
             let tunnel = Arc::new(session.forward_docker_socket().await?);
             let socket = tunnel.socket().to_path_buf();
             Ok(Some((engine(&Endpoint::Unix { socket })?, Some(tunnel))))

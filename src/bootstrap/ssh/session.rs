@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument;
 
-use super::failure::{Failure, FailureKind, classify};
+use super::failure::{ConnectFailure, FailureKind, classify};
 use super::options::{login_options, pinned_key, write_known_hosts};
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::templates::with_variables;
@@ -51,7 +51,7 @@ const LONGEST_CONTROL_DIRECTORY: usize = 60;
 
 /// A connection to one host. Dropping it closes the connection.
 #[derive(Debug)]
-pub struct Session {
+pub struct SshSession {
     pub(in crate::bootstrap) master: Arc<openssh::Session>,
     permits: Semaphore,
     host: String,
@@ -61,14 +61,14 @@ pub struct Session {
 
 /// The result of a script on the host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Output {
+pub struct ScriptOutput {
     /// The exit status; `None` if a signal ended the script or the connection broke.
     pub status: Option<i32>,
     pub stdout: String,
     pub stderr: String,
 }
 
-impl Output {
+impl ScriptOutput {
     pub fn success(&self) -> bool {
         self.status == Some(0)
     }
@@ -89,7 +89,7 @@ impl Output {
     }
 }
 
-impl Session {
+impl SshSession {
     /// Connects to the host. Retries until `timeout` expires, as long as a retry can help. Calls
     /// `on_try` with the reason of each failed attempt that it retries.
     ///
@@ -103,21 +103,21 @@ impl Session {
         control_directory: &Path,
         timeout: Duration,
         on_try: &(dyn Fn(&str) + Send + Sync),
-    ) -> Result<Session, BootstrapError> {
+    ) -> Result<SshSession, BootstrapError> {
         let started = Instant::now();
         let deadline = started + timeout;
         // Hosts of the `ssh` provider already exist with their keys installed. If they refuse a
         // login, a retry cannot help.
-        let freshly_made = host.provider != ProviderKind::Ssh;
+        let newly_created = host.provider != ProviderKind::Ssh;
         let mut grace_ends = None;
-        let is_temporary = |failure: &Failure| {
+        let is_temporary = |failure: &ConnectFailure| {
             let now = Instant::now();
             let may_recover = match failure.kind {
                 FailureKind::NoAnswer => true,
                 FailureKind::Hopeless => false,
                 FailureKind::NameUnknown => now < *grace_ends.get_or_insert(now + GRACE),
                 FailureKind::LoginRefused | FailureKind::UnknownHostKey | FailureKind::ChangedHostKey => {
-                    freshly_made && now < *grace_ends.get_or_insert(now + GRACE)
+                    newly_created && now < *grace_ends.get_or_insert(now + GRACE)
                 }
             };
             if may_recover && now < deadline {
@@ -137,7 +137,7 @@ impl Session {
             .await
             .map_err(|failure| failure.into_error(host, started.elapsed()))?;
         let path = directory.path().to_path_buf();
-        Ok(Session {
+        Ok(SshSession {
             master: Arc::new(openssh::Session::new_native_mux(directory)),
             permits: Semaphore::new(SESSIONS),
             host: host.name.clone(),
@@ -146,14 +146,14 @@ impl Session {
     }
 
     /// Runs a POSIX shell script as the login user.
-    pub async fn run(&self, step: &'static str, script: &str) -> Result<Output, BootstrapError> {
-        self.run_through("exec sh -s", step, script).await
+    pub async fn run(&self, step: &'static str, script: &str) -> Result<ScriptOutput, BootstrapError> {
+        self.run_with_command("exec sh -s", step, script).await
     }
 
     /// Runs a POSIX shell script as root.
-    pub async fn run_as_root(&self, step: &'static str, script: &str) -> Result<Output, BootstrapError> {
+    pub async fn run_as_root(&self, step: &'static str, script: &str) -> Result<ScriptOutput, BootstrapError> {
         let become_root = "if [ \"$(id -u)\" = 0 ]; then exec sh -s; else exec sudo -n sh -s; fi";
-        self.run_through(become_root, step, script).await
+        self.run_with_command(become_root, step, script).await
     }
 
     /// Runs a POSIX shell script as root and expects it to succeed.
@@ -161,7 +161,11 @@ impl Session {
     /// # Errors
     ///
     /// [`BootstrapError::Step`] with the script's output if it fails.
-    pub async fn run_as_root_to_success(&self, step: &'static str, script: &str) -> Result<Output, BootstrapError> {
+    pub async fn run_as_root_to_success(
+        &self,
+        step: &'static str,
+        script: &str,
+    ) -> Result<ScriptOutput, BootstrapError> {
         let output = self.run_as_root(step, script).await?;
         match output.success() {
             true => Ok(output),
@@ -180,7 +184,7 @@ impl Session {
         step: &'static str,
         script: &str,
         variables: &[(&str, &str)],
-    ) -> Result<Output, BootstrapError> {
+    ) -> Result<ScriptOutput, BootstrapError> {
         let script = with_variables(script, variables).map_err(|error| BootstrapError::Step {
             host: self.host.clone(),
             step,
@@ -195,14 +199,24 @@ impl Session {
         &self.host
     }
 
-    async fn run_through(&self, command: &str, step: &'static str, script: &str) -> Result<Output, BootstrapError> {
+    async fn run_with_command(
+        &self,
+        command: &str,
+        step: &'static str,
+        script: &str,
+    ) -> Result<ScriptOutput, BootstrapError> {
         // The script and its output can contain secrets.
         let span = tracing::debug_span!("ssh", host = %self.host, program = "sh", step);
         self.run_script(command, step, script).instrument(span).await
     }
 
     /// Runs a command on the host with a script as its input.
-    async fn run_script(&self, command: &str, step: &'static str, script: &str) -> Result<Output, BootstrapError> {
+    async fn run_script(
+        &self,
+        command: &str,
+        step: &'static str,
+        script: &str,
+    ) -> Result<ScriptOutput, BootstrapError> {
         let lost = |error: &dyn std::error::Error| BootstrapError::Step {
             host: self.host.clone(),
             step,
@@ -237,7 +251,7 @@ impl Session {
         let exit_code = output.as_ref().ok().and_then(|output| output.status.code());
         tracing::debug!(exit_code, took = %format_args!("{:.0?}", started.elapsed()), "ended");
         match output {
-            Ok(output) => Ok(Output {
+            Ok(output) => Ok(ScriptOutput {
                 status: output.status.code(),
                 stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
                 stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -247,15 +261,15 @@ impl Session {
     }
 }
 
-async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant) -> Result<TempDir, Failure> {
-    let directory = session_directory(control_directory).map_err(|error| Failure {
+async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant) -> Result<TempDir, ConnectFailure> {
+    let directory = session_directory(control_directory).map_err(|error| ConnectFailure {
         kind: FailureKind::Hopeless,
         reason: format!("cannot create a folder in {}: {error}", control_directory.display()),
     })?;
     let known_hosts = pinned_key(host)
         .map(|key| write_known_hosts(directory.path(), host, key))
         .transpose()
-        .map_err(|error| Failure {
+        .map_err(|error| ConnectFailure {
             kind: FailureKind::Hopeless,
             reason: format!("cannot write the `known_hosts` file: {error}"),
         })?;
@@ -264,7 +278,7 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
     let left = left.max(Duration::from_secs(1));
 
     let log_level = match host.login.host_key {
-        // Only this level has the fingerprint.
+        // Only this log level includes the fingerprint.
         HostKey::AcceptNew(_) => "LogLevel=DEBUG1",
         HostKey::Pinned(_) | HostKey::KnownHosts => "LogLevel=INFO",
     };
@@ -288,24 +302,24 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
         .arg("--")
         .arg(&host.login.address);
     let ended = tokio::time::timeout(left + Duration::from_secs(2), ssh.status()).await;
-    let said = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
-    report_accepted_key(host, &said);
+    let ssh_log = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
+    report_accepted_key(host, &ssh_log);
     let status = match ended {
         Ok(Ok(status)) => status,
         Ok(Err(error)) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Err(Failure {
+            return Err(ConnectFailure {
                 kind: FailureKind::Hopeless,
                 reason: "the program `ssh` is not installed on this machine".to_string(),
             });
         }
         Ok(Err(error)) => {
-            return Err(Failure {
+            return Err(ConnectFailure {
                 kind: FailureKind::Hopeless,
                 reason: error.to_string(),
             });
         }
         Err(_) => {
-            return Err(Failure {
+            return Err(ConnectFailure {
                 kind: FailureKind::NoAnswer,
                 reason: format!("no answer to SSH within {} s", left.as_secs()),
             });
@@ -314,8 +328,8 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
     if status.success() {
         return Ok(directory);
     }
-    let said: Vec<&str> = said.lines().filter(|line| !line.starts_with("debug1: ")).collect();
-    Err(classify(&said.join("\n"), known_hosts.is_some()))
+    let ssh_log: Vec<&str> = ssh_log.lines().filter(|line| !line.starts_with("debug1: ")).collect();
+    Err(classify(&ssh_log.join("\n"), known_hosts.is_some()))
 }
 
 /// Shows the fingerprint if `ssh` has accepted an unknown key. It does so even if the login fails.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use openssh::{ForwardType, Socket, Stdio};
 
-use super::session::Session;
+use super::session::SshSession;
 use crate::bootstrap::BootstrapError;
 use hoist_engine::error::cause_chain;
 
@@ -23,7 +23,7 @@ pub(in crate::bootstrap) type Occupant = openssh::Child<std::sync::Arc<openssh::
 pub struct Tunnel {
     socket: PathBuf,
     _occupant: Occupant,
-    session: Session,
+    session: SshSession,
 }
 
 impl Tunnel {
@@ -33,7 +33,7 @@ impl Tunnel {
     }
 
     /// Returns the SSH connection that carries the tunnel.
-    pub(in crate::bootstrap) fn session(&self) -> &Session {
+    pub(in crate::bootstrap) fn session(&self) -> &SshSession {
         &self.session
     }
 }
@@ -45,7 +45,7 @@ impl Drop for Tunnel {
     }
 }
 
-impl Session {
+impl SshSession {
     /// Forwards the engine's socket. The login user must be root or a member of the group `docker`.
     pub async fn forward_docker_socket(self) -> Result<Tunnel, BootstrapError> {
         let failed = |error: openssh::Error| BootstrapError::Step {

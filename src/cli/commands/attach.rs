@@ -8,7 +8,7 @@ use crate::cli::error::CliError;
 use crate::cli::foreground;
 use crate::cli::options::replica::{ReplicaOptions, show_dry_run};
 use crate::cli::settings::Settings;
-use crate::deploy::commands::attach::Attached;
+use crate::deploy::commands::attach::AttachedProcess;
 use crate::ui::output::Output;
 
 /// Connect this terminal to the main process of a running replica.
@@ -45,7 +45,7 @@ pub async fn attach(arguments: AttachArguments, settings: &Settings, output: &Ou
     }
     let details = replica.engine.inspect_container(&replica.container.id).await?;
     let keys = arguments.detach_keys.as_deref();
-    let attached = Attached::open(&replica.engine, &details, !arguments.no_stdin, keys).await?;
+    let attached = AttachedProcess::open(&replica.engine, &details, !arguments.no_stdin, keys).await?;
     let tty = attached.streams.terminal.is_some();
     if tty && attached.stdin && !io::stdin().is_terminal() {
         return Err(CliError::Usage {

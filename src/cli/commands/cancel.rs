@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::cli::{in_service, project};
 use crate::plan::operations::in_service::Decision;
@@ -11,9 +11,9 @@ use crate::ui::output::Output;
 
 /// Stop an in-service upgrade.
 ///
-/// The current batch is completed, and no other one starts. Use `hoist resume` to continue or `hoist
-/// rollback` to restore the former version. For services that run as containers, press Ctrl-C in the
-/// running `hoist up` instead.
+/// The current batch is completed, and no other one starts. Use `hoist resume` to continue or
+/// `hoist rollback` to restore the former version. For services that run as containers, press
+/// Ctrl-C in the running `hoist up` instead.
 #[derive(Debug, Args)]
 pub struct CancelArguments {
     /// Services to stop upgrading
@@ -28,7 +28,7 @@ pub async fn cancel(arguments: CancelArguments, settings: &Settings, output: &Ou
         project,
         Decision::Cancel,
         &arguments.services,
-        &WaitOptions::default(),
+        &WaitFlags::default(),
         settings,
         output,
     )

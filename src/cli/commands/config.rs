@@ -6,7 +6,7 @@ use clap::Args;
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 
 use crate::cli::error::CliError;
-use crate::cli::project::Files;
+use crate::cli::project::ProjectTexts;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::{diagnostics, support};
@@ -80,10 +80,10 @@ pub struct ConfigArguments {
     /// Do not check references between services and to other resources
     #[arg(long)]
     no_consistency: bool,
-    /// Add the digests that their registries have now to the images that are not built
+    /// Pin images that are not built to their current registry digests
     #[arg(long, conflicts_with = "no_interpolate")]
     resolve_image_digests: bool,
-    /// Print only these images, as an override file
+    /// Print an override file with only the pinned images
     #[arg(long, conflicts_with = "no_interpolate")]
     lock_image_digests: bool,
     /// Only validate the files
@@ -96,8 +96,8 @@ pub struct ConfigArguments {
 
 /// Loads the project and prints it, or the requested part.
 pub async fn config(arguments: ConfigArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let mut command = Command {
-        files: Files::read(settings, output)?,
+    let mut command = ConfigRun {
+        files: ProjectTexts::read(settings, output)?,
         arguments: &arguments,
         all_resources: settings.all_resources,
         output,
@@ -121,14 +121,14 @@ pub async fn config(arguments: ConfigArguments, settings: &Settings, output: &Ou
     Ok(())
 }
 
-struct Command<'a> {
-    files: Files,
+struct ConfigRun<'a> {
+    files: ProjectTexts,
     arguments: &'a ConfigArguments,
     all_resources: bool,
     output: &'a Output,
 }
 
-impl Command<'_> {
+impl ConfigRun<'_> {
     /// Returns the requested part. If several are requested, the order of Docker Compose decides.
     fn list(&self) -> Result<Option<String>, CliError> {
         let asked = self.arguments;
@@ -175,8 +175,8 @@ impl Command<'_> {
     fn whole(&self) -> Result<(), CliError> {
         let asked = self.arguments;
         let format = match asked.format.as_str() {
-            "" | "yaml" => Format::Yaml,
-            "json" => Format::Json,
+            "" | "yaml" => ConfigFormat::Yaml,
+            "json" => ConfigFormat::Json,
             other => {
                 // Docker Compose validates the files first.
                 if asked.no_interpolate {
@@ -190,14 +190,14 @@ impl Command<'_> {
         let text = if asked.no_interpolate {
             let model = self.model()?;
             match format {
-                Format::Yaml => model.yaml(),
-                Format::Json => model.json(),
+                ConfigFormat::Yaml => model.yaml(),
+                ConfigFormat::Json => model.json(),
             }
         } else {
             let loaded = self.load(&asked.services_asked, self.stages())?;
             match format {
-                Format::Yaml => loaded.canonical.yaml(),
-                Format::Json => json(&loaded)?,
+                ConfigFormat::Yaml => loaded.canonical.yaml(),
+                ConfigFormat::Json => json(&loaded)?,
             }
         };
         self.write(&text)
@@ -224,7 +224,7 @@ impl Command<'_> {
         let loaded = self.project(&[])?;
         let mut names: Vec<&str> = match self.arguments.hash.as_str() {
             "*" => loaded.project.services.keys().map(String::as_str).collect(),
-            said => said.split(',').collect(),
+            given => given.split(',').collect(),
         };
         names.sort_unstable();
         let platform = self
@@ -308,7 +308,7 @@ fn formats() -> Vec<CompletionCandidate> {
     ["yaml", "json"].map(CompletionCandidate::new).into()
 }
 
-enum Format {
+enum ConfigFormat {
     Yaml,
     Json,
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::cli::{in_service, project};
 use crate::plan::operations::in_service::Decision;
@@ -17,7 +17,7 @@ pub struct ConfirmArguments {
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Finds the project by name or Compose file and confirms its upgrades.

@@ -6,15 +6,15 @@ use crate::cli::commands::export;
 use crate::cli::error::CliError;
 use crate::cli::options::replica::{ReplicaOptions, show_dry_run};
 use crate::cli::settings::Settings;
-use crate::deploy::commands::access::Access;
+use crate::deploy::commands::access::HostAccess;
 use crate::deploy::commands::cp::FileCopy;
-use crate::deploy::selection::{Found, unless_failed};
+use crate::deploy::selection::{SelectedContainers, unless_failed};
 use crate::ui::output::Output;
 
 /// Copy files to all replicas of a service, or from one of them.
 ///
-/// One of the two paths is `SERVICE:PATH`. The other one is on this machine, or `-` for a tar archive
-/// on the standard input or output.
+/// One of the two paths is `SERVICE:PATH`. The other one is on this machine, or `-` for a tar
+/// archive on the standard input or output.
 #[derive(Debug, Args)]
 pub struct CpArguments {
     /// File or folder to copy; `FOLDER/.` means its content
@@ -26,7 +26,7 @@ pub struct CpArguments {
     /// Also use containers of `hoist run`
     #[arg(long)]
     all: bool,
-    /// Set owners: in a container its user, on this machine those of the source
+    /// Set file owners: the container's user in a container, the original owners on this machine
     #[arg(short, long)]
     archive: bool,
     /// Copy the target if the source is a symbolic link
@@ -36,7 +36,7 @@ pub struct CpArguments {
     replica: ReplicaOptions,
 }
 
-/// Copies in the direction that the paths say.
+/// Copies to or from containers, depending on which path names a service.
 pub async fn cp(arguments: CpArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let ((from, source), (to, destination)) = (split(&arguments.source), split(&arguments.destination));
     let Some(service) = from.xor(to).filter(|_| !source.is_empty() && !destination.is_empty()) else {
@@ -63,7 +63,12 @@ pub async fn cp(arguments: CpArguments, settings: &Settings, output: &Output) ->
     }
 }
 
-async fn download(access: &Access, copy: &FileCopy<'_>, settings: &Settings, output: &Output) -> Result<(), CliError> {
+async fn download(
+    access: &HostAccess,
+    copy: &FileCopy<'_>,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
     let replica = access.existing().await?;
     if settings.dry_run {
         show_dry_run(&format!("copy {} from", copy.source), &replica, output);
@@ -81,8 +86,13 @@ async fn download(access: &Access, copy: &FileCopy<'_>, settings: &Settings, out
     Ok(())
 }
 
-async fn upload(access: &Access, copy: &FileCopy<'_>, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let Found {
+async fn upload(
+    access: &HostAccess,
+    copy: &FileCopy<'_>,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let SelectedContainers {
         replicas,
         silent: mut failures,
     } = access.all().await?;

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::commands::plan;
 use crate::cli::error::CliError;
 use crate::cli::options::changes::{self, ChangeOptions};
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy;
@@ -23,10 +23,10 @@ pub struct CreateArguments {
     #[command(flatten)]
     changes: ChangeOptions,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
-/// Loads the project and creates what is missing or has changed.
+/// Loads the project and creates missing or changed resources.
 pub async fn create(arguments: CreateArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
     let mut options = UpOptions {

@@ -11,7 +11,7 @@ use crate::deploy::commands::debug::create;
 use crate::ui::output::Output;
 use hoist_engine::models;
 
-/// Run a container with tools next to a replica, also if its image has no shell.
+/// Run a container with tools next to a replica, even if its image has no shell.
 ///
 /// The container shares the processes and the network of the replica, whose files are in
 /// `/proc/1/root`. It is removed when its command ends.

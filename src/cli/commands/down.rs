@@ -7,7 +7,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::includes_orphans;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy;
@@ -18,8 +18,8 @@ use hoist_compose::Project;
 
 /// Stop and remove services and networks.
 ///
-/// Volumes and hosts are kept by default. With `-p NAME` and no `-f`, all services of that project are
-/// removed.
+/// Volumes and hosts are kept by default. With `-p NAME` and no `-f`, all services of that project
+/// are removed.
 #[derive(Debug, Args)]
 pub struct DownArguments {
     /// Limit to these services; their dependencies are kept
@@ -28,7 +28,8 @@ pub struct DownArguments {
     /// Remove named and anonymous volumes with their data
     #[arg(short, long)]
     volumes: bool,
-    /// Also remove containers of `run`, and services that are not in the Compose files, but not their volumes [env: COMPOSE_REMOVE_ORPHANS]
+    /// Also remove containers of `run`, and services that are not in the Compose files, but not
+    /// their volumes [env: COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
     /// Also remove the hosts of the pool
@@ -37,21 +38,22 @@ pub struct DownArguments {
     /// Remove hosts even if other projects run on them
     #[arg(long, requires = "hosts")]
     force: bool,
-    /// Remove images from the hosts: those of services without `image` (local), or those of all services
+    /// Remove images from the hosts: those of services without `image` (local), or those of all
+    /// services
     #[arg(long, value_name = "WHICH", value_parser = ["local", "all"])]
     rmi: Option<String>,
     /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and removes it.
 pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let (project, whole) = project::load_running(&arguments.services, settings, output)?;
     let options = DownOptions {
-        what: plan::DownOptions {
+        what: plan::DownPlanOptions {
             services: arguments.services,
             volumes: arguments.volumes,
             remove_orphans: includes_orphans(arguments.remove_orphans, settings)?,
@@ -76,7 +78,7 @@ pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output
 pub(in crate::cli) async fn remove(
     project: Arc<Project>,
     options: DownOptions,
-    waiting: &WaitOptions,
+    waiting: &WaitFlags,
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {

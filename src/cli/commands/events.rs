@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::scope::{Period, Scope};
+use crate::cli::options::scope::{Period, ScopeOptions};
 use crate::cli::settings::Settings;
 use crate::deploy::commands::events::read;
 use crate::ui::lists;
@@ -13,7 +13,7 @@ use crate::ui::output::{Output, Stream};
 #[derive(Debug, Args)]
 pub struct EventsArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
     #[command(flatten)]
     period: Period,
     /// Print one JSON object per line

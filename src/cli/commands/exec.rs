@@ -15,7 +15,7 @@ use hoist_engine::models;
 
 /// Run a command in a running replica, on whichever host it is.
 ///
-/// Ends with the exit code of the command. Options must stand before the service.
+/// Ends with the exit code of the command. Options must come before the service.
 #[derive(Debug, Args)]
 pub struct ExecArguments {
     /// Service, followed by the command and its arguments

@@ -15,9 +15,9 @@ use crate::ui::output::Output;
 
 /// List the changes of a project with time, user, command and result.
 ///
-/// Each `up`, `scale`, `upgrade` or `rollback` that changes something creates a revision. Failed and
-/// interrupted commands have no number, and `rollback --to` cannot restore them. The last 10 of each
-/// are kept until `down`.
+/// Each `up`, `scale`, `upgrade` or `rollback` that changes something creates a revision. Failed
+/// and interrupted commands have no number, and `rollback --to` cannot restore them. The last 10 of
+/// each are kept until `down`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct HistoryArguments {
@@ -38,8 +38,8 @@ enum HistoryCommand {
 
 /// Remove old revisions, failed changes, and former contents of configs and secrets.
 ///
-/// Run it after you have replaced a secret. `rollback --to` cannot restore a removed revision. Revisions,
-/// configs and secrets that running services need stay.
+/// Run it after you have replaced a secret. `rollback --to` cannot restore a removed revision.
+/// Revisions, configs and secrets that running services need stay.
 #[derive(Debug, Args)]
 struct PruneArguments {
     /// Keep this number of the latest revisions

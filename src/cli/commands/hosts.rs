@@ -31,9 +31,9 @@ Examples:
 #[derive(Debug, Subcommand)]
 enum HostsCommand {
     /// Create missing hosts and join them to the cluster, without starting services
-    Up(change::UpArguments),
+    Up(change::HostsUpArguments),
     /// List hosts
-    Ls(LsArguments),
+    Ls(HostsLsArguments),
     /// Log in to a host over SSH, or run a command there
     #[command(after_help = SSH_EXAMPLES)]
     Ssh(SshArguments),
@@ -47,13 +47,13 @@ enum HostsCommand {
     #[command(after_help = change::LABEL_EXAMPLES)]
     Label(change::LabelArguments),
     /// Drain and remove hosts, one after another
-    Rm(change::RmArguments),
+    Rm(change::HostsRmArguments),
     /// Remove all hosts of the Compose files, with their network and keys
-    Down(change::DownArguments),
+    Down(change::HostsDownArguments),
 }
 
 #[derive(Debug, Args)]
-struct LsArguments {
+struct HostsLsArguments {
     /// Print only names
     #[arg(short, long)]
     quiet: bool,
@@ -101,8 +101,9 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
             let operator = settings.read_only_operator(output);
             let host = deploy::commands::read_state::host(&project, &operator, &arguments.name).await?;
             if matches!(host.login.host_key, crate::hosts::HostKey::AcceptNew(_)) {
-                // Unlike `ssh`, this shows the fingerprint. `ssh` reports failures, or asks for a password.
-                drop(bootstrap::Session::connect(&host, &operator.runtime, operator.ssh_timeout, &|_| ()).await);
+                // Unlike `ssh`, this shows the fingerprint. `ssh` reports failures, or asks for a
+                // password.
+                drop(bootstrap::SshSession::connect(&host, &operator.runtime, operator.ssh_timeout, &|_| ()).await);
             }
             let terminal = output.is_terminal(Stream::Stdout) && arguments.command.is_empty();
             let folder = settings.state.join("pools").join(&host.pool);

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
-use crate::cli::options::scope::Scope;
+use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::inspect;
 use crate::deploy::selection::unless_failed;
@@ -15,7 +15,7 @@ use crate::ui::{lists, tables};
 #[derive(Debug, Args)]
 pub struct ImagesArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
     /// Print only image ids
     #[arg(short, long)]
     quiet: bool,

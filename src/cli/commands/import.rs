@@ -9,12 +9,12 @@ use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
-use hoist_import::{Kind, Request};
+use hoist_import::{ImportRequest, InputKind};
 
 /// Convert a Heat template or a Rancher stack to a Compose file.
 ///
-/// Properties without an equivalent become comments in the output, and warnings. For a Rancher stack,
-/// Hoist finds the second file next to the first.
+/// Properties without an equivalent become comments in the output, and warnings. For a Rancher
+/// stack, Hoist finds the second file next to the first.
 #[derive(Debug, Args)]
 pub struct ImportArguments {
     /// Heat template with its environment files, or `docker-compose.yml` and `rancher-compose.yml`
@@ -22,8 +22,9 @@ pub struct ImportArguments {
     files: Vec<PathBuf>,
     /// Format of the files [default: detected]
     #[arg(long, value_enum, value_name = "KIND")]
-    from: Option<Format>,
-    /// File with answers to the questions of a Rancher catalogue, as NAME=value lines or a YAML mapping
+    from: Option<SourceFormat>,
+    /// File with answers to the questions of a Rancher catalogue, as NAME=value lines or a YAML
+    /// mapping
     #[arg(long, value_name = "FILE")]
     answers: Option<PathBuf>,
     /// Write to a file [default: standard output]
@@ -33,7 +34,7 @@ pub struct ImportArguments {
 
 /// The values of `--from`.
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Format {
+enum SourceFormat {
     Heat,
     Rancher,
 }
@@ -64,11 +65,11 @@ pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) 
         true => std::fs::read(directory.join(path)),
         false => Err(std::io::Error::other("not a regular file")),
     };
-    let request = Request {
+    let request = ImportRequest {
         files,
         from: arguments.from.map(|from| match from {
-            Format::Heat => Kind::Heat,
-            Format::Rancher => Kind::Rancher,
+            SourceFormat::Heat => InputKind::Heat,
+            SourceFormat::Rancher => InputKind::Rancher,
         }),
         directory: directory.clone(),
         read: &read,

@@ -10,7 +10,7 @@ use crate::ui::output::Output;
 
 /// Send a signal to the containers of services.
 ///
-/// Runs no `pre_stop` hook. Swarm replaces a replica that ends, if its restart policy says so.
+/// Runs no `pre_stop` hook. Swarm replaces a replica that ends, according to its restart policy.
 #[derive(Debug, Args)]
 pub struct KillArguments {
     #[command(flatten)]
@@ -18,7 +18,8 @@ pub struct KillArguments {
     /// Name or number of the signal
     #[arg(short, long, default_value = "SIGKILL")]
     signal: String,
-    /// Include services of the project that are not in the Compose files [env: COMPOSE_REMOVE_ORPHANS]
+    /// Include services of the project that are not in the Compose files [env:
+    /// COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
 }

@@ -3,20 +3,20 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::scope::{Period, Scope};
+use crate::cli::options::scope::{Period, ScopeOptions};
 use crate::cli::settings::Settings;
 use crate::deploy::Operator;
 use crate::deploy::commands::logs::Logs;
 use crate::deploy::selection::Selection;
-use crate::ui::logs::{self as shown, LogLine, LogPrinter};
+use crate::ui::logs::{self as shown, LogPrinter, ReplicaLine};
 use crate::ui::output::{Output, Stream};
 use hoist_engine::logs::LogOptions;
 
-/// Show the logs of services from all hosts, in the order of time.
+/// Show the logs of services from all hosts in chronological order.
 #[derive(Debug, Args)]
 pub struct LogsArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
     #[command(flatten)]
     period: Period,
     /// Limit to the replica with this number
@@ -66,19 +66,19 @@ pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output
         since: arguments.period.since,
         until: arguments.period.until,
     };
-    let look = shown::LogOptions {
+    let log_style = shown::LogStyle {
         prefix: !arguments.no_log_prefix,
         colour: !arguments.no_color,
         raw: arguments.raw,
     };
-    print(selection, options, look, settings, output).await
+    print(selection, options, log_style, settings, output).await
 }
 
 /// Prints logs until they end or the operator interrupts.
 pub(in crate::cli) async fn print(
     selection: Selection,
     options: LogOptions,
-    look: shown::LogOptions,
+    log_style: shown::LogStyle,
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
@@ -89,7 +89,7 @@ pub(in crate::cli) async fn print(
     };
     let mut logs = Logs::open(&selection, &operator, &options).await?;
     let names = logs.names();
-    let mut printer = LogPrinter::new(output, look, names.iter().map(String::as_str));
+    let mut printer = LogPrinter::new(output, log_style, names.iter().map(String::as_str));
     loop {
         let next = tokio::select! {
             biased;
@@ -98,7 +98,7 @@ pub(in crate::cli) async fn print(
         };
         let Some(line) = next else { return Ok(()) };
         let line = line?;
-        printer.print(&LogLine {
+        printer.print(&ReplicaLine {
             name: line.source,
             text: line.text,
             // `docker compose logs` prints both streams to stdout.

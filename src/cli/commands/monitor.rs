@@ -10,7 +10,7 @@ use ratatui::crossterm::event::Event as Input;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::cli::error::CliError;
-use crate::cli::options::scope::Scope;
+use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::lifecycle::{self, RestartOptions};
 use crate::deploy::commands::logs::Logs;
@@ -20,7 +20,7 @@ use crate::deploy::hosts::pool::Pool;
 use crate::deploy::selection::Selection;
 use crate::deploy::{DeployError, Operator};
 use crate::ui::monitor::screen::Screen;
-use crate::ui::monitor::{LOG_LINES, Request, View};
+use crate::ui::monitor::{KeyAction, LOG_LINES, View};
 use crate::ui::output::{Output, Stream};
 use hoist_engine::error::cause_chain;
 use hoist_engine::logs::LogOptions;
@@ -29,17 +29,17 @@ use hoist_engine::logs::LogOptions;
 const PAUSE: Duration = Duration::from_millis(500);
 /// Number of measurements between two searches for new hosts.
 const REDISCOVERY: usize = 15;
-/// Time between two drawings if no key is pressed.
+/// Interval between redraws if no key is pressed.
 const FRAME: Duration = Duration::from_millis(200);
 
 /// Show hosts and services with their load and health, updated in place.
 ///
-/// Keys: arrows select, `/` filters, `l` follows the logs of the selected service, `r` restarts it after
-/// a confirmation, `q` quits.
+/// Keys: arrows select, `/` filters, `l` follows the logs of the selected service, `r` restarts it
+/// after a confirmation, `q` quits.
 #[derive(Debug, Args)]
 pub struct MonitorArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
 }
 
 /// Work that a key has started.
@@ -51,7 +51,7 @@ pub async fn monitor(arguments: MonitorArguments, settings: &Settings, output: &
 }
 
 /// Shows these services and hosts.
-pub(in crate::cli) async fn open(scope: &Scope, settings: &Settings, output: &Output) -> Result<(), CliError> {
+pub(in crate::cli) async fn open(scope: &ScopeOptions, settings: &Settings, output: &Output) -> Result<(), CliError> {
     if !output.is_terminal(Stream::Stdout) {
         return Err(no_terminal(std::io::Error::other("standard output is not one")));
     }
@@ -75,7 +75,7 @@ pub(in crate::cli) async fn open(scope: &Scope, settings: &Settings, output: &Ou
         ..selection.clone()
     };
     let view = RefCell::new(View::new(&selection.project.name));
-    let tell = |message: &str| view.borrow_mut().tell(message);
+    let show_message = |message: &str| view.borrow_mut().show_message(message);
     let mut measuring = measure(&selection, pool, &reader, &view).boxed_local();
     let mut following: Job<'_> = Fuse::terminated();
     let mut restarting: Job<'_> = Fuse::terminated();
@@ -90,9 +90,9 @@ pub(in crate::cli) async fn open(scope: &Scope, settings: &Settings, output: &Ou
             _ = quit.recv() => break,
             () = &mut measuring => break,
             () = tokio::time::sleep(FRAME) => {}
-            Some(warning) = warnings.recv() => tell(&warning),
-            outcome = &mut following => tell(&result(outcome, "the log has ended: no replica runs")),
-            outcome = &mut restarting => tell(&result(outcome, "the restart is complete")),
+            Some(warning) = warnings.recv() => show_message(&warning),
+            outcome = &mut following => show_message(&result(outcome, "the log has ended: no replica runs")),
+            outcome = &mut restarting => show_message(&result(outcome, "the restart is complete")),
             input = screen.input.recv() => match input {
                 Some(Input::Key(key)) => request = view.borrow_mut().press(key),
                 Some(_) => {}
@@ -101,15 +101,19 @@ pub(in crate::cli) async fn open(scope: &Scope, settings: &Settings, output: &Ou
         }
         match request {
             None => {}
-            Some(Request::Quit) => break,
-            Some(Request::FollowLogs(service)) => {
+            Some(KeyAction::Quit) => break,
+            Some(KeyAction::FollowLogs(service)) => {
                 following = follow(only(service), &reader, &view).boxed_local().fuse()
             }
-            Some(Request::CloseLogs) => following = Fuse::terminated(),
-            Some(Request::Restart(service)) if settings.dry_run => tell(&format!("would restart `{service}`")),
-            Some(Request::Restart(_)) if !restarting.is_terminated() => tell("another restart is in progress"),
-            Some(Request::Restart(service)) => {
-                tell(&format!("restarting `{service}`"));
+            Some(KeyAction::CloseLogs) => following = Fuse::terminated(),
+            Some(KeyAction::Restart(service)) if settings.dry_run => {
+                show_message(&format!("would restart `{service}`"))
+            }
+            Some(KeyAction::Restart(_)) if !restarting.is_terminated() => {
+                show_message("another restart is in progress")
+            }
+            Some(KeyAction::Restart(service)) => {
+                show_message(&format!("restarting `{service}`"));
                 restarting = restart(only(service), &reader).boxed_local().fuse();
             }
         }

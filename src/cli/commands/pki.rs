@@ -36,10 +36,10 @@ enum PkiCommand {
     },
     /// Replace the keys and certificates of engines, one host at a time
     Rotate {
-        /// Replace the CA too; with `--adopt`, also if its key is lost
+        /// Replace the CA too; with `--adopt`, even if its key is lost
         #[arg(long, conflicts_with = "hosts")]
         ca: bool,
-        /// Replace only those of this host; repeat it for several
+        /// Limit to this host; repeat it for several
         #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
     },

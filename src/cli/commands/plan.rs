@@ -15,8 +15,8 @@ use hoist_compose::Project;
 
 /// Show what `up` would change.
 ///
-/// `+` marks new resources, `~` changed ones, `-` removed ones. The plan includes missing hosts as `up`
-/// would create them.
+/// `+` marks new resources, `~` changed ones, `-` removed ones. The plan includes missing hosts as
+/// `up` would create them.
 #[derive(Debug, Args)]
 pub struct PlanArguments {
     /// Limit to these services and their dependencies

@@ -4,7 +4,7 @@ use clap::{ArgAction, Args};
 
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
-use crate::cli::options::scope::Scope;
+use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::read_state;
 use crate::ui::output::Output;
@@ -25,7 +25,7 @@ const STATES: [&str; 8] = [
 #[derive(Debug, Args)]
 pub struct PsArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
     /// Include stopped replicas and the containers of `run`
     #[arg(short, long)]
     all: bool,

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy;
@@ -13,8 +13,9 @@ use crate::ui::tables;
 
 /// Spread replicas evenly over the hosts with the fewest moves.
 ///
-/// Swarm does not move replicas back when a host returns. This command moves them one at a time: each is
-/// healthy on its new host before it stops on the old one. Replicas with local volumes do not move.
+/// Swarm does not move replicas back when a host returns. This command moves them one at a time:
+/// each is healthy on its new host before it stops on the old one. Replicas with local volumes do
+/// not move.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist rebalance --dry-run")]
 pub struct RebalanceArguments {
@@ -27,7 +28,7 @@ pub struct RebalanceArguments {
     #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and spreads its replicas evenly.

@@ -9,11 +9,11 @@ use crate::deploy::{self, Operator};
 use crate::ui::output::Output;
 use crate::ui::recovery;
 
-/// Restore a cluster whose manager quorum is lost for good.
+/// Restore a cluster that has permanently lost its manager quorum.
 ///
-/// Shows the steps; `--yes` carries them out. One remaining manager becomes the only one and keeps its
-/// services, configs, secrets and history. Then the other hosts rejoin, and missing services start. If
-/// you can start the lost managers, do that instead: the cluster then recovers by itself.
+/// Shows the steps; `--yes` carries them out. One remaining manager becomes the only one and keeps
+/// its services, configs, secrets and history. Then the other hosts rejoin, and missing services
+/// start. If you can start the lost managers, do that instead: the cluster then recovers by itself.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist recover --yes")]
 pub struct RecoverArguments {

@@ -6,14 +6,15 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::ReplicaArguments;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
 
 /// Restart services without applying changes of the Compose files.
 ///
-/// On a pool, replicas restart in the batches of `deploy.update_config`, each healthy before the next.
+/// On a pool, replicas restart in the batches of `deploy.update_config`, each healthy before the
+/// next.
 #[derive(Debug, Args)]
 pub struct RestartArguments {
     #[command(flatten)]
@@ -25,7 +26,7 @@ pub struct RestartArguments {
     #[arg(long)]
     no_deps: bool,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and restarts its replicas.

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::ReplicaArguments;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::deploy::Operator;
 use crate::deploy::commands::lifecycle;
@@ -27,7 +27,7 @@ pub struct RmArguments {
     #[arg(short, long)]
     volumes: bool,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and removes its stopped replicas, after a confirmation.
@@ -68,7 +68,7 @@ pub async fn rm(arguments: RmArguments, settings: &Settings, output: &Output) ->
 async fn is_confirmed(operator: &Operator, output: &Output) -> Result<bool, CliError> {
     output.message("Continue? [y/N]");
     let (sender, answer) = tokio::sync::oneshot::channel();
-    // The runtime would wait for one of its own threads after Ctrl-C.
+    // After Ctrl-C, the runtime would wait for a blocked thread of its own pool.
     std::thread::spawn(move || sender.send(std::io::stdin().lines().next()).is_ok());
     let answer = operator
         .interrupt

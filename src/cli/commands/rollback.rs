@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::cli::{in_service, project};
 use crate::deploy;
@@ -13,9 +13,9 @@ use crate::ui::plan as shown;
 
 /// Roll back in-service upgrades, or restore the project as of a revision.
 ///
-/// A service gets its former image, environment and number of replicas. Replicas are replaced as
-/// `deploy.rollback_config` says. If one does not start, the rollback stops; run the same command to try
-/// again.
+/// A service gets its former image, environment and number of replicas. Replicas are replaced
+/// according to `deploy.rollback_config`. If one does not start, the rollback stops; run the same
+/// command to try again.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -33,7 +33,7 @@ pub struct RollbackArguments {
     #[arg(long, requires = "to")]
     dry_run: bool,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Finds the project by name or Compose file and rolls back.

@@ -20,9 +20,9 @@ use crate::ui::output::Output;
 
 /// Run a command in a new container of a service.
 ///
-/// Starts the dependencies of the service first. On a pool, the container runs on a host that suits
-/// the service and has its volumes. Ends with the exit code of the command. Options must stand before
-/// the service.
+/// Starts the dependencies of the service first. On a pool, the container runs on a host that fits
+/// the service and has its volumes. Ends with the exit code of the command. Options must come
+/// before the service.
 #[derive(Debug, Args)]
 pub struct RunArguments {
     /// Service, followed by a command and its arguments [default command: that of the service]

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::ReplicaArguments;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
@@ -18,7 +18,7 @@ pub struct StartArguments {
     #[command(flatten)]
     replicas: ReplicaArguments,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and starts its stopped replicas.

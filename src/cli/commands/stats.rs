@@ -6,7 +6,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
-use crate::cli::options::scope::Scope;
+use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::inspect;
 use crate::deploy::selection::unless_failed;
@@ -21,7 +21,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Args)]
 pub struct StatsArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
     /// Include stopped replicas
     #[arg(short, long)]
     all: bool,

@@ -6,15 +6,15 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::ReplicaArguments;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
 
 /// Stop services and keep them for `hoist start`.
 ///
-/// Services stop before their dependencies. A Swarm service is scaled to 0 and remembers its number of
-/// replicas.
+/// Services stop before their dependencies. A Swarm service is scaled to 0 and remembers its number
+/// of replicas.
 #[derive(Debug, Args)]
 pub struct StopArguments {
     #[command(flatten)]
@@ -23,7 +23,7 @@ pub struct StopArguments {
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and stops its replicas.

@@ -11,7 +11,7 @@ use clap::Args;
 use crate::cli::commands::plan;
 use crate::cli::error::CliError;
 use crate::cli::options::changes::{self, ChangeOptions};
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::cli::{in_service, project};
 use crate::deploy;
@@ -24,8 +24,8 @@ use hoist_compose::Project;
 /// Create missing hosts and apply the Compose files.
 ///
 /// Installs Docker on the hosts over SSH, builds and copies images, and changes only what differs.
-/// On a pool or with `--wait`, returns when all services are healthy, and prints their addresses. On one
-/// engine, shows the output of the containers unless `-d` is given. After an interruption,
+/// On a pool or with `--wait`, returns when all services are healthy, and prints their addresses.
+/// On one engine, shows the output of the containers unless `-d` is given. After an interruption,
 /// run the same command again to complete it.
 #[derive(Debug, Args)]
 pub struct UpArguments {
@@ -49,16 +49,19 @@ pub struct UpArguments {
     /// Replace anonymous volumes with empty ones; their data is lost
     #[arg(short = 'V', long, conflicts_with = "no_recreate")]
     renew_anon_volumes: bool,
-    /// Update services in place and keep the former version until `hoist confirm` or `hoist rollback`
+    /// Update services in place and keep the former version until `hoist confirm` or
+    /// `hoist rollback`
     #[arg(long, conflicts_with = "no_recreate")]
     upgrade: bool,
     /// Like `--upgrade`, and replace replicas even without changes
     #[arg(long, conflicts_with = "no_recreate")]
     force_upgrade: bool,
-    /// With `--upgrade`: replicas to replace at the same time [default: `deploy.update_config.parallelism`]
+    /// With `--upgrade`: replicas to replace at the same time [default:
+    /// `deploy.update_config.parallelism`]
     #[arg(long, value_name = "N")]
     batch_size: Option<NonZeroU64>,
-    /// With `--upgrade`: pause between batches, such as 500ms or 1m [default: `deploy.update_config.delay`]
+    /// With `--upgrade`: pause between batches, such as 500ms or 1m [default:
+    /// `deploy.update_config.delay`]
     #[arg(long, value_name = "TIME", value_parser = crate::cli::commands::upgrade::parse_duration)]
     interval: Option<Duration>,
     /// Confirm earlier in-service upgrades, like `hoist confirm`; changes nothing else
@@ -74,7 +77,7 @@ pub struct UpArguments {
     #[arg(long)]
     all_at_once: bool,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
     /// Return when all services are healthy, as on a pool [env: HOIST_WAIT]
     #[arg(long)]
     wait: bool,
@@ -82,7 +85,7 @@ pub struct UpArguments {
     #[arg(short, long)]
     detach: bool,
     #[command(flatten)]
-    attach: attached::AttachArguments,
+    attach: attached::AttachedUpArguments,
 }
 
 /// Loads the project, applies it and prints the addresses of its services.

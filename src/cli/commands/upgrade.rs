@@ -19,9 +19,10 @@ use hoist_compose::units;
 
 /// Replace one service with another in healthy batches.
 ///
-/// OLD runs, NEW is in the Compose files. Hoist starts a batch of NEW, waits until it is healthy, and then
-/// stops surplus replicas of OLD. Run the same command to continue an interrupted upgrade, or `hoist
-/// upgrade NEW OLD` to go back. If a batch fails, `deploy.update_config.failure_action` of NEW applies.
+/// OLD runs, NEW is in the Compose files. Hoist starts a batch of NEW, waits until it is healthy,
+/// and then stops surplus replicas of OLD. Run the same command to continue an interrupted upgrade,
+/// or `hoist upgrade NEW OLD` to go back. If a batch fails, `deploy.update_config.failure_action`
+/// of NEW applies.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist upgrade shop-1 shop-2 --scale 5 --cleanup")]
 pub struct UpgradeArguments {

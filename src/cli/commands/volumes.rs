@@ -4,8 +4,8 @@ use clap::{Args, Subcommand};
 
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
-use crate::cli::options::scope::Scope;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::scope::ScopeOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy;
@@ -18,7 +18,7 @@ use crate::ui::{lists, tables, volume_move as shown};
 #[command(args_conflicts_with_subcommands = true)]
 pub struct VolumesArguments {
     #[command(flatten)]
-    scope: Scope,
+    scope: ScopeOptions,
     /// Print only names
     #[arg(short, long)]
     quiet: bool,
@@ -32,12 +32,12 @@ pub struct VolumesArguments {
 #[derive(Debug, Subcommand)]
 enum VolumesCommand {
     /// List named volumes with their keys, hosts and services
-    Ls(LsArguments),
+    Ls(VolumesLsArguments),
     Move(MoveArguments),
 }
 
 #[derive(Debug, Args)]
-struct LsArguments {
+struct VolumesLsArguments {
     /// Output format; can also be a Go template
     #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
@@ -45,9 +45,9 @@ struct LsArguments {
 
 /// Move a volume to another host together with its services.
 ///
-/// Hoist stops the services, copies the data, compares checksums, starts the services on the new host, and
-/// deletes the old copy. Other volumes of the same services move, too. Run the same command to continue
-/// an interrupted move.
+/// Hoist stops the services, copies the data, compares checksums, starts the services on the new
+/// host, and deletes the old copy. Other volumes of the same services move, too. Run the same
+/// command to continue an interrupted move.
 #[derive(Debug, Args)]
 struct MoveArguments {
     /// Key or name of the volume in the Compose files
@@ -58,7 +58,7 @@ struct MoveArguments {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    waiting: WaitOptions,
+    waiting: WaitFlags,
 }
 
 /// Loads the project and runs a command on its volumes.

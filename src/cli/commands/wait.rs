@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::commands::down;
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::exit_with;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::down::DownOptions;
@@ -43,7 +43,7 @@ pub async fn wait(arguments: WaitArguments, settings: &Settings, output: &Output
         let mut options = DownOptions::default();
         options.what.whole = true;
         options.what.remove_orphans = true;
-        down::remove(selection.project, options, &WaitOptions::default(), settings, output).await?;
+        down::remove(selection.project, options, &WaitFlags::default(), settings, output).await?;
     }
     exit_with(code)
 }

@@ -9,13 +9,13 @@ use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::up;
-use crate::deploy::commands::watch::Watch;
+use crate::deploy::commands::watch::ProjectWatch;
 use crate::plan::UpOptions;
 use crate::plan::resources::images::ImageOptions;
 use crate::ui::output::Output;
 use hoist_compose::Project;
 
-/// Update replicas whenever files change, as `develop.watch` says.
+/// Update replicas whenever files change, according to `develop.watch`.
 ///
 /// Builds and starts the services first. On a pool, also refreshes bind mounts from the project
 /// folder. Ctrl-C ends the command and leaves the services running.
@@ -36,8 +36,8 @@ pub struct WatchArguments {
 }
 
 /// Starts to collect the changes of files. Fails if there is nothing to watch.
-pub(in crate::cli) fn open(project: &Arc<Project>, options: &UpOptions) -> Result<Watch, CliError> {
-    Watch::open(project, options)?.ok_or_else(|| CliError::Usage {
+pub(in crate::cli) fn open(project: &Arc<Project>, options: &UpOptions) -> Result<ProjectWatch, CliError> {
+    ProjectWatch::open(project, options)?.ok_or_else(|| CliError::Usage {
         message: "no selected service has files to watch".to_owned(),
         hint: Some("add `develop.watch` to a service".to_owned()),
     })

@@ -14,7 +14,7 @@ use crate::plan::{Consequence, UpOptions};
 use crate::ui::output::Output;
 use hoist_compose::Project;
 
-/// Options that say which existing objects are replaced or removed.
+/// Options that select which existing objects are replaced or removed.
 #[derive(Debug, Args)]
 pub struct ChangeOptions {
     #[command(flatten)]
@@ -31,17 +31,18 @@ pub struct ChangeOptions {
     /// Delete volumes whose definition in the file changed, with their data, and create them again
     #[arg(long)]
     recreate_volumes: bool,
-    /// Agree to the question about changed volumes, like `--recreate-volumes`; their data is lost
+    /// Recreate changed volumes without asking, like `--recreate-volumes`; their data is lost
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
     orphans: OrphanOptions,
 }
 
-/// The part of these options that `run` has too.
+/// The subset of these options that `run` shares.
 #[derive(Debug, Args)]
 pub struct OrphanOptions {
-    /// Remove services of this project that are not in the Compose files [env: COMPOSE_REMOVE_ORPHANS]
+    /// Remove services of this project that are not in the Compose files [env:
+    /// COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
 }

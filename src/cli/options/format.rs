@@ -6,14 +6,14 @@ use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser, StringValueParser, TypedValueParser, ValueParserFactory};
 
 use crate::cli::error::CliError;
-use crate::ui::template::Template;
+use crate::ui::template::RowTemplate;
 
 /// Formats of commands that print a table.
 #[derive(Debug, Clone)]
 pub enum TableFormat {
     Table,
     Json,
-    Template(Template),
+    Template(RowTemplate),
 }
 
 impl TableFormat {
@@ -68,7 +68,7 @@ impl TypedValueParser for TableFormatParser {
     ) -> Result<TableFormat, clap::Error> {
         if value.to_string_lossy().contains("{{") {
             let parser =
-                StringValueParser::new().try_map(|text| Template::parse(&text).map_err(|error| error.to_string()));
+                StringValueParser::new().try_map(|text| RowTemplate::parse(&text).map_err(|error| error.to_string()));
             return parser.parse_ref(command, argument, value).map(TableFormat::Template);
         }
         let name = PossibleValuesParser::new(named_formats()).parse_ref(command, argument, value)?;

@@ -38,16 +38,20 @@ pub struct GlobalArguments {
     /// Show the changes without making them
     #[arg(long, global = true)]
     pub dry_run: bool,
-    /// Number of steps that run at the same time; -1 means no limit [default: 24] [env: COMPOSE_PARALLEL_LIMIT]
+    /// Number of steps that run at the same time; -1 means no limit [default: 24] [env:
+    /// COMPOSE_PARALLEL_LIMIT]
     #[arg(long, global = true, value_name = "N", allow_negative_numbers = true)]
     pub parallel: Option<i64>,
-    /// Name containers and built images with underscores, such as `shop_web_1` [env: COMPOSE_COMPATIBILITY]
+    /// Name containers and built images with underscores, such as `shop_web_1` [env:
+    /// COMPOSE_COMPATIBILITY]
     #[arg(long, global = true)]
     pub compatibility: bool,
-    /// Progress output: live, plain, json (one object per line), quiet, or auto (live on a terminal, else plain) [env: COMPOSE_PROGRESS]
+    /// Progress output: live, plain, json (one object per line), quiet, or auto (live on a
+    /// terminal, else plain) [env: COMPOSE_PROGRESS]
     #[arg(long, global = true, value_enum, value_name = "KIND", hide_possible_values = true)]
     pub progress: Option<ProgressMode>,
-    /// Colours: always, never, or auto (on a terminal, unless `NO_COLOR` is set) [env: COMPOSE_ANSI]
+    /// Colours: always, never, or auto (on a terminal, unless `NO_COLOR` is set) [env:
+    /// COMPOSE_ANSI]
     #[arg(long, global = true, value_enum, value_name = "WHEN", hide_possible_values = true)]
     pub ansi: Option<ColourChoice>,
     /// The former spelling of `--ansi never`
@@ -62,7 +66,7 @@ pub struct GlobalArguments {
     /// Accept unknown SSH host keys and remember them
     #[arg(long, global = true)]
     pub accept_new_host_keys: bool,
-    /// Take over hosts, a CA or a cluster that this machine does not know as the pool's
+    /// Take over hosts, a CA or a cluster that this machine has not recorded for the pool
     #[arg(long, global = true)]
     pub adopt: bool,
     /// Seconds to wait until a host answers SSH
@@ -97,7 +101,7 @@ impl GlobalArguments {
             variables,
             "COMPOSE_PARALLEL_LIMIT",
             "a number",
-            |said| said.parse().ok(),
+            |given| given.parse().ok(),
         )?;
         self.progress_on_stdout = flag(variables, "COMPOSE_STATUS_STDOUT")?;
         Ok(())
@@ -111,8 +115,8 @@ impl GlobalArguments {
 /// The value is neither true nor false.
 pub fn flag(variables: &BTreeMap<String, String>, name: &str) -> Result<bool, CliError> {
     let mut value = None;
-    fill(&mut value, variables, name, "`true` or `false`", |said| {
-        match said.to_lowercase().as_str() {
+    fill(&mut value, variables, name, "`true` or `false`", |given| {
+        match given.to_lowercase().as_str() {
             "1" | "t" | "true" | "y" => Some(true),
             "0" | "f" | "false" | "n" => Some(false),
             _ => None,
@@ -121,8 +125,8 @@ pub fn flag(variables: &BTreeMap<String, String>, name: &str) -> Result<bool, Cl
     Ok(value.unwrap_or_default())
 }
 
-fn choice<T: ValueEnum>(said: &str) -> Option<T> {
-    T::from_str(said, false).ok()
+fn choice<T: ValueEnum>(given: &str) -> Option<T> {
+    T::from_str(given, false).ok()
 }
 
 fn fill<T>(
@@ -132,9 +136,12 @@ fn fill<T>(
     expected: &str,
     parse: impl Fn(&str) -> Option<T>,
 ) -> Result<(), CliError> {
-    if let Some(said) = variables.get(name).filter(|said| option.is_none() && !said.is_empty()) {
-        *option = Some(parse(said).ok_or_else(|| CliError::Usage {
-            message: format!("invalid value `{said}` of `{name}`"),
+    if let Some(given) = variables
+        .get(name)
+        .filter(|given| option.is_none() && !given.is_empty())
+    {
+        *option = Some(parse(given).ok_or_else(|| CliError::Usage {
+            message: format!("invalid value `{given}` of `{name}`"),
             hint: Some(format!("set it to {expected}")),
         })?);
     }

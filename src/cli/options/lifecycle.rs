@@ -1,4 +1,4 @@
-//! Defines what `start`, `stop`, `restart`, `kill`, `pause`, `unpause` and `rm` share.
+//! Defines the shared options of `start`, `stop`, `restart`, `kill`, `pause`, `unpause` and `rm`.
 
 use clap::Args;
 

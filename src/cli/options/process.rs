@@ -36,13 +36,14 @@ pub struct ProcessOptions {
 
 impl ProcessOptions {
     /// Returns whether the process gets a terminal. Redirected input rules that out, because a
-    /// terminal changes bytes and does not pass on their end.
+    /// terminal changes bytes and does not forward the end of input.
     pub fn has_terminal(&self) -> bool {
         let asked = self.no_tty.map(|no_tty| !no_tty).or(self.tty);
         asked.unwrap_or_else(|| io::stdout().is_terminal()) && (!self.interactive || io::stdin().is_terminal())
     }
 
-    /// Returns the variables of these files and of `--env`, which wins. Omits those without a value.
+    /// Returns the variables of these files and of `--env`, which wins. Omits those without a
+    /// value.
     pub fn variables(&self, files: &[PathBuf], settings: &Settings) -> Result<IndexMap<String, String>, CliError> {
         let mut variables = IndexMap::new();
         if files.is_empty() && self.environment.is_empty() {

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::deploy::commands::access::Access;
+use crate::deploy::commands::access::HostAccess;
 use crate::deploy::selection::{Replica, Selection};
 use crate::ui::output::Output;
 
@@ -28,14 +28,14 @@ impl ReplicaOptions {
         one_offs: bool,
         settings: &Settings,
         output: &Output,
-    ) -> Result<Access, CliError> {
+    ) -> Result<HostAccess, CliError> {
         let selection = Selection {
             // For Docker Compose, 0 means any replica.
             index: self.index.filter(|index| *index > 0),
             one_offs,
             ..project::select(&[service.to_owned()], &self.hosts, settings, output)?
         };
-        Ok(Box::pin(Access::connect(selection, settings.read_only_operator(output))).await?)
+        Ok(Box::pin(HostAccess::connect(selection, settings.read_only_operator(output))).await?)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::ui::output::Output;
 
 /// The services and hosts to show.
 #[derive(Debug, Args)]
-pub struct Scope {
+pub struct ScopeOptions {
     /// Limit to these services
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
@@ -22,7 +22,7 @@ pub struct Scope {
     hosts: Vec<String>,
 }
 
-impl Scope {
+impl ScopeOptions {
     /// Selects the named services, or those of the Compose files.
     pub fn declared(&self, settings: &Settings, output: &Output) -> Result<Selection, CliError> {
         project::select(&self.services, &self.hosts, settings, output)

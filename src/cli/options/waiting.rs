@@ -10,7 +10,7 @@ use crate::deploy::operator::Operator;
 
 /// Wait options of these commands.
 #[derive(Debug, Default, Args)]
-pub struct WaitOptions {
+pub struct WaitFlags {
     /// Seconds to wait until a service has started or stopped [default: 600]
     #[arg(long, value_name = "SECONDS")]
     wait_timeout: Option<u64>,
@@ -18,7 +18,7 @@ pub struct WaitOptions {
     lock: LockArguments,
 }
 
-impl WaitOptions {
+impl WaitFlags {
     /// Returns the operator with these timeouts.
     pub fn operator(&self, settings: &Settings, events: Events) -> Operator {
         self.lock.apply(settings.operator(events, self.wait_timeout))

@@ -1,25 +1,26 @@
-//! Finds the containers of one service for commands such as `exec` and `cp`, and records the access.
+//! Finds the containers of one service for commands such as `exec` and `cp`, and records the
+//! access.
 //!
 //! These commands take no lock, so they work during a deployment.
 
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Found, Replica, Selection, unless_failed};
+use crate::deploy::selection::{Replica, SelectedContainers, Selection, unless_failed};
 use crate::deploy::state::{audit, command_text};
 
 /// The connections to the hosts of a selection.
-pub struct Access {
+pub struct HostAccess {
     pub selection: Selection,
     pub operator: Operator,
     pub pool: Pool,
 }
 
-impl Access {
+impl HostAccess {
     /// Connects to the hosts.
-    pub async fn connect(selection: Selection, operator: Operator) -> Result<Access, DeployError> {
+    pub async fn connect(selection: Selection, operator: Operator) -> Result<HostAccess, DeployError> {
         let pool = selection.connect(&operator).await?;
-        Ok(Access {
+        Ok(HostAccess {
             selection,
             operator,
             pool,
@@ -33,7 +34,7 @@ impl Access {
 
     /// Returns the first running container, or else the first stopped one.
     pub async fn existing(&self) -> Result<Replica, DeployError> {
-        let Found { replicas, silent } = self.selection.find(&self.pool).await?;
+        let SelectedContainers { replicas, silent } = self.selection.find(&self.pool).await?;
         if let Some(running) = replicas.iter().find(|replica| replica.container.is_running()) {
             return Ok(running.clone());
         }
@@ -46,7 +47,7 @@ impl Access {
     }
 
     /// Returns the containers that run or can start again, which ended tasks of Swarm cannot.
-    pub async fn all(&self) -> Result<Found, DeployError> {
+    pub async fn all(&self) -> Result<SelectedContainers, DeployError> {
         let mut found = self.selection.find(&self.pool).await?;
         found
             .replicas

@@ -8,11 +8,11 @@ use hoist_engine::attach::Attachment;
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::{Engine, EngineError, models};
 
-/// How long the report of an exit may take if the container runs again already.
+/// How long to wait for the exit event of a container that has already restarted.
 const RESTARTED: Duration = Duration::from_millis(200);
 
 /// The main process of a container.
-pub struct Attached {
+pub struct AttachedProcess {
     pub streams: Attachment,
     /// Whether the process takes input.
     pub stdin: bool,
@@ -28,14 +28,14 @@ pub struct Exit {
     code: BoxFuture<'static, Result<i64, EngineError>>,
 }
 
-impl Attached {
+impl AttachedProcess {
     /// Attaches to a container that runs or is about to start.
     pub async fn open(
         engine: &Engine,
         details: &models::ContainerInspectResponse,
         stdin: bool,
         detach_keys: Option<&str>,
-    ) -> Result<Attached, EngineError> {
+    ) -> Result<AttachedProcess, EngineError> {
         let container = details.id.clone().unwrap_or_default();
         let config = details.config.clone().unwrap_or_default();
         let (tty, stdin) = (config.tty == Some(true), stdin && config.open_stdin == Some(true));
@@ -53,7 +53,7 @@ impl Attached {
             may_detach: stdin && (tty || config.stdin_once != Some(true)),
             code,
         };
-        Ok(Attached { streams, stdin, exit })
+        Ok(AttachedProcess { streams, stdin, exit })
     }
 }
 

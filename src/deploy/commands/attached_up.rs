@@ -1,7 +1,8 @@
-//! Follows each run of a project's containers from its start to its exit code, for an attached `up`.
+//! Follows each run of a project's containers from its start to its exit code, for an attached
+//! `up`.
 //!
-//! Events of the engines drive it. The periodic lists of `logs --follow` would miss the exit code of
-//! a container that restarts at once, and the order of two exits.
+//! Events of the engines drive it. The periodic lists of `logs --follow` would miss the exit code
+//! of a container that restarts at once, and the order of two exits.
 
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -26,13 +27,14 @@ use hoist_engine::log_cursor::LogCursor;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, LogLine, LogOptions, LogStream};
 
-/// How long nothing must run before following ends. Another command may be restarting a container.
+/// How long the project must be idle before following ends. Another command may be restarting a
+/// container.
 const IDLE: Duration = Duration::from_millis(700);
 /// How long to wait for the next line of a container that has exited.
 const LAST_LINES: Duration = Duration::from_secs(3);
 
-/// What a container does.
-pub enum Report {
+/// Output or an exit of a container.
+pub enum ContainerReport {
     Line(LogLine),
     /// A line of output of one of its hooks.
     Hook(String),
@@ -43,7 +45,7 @@ pub enum Report {
 /// The progress of the command that starts the containers.
 #[derive(Default)]
 pub struct Phases {
-    /// The command has started all that it will start.
+    /// The command starts no further containers.
     pub started: CancellationToken,
     /// The command ends although containers still run.
     pub leaving: CancellationToken,
@@ -63,11 +65,11 @@ pub struct Runs {
     /// Earlier lines belong to runs before this command.
     since: Timestamp,
     changes: SelectAll<BoxStream<'static, Result<ContainerEvent, EngineError>>>,
-    known: HashMap<String, Known>,
+    known: HashMap<String, TrackedReplica>,
     logs: VecDeque<(String, LogStream)>,
 }
 
-struct Known {
+struct TrackedReplica {
     replica: Replica,
     cursor: LogCursor,
     is_running: bool,
@@ -119,7 +121,7 @@ impl Runs {
         mut self,
         phases: &Phases,
         mut hooks: UnboundedReceiver<HookLine>,
-        mut report: impl FnMut(&ObservedContainer, Report),
+        mut report: impl FnMut(&ObservedContainer, ContainerReport),
     ) -> Result<(), DeployError> {
         let (mut is_complete, mut is_leaving) = (false, false);
         let mut next_check = Instant::now();
@@ -134,7 +136,7 @@ impl Runs {
                 Some(line) = hooks.recv() => {
                     let container = self.known.get(&line.container).map(|known| &known.replica.container);
                     if let Some(container) = container.filter(|found| self.shown.contains(found.service())) {
-                        report(container, Report::Hook(line.text));
+                        report(container, ContainerReport::Hook(line.text));
                     }
                 }
                 () = phases.started.cancelled(), if !is_complete => {
@@ -158,7 +160,7 @@ impl Runs {
     async fn apply(
         &mut self,
         change: ContainerEvent,
-        report: &mut impl FnMut(&ObservedContainer, Report),
+        report: &mut impl FnMut(&ObservedContainer, ContainerReport),
     ) -> Result<bool, DeployError> {
         let id = change.id;
         match change.action.as_str() {
@@ -181,7 +183,10 @@ impl Runs {
 
     /// Adds the containers whose start was not seen: those that run, and the newest one of each
     /// service that has ended.
-    async fn add_unchanged(&mut self, report: &mut impl FnMut(&ObservedContainer, Report)) -> Result<(), DeployError> {
+    async fn add_unchanged(
+        &mut self,
+        report: &mut impl FnMut(&ObservedContainer, ContainerReport),
+    ) -> Result<(), DeployError> {
         let mut replicas = self.list().await?;
         replicas.sort_by_key(|found| (!found.container.is_running(), -found.container.created));
         let mut services = BTreeSet::new();
@@ -244,7 +249,7 @@ impl Runs {
         }
         self.known.insert(
             id,
-            Known {
+            TrackedReplica {
                 replica,
                 cursor,
                 is_running: true,
@@ -258,7 +263,7 @@ impl Runs {
         id: &str,
         code: i64,
         at: Option<Timestamp>,
-        report: &mut impl FnMut(&ObservedContainer, Report),
+        report: &mut impl FnMut(&ObservedContainer, ContainerReport),
     ) {
         let open = self.logs.iter().position(|(other, _)| other == id);
         if let Some((_, mut log)) = open.and_then(|index| self.logs.remove(index)) {
@@ -273,7 +278,7 @@ impl Runs {
         }
         if let Some(known) = self.known.get_mut(id).filter(|known| known.is_running) {
             known.is_running = false;
-            report(&known.replica.container, Report::Exited(code));
+            report(&known.replica.container, ContainerReport::Exited(code));
         }
     }
 
@@ -290,11 +295,11 @@ impl Runs {
         &mut self,
         id: &str,
         line: Result<LogLine, EngineError>,
-        report: &mut impl FnMut(&ObservedContainer, Report),
+        report: &mut impl FnMut(&ObservedContainer, ContainerReport),
     ) {
         let Some(known) = self.known.get_mut(id) else { return };
         match line {
-            Ok(line) if known.cursor.pass(&line) => report(&known.replica.container, Report::Line(line)),
+            Ok(line) if known.cursor.pass(&line) => report(&known.replica.container, ContainerReport::Line(line)),
             Err(error) if !error.is_not_found() && !error.is_conflict() => self.events.emit(Event::Warning {
                 message: format!("the output of `{}` is missing: {error}", known.replica.container.name),
                 hint: None,

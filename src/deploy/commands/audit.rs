@@ -4,7 +4,7 @@ use super::manage_hosts::needs_groups;
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool;
 use crate::deploy::operator::Operator;
-use crate::deploy::state::audit::chain::{Chain, Log};
+use crate::deploy::state::audit::chain::{AuditChain, Log};
 use hoist_compose::Project;
 
 /// Reads and verifies the records of the project's pool.
@@ -21,5 +21,5 @@ pub async fn read(project: &Project, operator: &Operator) -> Result<Log, DeployE
         .manager
         .clone()
         .ok_or_else(|| DeployError::NoHosts { pool: name.clone() })?;
-    Ok(Chain::new(manager, &operator.state, name).read().await?)
+    Ok(AuditChain::new(manager, &operator.state, name).read().await?)
 }

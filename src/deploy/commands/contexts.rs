@@ -7,14 +7,14 @@ use crate::deploy::operator::Operator;
 use crate::hosts::Login;
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
-use hoist_engine::context_store::HostContext;
+use hoist_engine::context_store::DockerContext;
 
 /// Returns a context for each host, named `POOL-HOST`.
 ///
 /// # Errors
 ///
 /// The pool has no hosts, or this machine may not use it.
-pub async fn contexts(project: &Project, operator: &Operator) -> Result<Vec<HostContext>, DeployError> {
+pub async fn contexts(project: &Project, operator: &Operator) -> Result<Vec<DockerContext>, DeployError> {
     let name = &project.pool.name;
     // People need `docker` most when the cluster has no leader, so it is not required.
     let survey = pool::survey(project, operator).await?;
@@ -41,7 +41,7 @@ pub async fn contexts(project: &Project, operator: &Operator) -> Result<Vec<Host
                 return None;
             }
         };
-        Some(HostContext {
+        Some(DockerContext {
             name: format!("{name}-{}", host.name),
             host: host.name.clone(),
             endpoint,

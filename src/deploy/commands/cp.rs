@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use self::paths::{Existing, Source};
+use self::paths::{CopySource, PathState};
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
 use crate::deploy::selection::Replica;
@@ -37,24 +37,24 @@ pub struct FileCopy<'a> {
 
 impl FileCopy<'_> {
     /// Examines a source on this machine.
-    pub fn local_source(&self) -> io::Result<Source> {
+    pub fn local_source(&self) -> io::Result<CopySource> {
         let mut path = self.directory.join(self.source);
         if self.follow_link {
             path = path.canonicalize()?;
         }
         let is_folder = path.symlink_metadata()?.is_dir();
-        Ok(Source::new(self.source, path, is_folder))
+        Ok(CopySource::new(self.source, path, is_folder))
     }
 
     /// Copies a file or folder to containers, and returns the outcome for each.
-    pub async fn upload(&self, replicas: &[Replica], source: &Source) -> Vec<Result<(), EngineError>> {
+    pub async fn upload(&self, replicas: &[Replica], source: &CopySource) -> Vec<Result<(), EngineError>> {
         let uploads = stream::iter(replicas).map(|replica| self.upload_to(replica, source));
         uploads.buffered(self.operator.parallel).collect().await
     }
 
-    async fn upload_to(&self, replica: &Replica, source: &Source) -> Result<(), EngineError> {
+    async fn upload_to(&self, replica: &Replica, source: &CopySource) -> Result<(), EngineError> {
         let (path, existing) = examine(replica, self.destination, true).await?;
-        let placed = source.place(self.destination, &path, existing);
+        let placed = source.resolve_target(self.destination, &path, existing);
         let (folder, name) = placed.map_err(|reason| self.failure(replica, reason))?;
         let (sender, receiver) = mpsc::channel(QUEUE);
         let path = source.path.clone();
@@ -63,7 +63,8 @@ impl FileCopy<'_> {
         self.finish(replica, packing).await.and(sent)
     }
 
-    /// Unpacks one tar archive in all containers at the same time, and returns the outcome for each.
+    /// Unpacks one tar archive in all containers at the same time, and returns the outcome for
+    /// each.
     pub async fn upload_archive(
         &self,
         replicas: &[Replica],
@@ -92,7 +93,7 @@ impl FileCopy<'_> {
         };
         let uploads = replicas.iter().zip(receivers).map(|(replica, receiver)| async move {
             match examine(replica, self.destination, true).await? {
-                (folder, Existing::Folder) => self.send(replica, &folder, receiver).await,
+                (folder, PathState::Folder) => self.send(replica, &folder, receiver).await,
                 _ => Err(self.failure(replica, "the destination of an archive must be an existing folder")),
             }
         });
@@ -117,7 +118,7 @@ impl FileCopy<'_> {
         &self,
         replica: &Replica,
     ) -> Result<BoxStream<'static, Result<Bytes, EngineError>>, EngineError> {
-        let Source { mut path, name, .. } = self.remote_source(replica).await?;
+        let CopySource { mut path, name, .. } = self.remote_source(replica).await?;
         if name.as_os_str().is_empty() {
             path.push(".");
         }
@@ -131,25 +132,25 @@ impl FileCopy<'_> {
         let source = self.remote_source(replica).await?;
         let named = self.directory.join(self.destination);
         let (path, existing) = match named.canonicalize() {
-            Ok(path) if path.is_dir() => (path, Existing::Folder),
-            Ok(path) if path.is_file() => (path, Existing::File),
+            Ok(path) if path.is_dir() => (path, PathState::Folder),
+            Ok(path) if path.is_file() => (path, PathState::File),
             Ok(_) => return Err(self.failure(replica, "the destination is neither a folder nor a regular file")),
-            Err(_) if named.is_symlink() => return Err(self.failure(replica, "the destination is a link to no file")),
-            Err(_) => (named, Existing::Nothing),
+            Err(_) if named.is_symlink() => return Err(self.failure(replica, "the destination is a dangling link")),
+            Err(_) => (named, PathState::Nothing),
         };
-        let placed = source.place(self.destination, &path, existing);
+        let placed = source.resolve_target(self.destination, &path, existing);
         let (folder, name) = placed.map_err(|reason| self.failure(replica, reason))?;
-        let target = unpack::Target {
+        let target = unpack::CopyTarget {
             top: source.path.file_name().unwrap_or_default().into(),
             root: folder.join(name),
-            may_be_link: existing == Existing::Folder,
+            may_be_link: existing == PathState::Folder,
             owners: self.owners,
         };
         let mut archive = replica
             .engine
             .download_archive(&replica.container.name, &source.path.to_string_lossy());
         let (sender, receiver) = mpsc::channel(QUEUE);
-        let unpacking = tokio::task::spawn_blocking(move || target.unpack(unpack::Chunks::new(receiver)));
+        let unpacking = tokio::task::spawn_blocking(move || target.unpack(unpack::DownloadReader::new(receiver)));
         while let Some(chunk) = archive.next().await {
             if sender.send(chunk?).await.is_err() {
                 break;
@@ -159,12 +160,12 @@ impl FileCopy<'_> {
         self.finish(replica, unpacking).await
     }
 
-    async fn remote_source(&self, replica: &Replica) -> Result<Source, EngineError> {
+    async fn remote_source(&self, replica: &Replica) -> Result<CopySource, EngineError> {
         let names_folder = paths::names_folder(self.source);
         match examine(replica, self.source, self.follow_link || names_folder).await? {
-            (_, Existing::Nothing) => Err(self.failure(replica, "the source does not exist")),
-            (_, Existing::File) if names_folder => Err(self.failure(replica, "the source is not a folder")),
-            (path, existing) => Ok(Source::new(self.source, path, existing == Existing::Folder)),
+            (_, PathState::Nothing) => Err(self.failure(replica, "the source does not exist")),
+            (_, PathState::File) if names_folder => Err(self.failure(replica, "the source is not a folder")),
+            (path, existing) => Ok(CopySource::new(self.source, path, existing == PathState::Folder)),
         }
     }
 
@@ -193,8 +194,8 @@ impl FileCopy<'_> {
     }
 }
 
-/// Returns the absolute form of a path in a container, and what is there.
-async fn examine(replica: &Replica, path: &str, follow_link: bool) -> Result<(PathBuf, Existing), EngineError> {
+/// Returns the absolute path in a container, and the kind of file at that path.
+async fn examine(replica: &Replica, path: &str, follow_link: bool) -> Result<(PathBuf, PathState), EngineError> {
     let Replica { container, engine } = replica;
     let mut path = paths::in_container(path);
     let mut kind = engine.path_kind(&container.name, &path.to_string_lossy()).await?;
@@ -203,9 +204,9 @@ async fn examine(replica: &Replica, path: &str, follow_link: bool) -> Result<(Pa
         kind = engine.path_kind(&container.name, &path.to_string_lossy()).await?;
     }
     let existing = match kind {
-        None => Existing::Nothing,
-        Some(PathKind::Folder) => Existing::Folder,
-        Some(PathKind::File | PathKind::Link(_)) => Existing::File,
+        None => PathState::Nothing,
+        Some(PathKind::Folder) => PathState::Folder,
+        Some(PathKind::File | PathKind::Link(_)) => PathState::File,
     };
     Ok((path, existing))
 }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::access::Access;
+use super::access::HostAccess;
 use super::one_off::{self, OneOffContainer};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::DeployError;
@@ -17,7 +17,7 @@ use hoist_engine::{ImageName, labels, models};
 ///
 /// The image is not available, or the replica's engine refuses the container.
 pub async fn create(
-    access: &Access,
+    access: &HostAccess,
     replica: &Replica,
     tools: models::ContainerCreateBody,
     privileged: bool,
@@ -57,9 +57,9 @@ pub async fn create(
         ..tools
     };
     let name = format!("{}-{service}-debug-{slug:.12}", project.name);
-    let made = engine.create_container(&name, None, body).await?;
+    let created = engine.create_container(&name, None, body).await?;
     Ok(OneOffContainer {
-        details: engine.inspect_container(&made.id).await?,
+        details: engine.inspect_container(&created.id).await?,
         deployment,
         engine: engine.clone(),
         service: service.to_owned(),

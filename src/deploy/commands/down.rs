@@ -28,7 +28,7 @@ use hoist_engine::{Observation, labels, observe};
 #[derive(Debug, Clone, Default)]
 pub struct DownOptions {
     /// The parts of the project to remove.
-    pub what: plan::DownOptions,
+    pub what: plan::DownPlanOptions,
     /// The images to remove from the hosts.
     pub images: Option<RemovedImages>,
     /// Remove the pool's hosts too.
@@ -129,7 +129,7 @@ pub async fn plan(project: &Project, operator: &Operator, options: &DownOptions)
         Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
         other => other?,
     };
-    let Removal { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
+    let ProjectRemoval { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
     plan.notes.extend(images.iter().map(|image| Note {
         message: format!("image `{image}` is removed, unless it is still in use"),
         path: None,
@@ -147,8 +147,8 @@ pub async fn plan(project: &Project, operator: &Operator, options: &DownOptions)
     Ok(plan)
 }
 
-/// What `down` removes.
-struct Removal {
+/// The resources that `down` removes.
+struct ProjectRemoval {
     plan: Plan,
     images: BTreeSet<String>,
     observed: Observation,
@@ -161,7 +161,7 @@ async fn prepare(
     operator: &Operator,
     pool: &pool::Pool,
     options: &DownOptions,
-) -> Result<Removal, DeployError> {
+) -> Result<ProjectRemoval, DeployError> {
     if options.hosts && !options.force {
         // Check this before anything stops, so that a refused command changes nothing.
         remove_hosts::check_unused(project, &pool.engines, Some(&project.name)).await?;
@@ -186,7 +186,7 @@ async fn prepare(
     let images = options
         .images
         .map(|which| images::select(applied, &observed, &options.what, which));
-    Ok(Removal {
+    Ok(ProjectRemoval {
         plan: plan::down(applied, &observed, &options.what),
         images: images.unwrap_or_default(),
         observed,
@@ -195,7 +195,7 @@ async fn prepare(
 }
 
 /// Fails if a named service is not in the file. Without a file, labels count too.
-fn check_named(project: &Project, observed: &Observation, what: &plan::DownOptions) -> Result<(), DeployError> {
+fn check_named(project: &Project, observed: &Observation, what: &plan::DownPlanOptions) -> Result<(), DeployError> {
     let mut known: indexmap::IndexSet<&String> = project.services.keys().collect();
     if what.whole {
         known.extend(

@@ -57,7 +57,7 @@ pub async fn read(
     unless_failed(outcomes.into_iter().filter_map(Result::err).collect())
 }
 
-/// Reads the events of one host. After a lost connection, continues behind the last event.
+/// Reads the events of one host. After a lost connection, continues after the last event.
 async fn read_host(
     engine: &Engine,
     label: &str,

@@ -11,7 +11,7 @@ use crate::deploy::state::contents::Contents;
 use crate::deploy::state::revisions::{self, Revisions};
 use crate::deploy::state::{digest_key, lock};
 use crate::plan::operations::revision::{
-    self, AppliedService, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Section, Side,
+    self, AppliedService, DiffSection, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side,
 };
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::{Intent, Plan};
@@ -91,14 +91,14 @@ pub async fn history(project: &Project, operator: &Operator) -> Result<History, 
 
 /// A comparison of two revisions, or of a revision with the current Compose file.
 #[derive(Debug, Clone)]
-pub struct Comparison {
+pub struct RevisionComparison {
     pub old: Revision,
     /// `None` stands for the current Compose file.
     pub new: Option<Revision>,
-    pub sections: Vec<Section>,
+    pub sections: Vec<DiffSection>,
 }
 
-impl Comparison {
+impl RevisionComparison {
     /// Hides values that may be secret.
     pub fn redact(&mut self, project: &Project) {
         let redaction = redaction(project, self.new.iter().chain([&self.old]));
@@ -119,14 +119,14 @@ pub async fn compare(
     operator: &Operator,
     old: Option<u64>,
     new: Option<u64>,
-) -> Result<Comparison, DeployError> {
+) -> Result<RevisionComparison, DeployError> {
     let revisions = history(project, operator).await?.revisions;
     let last = revisions.last().map_or(0, |last| last.number);
     let old = find(project, &revisions, old.unwrap_or(last))?.clone();
     if let Some(new) = new {
         let new = find(project, &revisions, new)?.clone();
         let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
-        return Ok(Comparison {
+        return Ok(RevisionComparison {
             old,
             new: Some(new),
             sections,
@@ -150,7 +150,7 @@ pub async fn compare(
         secrets: &secrets,
     };
     let sections = differences(&project.name, old.applied.side(), file)?;
-    Ok(Comparison {
+    Ok(RevisionComparison {
         old,
         new: None,
         sections,
@@ -170,7 +170,7 @@ pub async fn roll_back_to(project: Arc<Project>, operator: &Operator, number: u6
     lock::while_holding(&project.name, operator, &words, async |lock, operator| {
         let pool = lock.reach(&project, operator).await?;
         let (former, restore) = former(&project, operator, &pool, number).await?;
-        let named = up::Named {
+        let named = up::CommandName {
             command: "rollback",
             words: &words,
         };
@@ -214,7 +214,7 @@ async fn former(
         recall_contents(&mut former, &usable);
         revisions::check_files(&former, project, &operator.state, number)?;
     }
-    tell_what_stays(&former, revision, operator)?;
+    warn_of_changed_contents(&former, revision, operator)?;
     let services = &revision.applied.services;
     let replicas = |(name, applied): (&String, &AppliedService)| Some((name.clone(), applied.replicas?));
     let image = |(name, applied): (&String, &AppliedService)| {
@@ -237,7 +237,7 @@ fn find<'a>(project: &Project, revisions: &'a [Revision], number: u64) -> Result
     })
 }
 
-fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<Section>, DeployError> {
+fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSection>, DeployError> {
     revision::differences(old, new).map_err(|reason| DeployError::Content {
         kind: "revision",
         key: project.to_owned(),
@@ -299,7 +299,7 @@ fn contents_now(project: &Project, operator: &Operator) -> Result<(ObjectNames, 
 }
 
 /// Warns about contents that cannot be restored, because their files have changed since.
-fn tell_what_stays(former: &Project, revision: &Revision, operator: &Operator) -> Result<(), DeployError> {
+fn warn_of_changed_contents(former: &Project, revision: &Revision, operator: &Operator) -> Result<(), DeployError> {
     let (configs, secrets) = contents_now(former, operator)?;
     let pairs = [
         ("config", configs, &revision.applied.configs),

@@ -111,7 +111,7 @@ async fn carry_out(
                 place: None,
             });
         }
-        session.tell_addresses(&observed).await;
+        session.report_addresses(&observed).await;
     }
     operator.events.emit(Event::Finished {
         command: decision.as_str(),

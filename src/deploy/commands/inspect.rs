@@ -6,8 +6,8 @@ use futures_util::future::join_all;
 
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
-use crate::deploy::selection::{Found, Replica, Selection};
-use hoist_engine::activity::{Process, Usage};
+use crate::deploy::selection::{Replica, SelectedContainers, Selection};
+use hoist_engine::activity::{ContainerUsage, ProcessColumns};
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};
 use hoist_engine::{EngineError, models};
@@ -16,12 +16,12 @@ use hoist_engine::{EngineError, models};
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 
 /// The answers of the engines, and the errors of those that failed.
-pub struct Report<T> {
+pub struct InspectReport<T> {
     pub rows: Vec<T>,
     pub failures: Vec<EngineError>,
 }
 
-/// A volume with its place on the host.
+/// A volume with its path on the host.
 pub struct LocatedVolume {
     pub volume: ObservedVolume,
     pub mount_point: String,
@@ -36,7 +36,7 @@ pub struct LocatedVolume {
 pub async fn processes(
     selection: &Selection,
     pool: &Pool,
-) -> Result<Report<(ObservedContainer, Vec<Process>)>, DeployError> {
+) -> Result<InspectReport<(ObservedContainer, Vec<ProcessColumns>)>, DeployError> {
     let ask = async |replica: &Replica| replica.engine.list_processes(&replica.container.id).await;
     Ok(ask_each(selection.find(pool).await?, false, ask).await)
 }
@@ -50,10 +50,10 @@ pub async fn usage(
     selection: &Selection,
     pool: &Pool,
     all: bool,
-) -> Result<Report<(ObservedContainer, Usage)>, DeployError> {
+) -> Result<InspectReport<(ObservedContainer, ContainerUsage)>, DeployError> {
     let ask = async |replica: &Replica| match replica.container.is_running() {
         true => replica.engine.usage(&replica.container.id).await,
-        false => Ok(Usage::default()),
+        false => Ok(ContainerUsage::default()),
     };
     Ok(ask_each(selection.find(pool).await?, all, ask).await)
 }
@@ -66,7 +66,7 @@ pub async fn usage(
 pub async fn images(
     selection: &Selection,
     pool: &Pool,
-) -> Result<Report<(ObservedContainer, models::ImageInspect)>, DeployError> {
+) -> Result<InspectReport<(ObservedContainer, models::ImageInspect)>, DeployError> {
     let ask = async |replica: &Replica| match replica.engine.inspect_image(&replica.container.image_id).await {
         Err(error) if error.is_not_found() => Ok(models::ImageInspect::default()),
         outcome => outcome,
@@ -81,7 +81,7 @@ pub async fn images(
 /// # Errors
 ///
 /// As for [`Selection::find`].
-pub async fn volumes(selection: &Selection, pool: &Pool) -> Result<Report<LocatedVolume>, DeployError> {
+pub async fn volumes(selection: &Selection, pool: &Pool) -> Result<InspectReport<LocatedVolume>, DeployError> {
     let replicas = selection.find(pool).await?.replicas;
     let is_wanted = |volume: &ObservedVolume| {
         let on_host = replicas.iter().filter(|replica| replica.container.host == volume.host);
@@ -115,15 +115,15 @@ pub async fn volumes(selection: &Selection, pool: &Pool) -> Result<Report<Locate
         }
     }
     rows.sort_by(|one, other| one.volume.name.cmp(&other.volume.name));
-    Ok(Report { rows, failures })
+    Ok(InspectReport { rows, failures })
 }
 
 /// Asks about all containers at the same time. Omits those that stop or disappear meanwhile.
 async fn ask_each<T>(
-    found: Found,
+    found: SelectedContainers,
     all: bool,
     ask: impl AsyncFn(&Replica) -> Result<T, EngineError>,
-) -> Report<(ObservedContainer, T)> {
+) -> InspectReport<(ObservedContainer, T)> {
     let (mut replicas, mut failures) = (found.replicas, found.silent);
     replicas.retain(|replica| all || replica.container.is_running());
     // Swarm keeps the containers of a replica's former tasks.
@@ -145,5 +145,5 @@ async fn ask_each<T>(
             Err(error) => failures.push(error),
         }
     }
-    Report { rows, failures }
+    InspectReport { rows, failures }
 }

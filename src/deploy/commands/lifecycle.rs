@@ -120,7 +120,7 @@ pub async fn restart(selection: &Selection, operator: &Operator, options: &Resta
     .await
 }
 
-/// Waits until those dependencies of a service that `counts` meet their conditions.
+/// Waits until the dependencies that `counts` selects meet their conditions.
 async fn await_dependencies(
     targets: &Targets,
     service: &str,

@@ -1,4 +1,4 @@
-//! Reads the logs of a project's replicas and merges them in the order of time.
+//! Reads the logs of a project's replicas and merges them in chronological order.
 //!
 //! Each log comes from the engine that runs the container, even for Swarm tasks. The service logs
 //! of a manager lose lines when a replica is replaced, and never end.
@@ -19,8 +19,8 @@ use futures_util::stream::{BoxStream, SelectAll, once};
 use futures_util::{FutureExt, StreamExt};
 use tokio::time::Instant;
 
-use self::merge::{Admitted, Merge};
-use self::replicas::{Activity, FoundReplicas, Replica, Run, endpoints, has_no_hosts};
+use self::merge::{AdmittedLine, Merge};
+use self::replicas::{Activity, FoundReplicas, LoggedReplica, Run, endpoints, has_no_hosts};
 use super::events::has_passed;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
@@ -62,10 +62,10 @@ pub struct Logs<'a> {
     options: LogOptions,
     pool: Arc<Pool>,
     /// The logs by container id.
-    sources: HashMap<String, Source>,
-    streams: SelectAll<BoxStream<'static, (String, Said)>>,
+    sources: HashMap<String, LogSource>,
+    streams: SelectAll<BoxStream<'static, (String, LogEvent)>>,
     /// The next list of the containers, when following.
-    looking: BoxFuture<'a, (FoundReplicas, Option<Pool>)>,
+    next_listing: BoxFuture<'a, (FoundReplicas, Option<Pool>)>,
     /// When the project became idle. `None` while something runs.
     idle_since: Option<Instant>,
     /// How long to wait for something to run again.
@@ -80,7 +80,7 @@ pub struct Logs<'a> {
 }
 
 /// The log of one container.
-struct Source {
+struct LogSource {
     name: String,
     container: ObservedContainer,
     cursor: LogCursor,
@@ -91,10 +91,10 @@ struct Source {
     is_closed: bool,
 }
 
-enum Said {
+enum LogEvent {
     /// The last line from before `--follow` started.
     Earlier(Option<LogLine>),
-    Line(Admitted),
+    Line(AdmittedLine),
     Failed(EngineError),
     Ended,
 }
@@ -145,7 +145,7 @@ impl<'a> Logs<'a> {
             pool: Arc::new(pool),
             sources: HashMap::new(),
             streams: SelectAll::new(),
-            looking: pending().boxed(),
+            next_listing: pending().boxed(),
             idle_since: (found.activity != Activity::Running).then_some(now),
             idle_limit: match found.activity {
                 Activity::Starting => REPLACEMENT,
@@ -157,12 +157,12 @@ impl<'a> Logs<'a> {
             ended: None,
             warnings: BTreeSet::new(),
         };
-        logs.tell_silent(&mut found);
+        logs.warn_of_silent(&mut found);
         for replica in found.replicas {
             logs.begin(replica, true);
         }
         if options.follow {
-            logs.look_again(false);
+            logs.list_again(false);
         }
         Ok(logs)
     }
@@ -190,17 +190,17 @@ impl<'a> Logs<'a> {
                 return last.or_else(|| unless_failed(std::mem::take(&mut self.failures)).err().map(Err));
             }
             let (began, holds_lines) = (Instant::now(), !self.merge.is_empty());
-            let (said, listed) = tokio::select! {
+            let (event, listed) = tokio::select! {
                 biased;
-                listed = &mut self.looking => (None, Some(listed)),
-                said = self.streams.next(), if !self.streams.is_empty() => (said, None),
+                listed = &mut self.next_listing => (None, Some(listed)),
+                event = self.streams.next(), if !self.streams.is_empty() => (event, None),
                 () = tokio::time::sleep(TICK), if holds_lines => (None, None),
             };
             // A much longer tick means that this process did not run.
             let longest = if holds_lines { 2 * TICK } else { Duration::MAX };
             self.merge.waited(began.elapsed().min(longest));
-            if let Some((id, said)) = said {
-                self.hear(&id, said);
+            if let Some((id, event)) = event {
+                self.handle_event(&id, event);
             }
             if let Some((found, pool)) = listed {
                 self.update(found, pool);
@@ -208,7 +208,8 @@ impl<'a> Logs<'a> {
         }
     }
 
-    /// Returns a line that still waits for older ones. A caller that stops early prints these lines.
+    /// Returns a line that still waits for older ones. A caller that stops early prints these
+    /// lines.
     pub fn next_received(&mut self) -> Option<LogLine> {
         self.merge.pop_oldest().map(|line| self.as_requested(line))
     }
@@ -239,7 +240,7 @@ impl<'a> Logs<'a> {
         if has_passed(self.options.until) || self.silent_since.is_some_and(|since| since.elapsed() >= OUTAGE) {
             self.stop_following();
         }
-        self.tell_silent(&mut found);
+        self.warn_of_silent(&mut found);
         self.merge.listed(found.began);
         // A task that its host no longer lists never returns.
         let listed: BTreeSet<&String> = found.replicas.iter().map(|replica| &replica.container.id).collect();
@@ -256,13 +257,13 @@ impl<'a> Logs<'a> {
             Activity::NoHosts => self.stop_following(),
         }
         for replica in found.replicas {
-            if self.read_on(replica) {
+            if self.continue_reading(replica) {
                 self.idle_since = self.idle_since.map(|_| Instant::now());
             }
         }
         match self.options.follow {
-            true => self.look_again(found.unreached || !self.silent.is_empty()),
-            false => self.looking = pending().boxed(),
+            true => self.list_again(found.unreached || !self.silent.is_empty()),
+            false => self.next_listing = pending().boxed(),
         }
     }
 
@@ -273,7 +274,7 @@ impl<'a> Logs<'a> {
 
     /// Schedules the next list of the containers. With `lacks_hosts`, some hosts of the cluster are
     /// unknown or do not answer at their last address.
-    fn look_again(&mut self, lacks_hosts: bool) {
+    fn list_again(&mut self, lacks_hosts: bool) {
         let (selection, operator) = (self.selection, self.operator);
         let project = &*selection.project;
         let pool = Arc::clone(&self.pool);
@@ -286,7 +287,7 @@ impl<'a> Logs<'a> {
         } else {
             self.interval
         };
-        let looking = async move {
+        let next_listing = async move {
             tokio::time::sleep(interval).await;
             let other = match rediscover {
                 true if has_no_hosts(project, operator).await => return (FoundReplicas::without_hosts(), None),
@@ -298,7 +299,7 @@ impl<'a> Logs<'a> {
             let found = replicas::find(engines, selection).await;
             (found, other)
         };
-        self.looking = looking.boxed();
+        self.next_listing = next_listing.boxed();
     }
 
     /// Returns whether a container whose log has ended may soon run again.
@@ -308,7 +309,7 @@ impl<'a> Logs<'a> {
 
     /// Starts or continues to read the log of a replica. Returns whether the replica has run since
     /// the last list, even if it has stopped by now.
-    fn read_on(&mut self, replica: Replica) -> bool {
+    fn continue_reading(&mut self, replica: LoggedReplica) -> bool {
         let id = replica.container.id.clone();
         let Some(source) = self.sources.get_mut(&id) else {
             self.begin(replica, false);
@@ -330,9 +331,9 @@ impl<'a> Logs<'a> {
         has_run
     }
 
-    fn begin(&mut self, replica: Replica, is_initial: bool) {
+    fn begin(&mut self, replica: LoggedReplica, is_initial: bool) {
         let id = replica.container.id.clone();
-        let source = Source {
+        let source = LogSource {
             name: log_name(&replica.container),
             container: replica.container,
             cursor: LogCursor::default(),
@@ -362,16 +363,19 @@ impl<'a> Logs<'a> {
             ..options
         };
         let space = self.merge.open(id);
-        let said = move |line: Result<LogLine, EngineError>| {
+        let to_event = move |line: Result<LogLine, EngineError>| {
             let space = space.clone();
             async move {
                 match line {
-                    Ok(line) => Said::Line(space.admit(line).await),
-                    Err(error) => Said::Failed(error),
+                    Ok(line) => LogEvent::Line(space.admit(line).await),
+                    Err(error) => LogEvent::Failed(error),
                 }
             }
         };
-        let mut said = engine.container_logs(&source.container, &options).then(said).boxed();
+        let mut events = engine
+            .container_logs(&source.container, &options)
+            .then(to_event)
+            .boxed();
         if has_backlog {
             let last = LogOptions {
                 follow: false,
@@ -381,33 +385,34 @@ impl<'a> Logs<'a> {
             let earlier = engine.container_logs(&source.container, &last);
             // Ignore errors here, because the next request reports them.
             let earlier = earlier.fold(None, |last: Option<LogLine>, line| async move { line.ok().or(last) });
-            said = once(earlier.map(Said::Earlier)).chain(said).boxed();
+            events = once(earlier.map(LogEvent::Earlier)).chain(events).boxed();
             self.merge.expect_backlog(id, Some(jiff::Timestamp::MAX));
         }
         let id = id.to_owned();
-        let signed = said
-            .chain(once(async { Said::Ended }))
-            .map(move |said| (id.clone(), said));
-        self.streams.push(signed.boxed());
+        let with_id = events
+            .chain(once(async { LogEvent::Ended }))
+            .map(move |event| (id.clone(), event));
+        self.streams.push(with_id.boxed());
     }
 
     /// Processes an event of a log.
-    fn hear(&mut self, id: &str, said: Said) {
+    fn handle_event(&mut self, id: &str, event: LogEvent) {
         let Some(source) = self.sources.get_mut(id) else { return };
-        match said {
-            // Even if no earlier lines are shown, the last one is needed to continue after a restart.
-            Said::Earlier(Some(line)) if self.options.tail == Some(0) => {
+        match event {
+            // Even if no earlier lines are shown, the last one is needed to continue after a
+            // restart.
+            LogEvent::Earlier(Some(line)) if self.options.tail == Some(0) => {
                 source.cursor.pass(&line);
                 self.merge.expect_backlog(id, None);
             }
-            Said::Earlier(line) => self.merge.expect_backlog(id, line.and_then(|line| line.timestamp)),
-            Said::Line(mut admitted) => {
+            LogEvent::Earlier(line) => self.merge.expect_backlog(id, line.and_then(|line| line.timestamp)),
+            LogEvent::Line(mut admitted) => {
                 admitted.line.source.clone_from(&source.name);
                 if source.cursor.pass(&admitted.line) {
                     self.merge.push(id, admitted);
                 }
             }
-            Said::Ended => {
+            LogEvent::Ended => {
                 self.merge.close(id);
                 source.is_open = false;
                 let is_awaited = self.may_restart();
@@ -415,10 +420,10 @@ impl<'a> Logs<'a> {
                 // Do this only for the first of several logs that end, because each call restarts
                 // the interval.
                 if self.options.follow && !is_awaited {
-                    self.look_again(!self.silent.is_empty());
+                    self.list_again(!self.silent.is_empty());
                 }
             }
-            Said::Failed(error) => {
+            LogEvent::Failed(error) => {
                 let gone = error.is_not_found() || error.is_conflict();
                 let unreadable = error.is_not_implemented();
                 source.is_closed = source.is_closed || gone || unreadable;
@@ -456,7 +461,7 @@ impl<'a> Logs<'a> {
 
     /// Warns about hosts that do not answer, once per outage. They are failures if no further
     /// attempt follows.
-    fn tell_silent(&mut self, found: &mut FoundReplicas) {
+    fn warn_of_silent(&mut self, found: &mut FoundReplicas) {
         if !self.options.follow {
             self.failures.extend(found.silent.drain(..).map(|(_, error)| error));
         }

@@ -9,10 +9,10 @@ use std::time::Instant;
 use crate::bootstrap;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
-use crate::deploy::hosts::decommission::{Removal, decommission, settle_managers};
+use crate::deploy::hosts::decommission::{ProviderRemoval, decommission, settle_managers};
 use crate::deploy::hosts::drain_host::{self, Purpose};
 use crate::deploy::hosts::make_ready::HostOptions;
-use crate::deploy::hosts::pool::{Survey, machines, survey};
+use crate::deploy::hosts::pool::{PoolSurvey, machines, survey};
 use crate::deploy::hosts::{firewall, host_data, make_ready, remove_hosts, serving};
 use crate::deploy::operator::Operator;
 use crate::hosts::groups::difference;
@@ -70,7 +70,7 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     firewall::check_mentioned(project, &survey.nodes)?;
     let data = host_data::of(&named, &survey.engines, &survey.nodes).await;
     let objections: Vec<(String, String)> = (named.iter())
-        .filter_map(|host| Some((host.name.clone(), data.get(&host.name)?.objection(host.provider)?)))
+        .filter_map(|host| Some((host.name.clone(), data.get(&host.name)?.blocker(host.provider)?)))
         .collect();
     if !objections.is_empty() && !force {
         return Err(DeployError::HostsHoldData { hosts: objections });
@@ -79,14 +79,14 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     if survey.engines.manager.is_none() && !force {
         return Err(survey.not_ready(project));
     }
-    for (host, objection) in objections {
+    for (host, blocker) in objections {
         operator.events.emit(Event::Warning {
-            message: format!("host `{host}`: {objection}"),
+            message: format!("host `{host}`: {blocker}"),
             hint: None,
         });
     }
     let mut engines = survey.engines.clone();
-    let failed = decommission(operator, &survey.providers, &named, &mut engines, Removal::Host).await?;
+    let failed = decommission(operator, &survey.providers, &named, &mut engines, ProviderRemoval::Host).await?;
     let removed = named.len() - failed.len();
     let gone = |host: &&Host| !names.contains(&host.name) || failed.iter().any(|failure| failure.host == host.name);
     let left: Vec<Host> = all.iter().filter(gone).cloned().collect();
@@ -95,7 +95,7 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     settle_managers(&project.pool.name, &mut engines, managers).await?;
     machines::remember(project, operator, &left);
     Box::pin(firewall::update(project, operator, &left, &survey.nodes, &engines)).await?;
-    say_what_the_file_says(project, operator, &left);
+    warn_if_still_in_file(project, operator, &left);
     ended(failed, named.len())?;
     finished("hosts rm", project, operator, removed, started);
     Ok(())
@@ -103,8 +103,8 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
 
 /// Reports which of the removed hosts the next `up` would add again, because the Compose file still
 /// defines them.
-fn say_what_the_file_says(project: &Project, operator: &Operator, left: &[Host]) {
-    for request in difference(&project.hosts, &project.pool, left).make {
+fn warn_if_still_in_file(project: &Project, operator: &Operator, left: &[Host]) {
+    for request in difference(&project.hosts, &project.pool, left).create {
         let group = &project.hosts[&request.group];
         let message = match ProviderKind::of(&request.settings) {
             ProviderKind::Ssh => format!(
@@ -169,7 +169,7 @@ pub async fn activate(project: &Project, operator: &Operator, names: &[String]) 
     }
     for (host, node) in &nodes {
         serving::wait(host, &node.id, &manager, operator).await?;
-        operator.tell_host(host, HostProgress::Activated);
+        operator.report_host(host, HostProgress::Activated);
     }
     finished("hosts activate", project, operator, changed, started);
     Ok(())
@@ -186,7 +186,7 @@ pub struct LabelChange {
 ///
 /// # Errors
 ///
-/// The same as [`drain`]; [`DeployError::LabelNotFree`] for labels from the Compose file and for
+/// The same as [`drain`]; [`DeployError::LabelReserved`] for labels from the Compose file and for
 /// Hoist's own labels.
 pub async fn label(
     project: &Project,
@@ -200,7 +200,7 @@ pub async fn label(
     for (host, node) in &nodes {
         for key in wanted.set.keys().chain(&wanted.remove) {
             if let Some(reason) = not_free(project, node, key) {
-                return Err(DeployError::LabelNotFree {
+                return Err(DeployError::LabelReserved {
                     host: host.clone(),
                     key: key.clone(),
                     reason,
@@ -218,7 +218,7 @@ pub async fn label(
             true => HostProgress::Labelled,
             false => HostProgress::UpToDate,
         };
-        operator.tell_host(host, progress);
+        operator.report_host(host, progress);
     }
     finished("hosts label", project, operator, changed, started);
     Ok(())
@@ -242,7 +242,7 @@ async fn members(
     project: &Project,
     operator: &Operator,
     names: &[String],
-) -> Result<(Survey, Engine, Vec<(String, ObservedNode)>), DeployError> {
+) -> Result<(PoolSurvey, Engine, Vec<(String, ObservedNode)>), DeployError> {
     needs_groups(project)?;
     let survey = survey(project, operator).await?;
     let all = survey.existing.clone();

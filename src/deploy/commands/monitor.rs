@@ -1,4 +1,4 @@
-//! Measures the hosts, services and replicas of a project again and again, for `hoist monitor`.
+//! Measures the hosts, services and replicas of a project periodically, for `hoist monitor`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Instant;
@@ -10,7 +10,7 @@ use super::ps::{self, MeshPorts, ReplicaStatus};
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::selection::Selection;
-use hoist_engine::activity::Usage;
+use hoist_engine::activity::ContainerUsage;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedNode};
 use hoist_engine::{Observation, labels, observe};
 
@@ -20,12 +20,12 @@ pub struct Snapshot {
     /// Name and state of each host.
     pub hosts: Vec<(String, &'static str)>,
     /// Replicas by service.
-    pub services: BTreeMap<String, Vec<Measured>>,
+    pub services: BTreeMap<String, Vec<MeasuredReplica>>,
 }
 
 /// One replica with its load.
 #[derive(Debug, Clone, Default)]
-pub struct Measured {
+pub struct MeasuredReplica {
     pub name: String,
     pub host: String,
     pub state: String,
@@ -43,7 +43,7 @@ pub struct Measured {
 #[derive(Default)]
 pub struct Sampler {
     /// The last measurement by container id.
-    last: HashMap<String, (Instant, Usage)>,
+    last: HashMap<String, (Instant, ContainerUsage)>,
 }
 
 impl Sampler {
@@ -53,7 +53,7 @@ impl Sampler {
     ///
     /// The cluster or the only engine does not answer.
     pub async fn snapshot(&mut self, selection: &Selection, pool: &Pool) -> Result<Snapshot, DeployError> {
-        let (observed, _) = observe::observe_what_answers(&pool.engines, &selection.project.name).await?;
+        let (observed, _) = observe::observe_reachable(&pool.engines, &selection.project.name).await?;
         let all = ps::replicas(&observed, &pool.hosts, &MeshPorts::new());
         let mut shown: Vec<&ReplicaStatus> = all.iter().filter(|row| !row.container.is_one_off()).collect();
         // The tasks of one replica follow each other, the newest first.
@@ -75,13 +75,13 @@ impl Sampler {
         let last = std::mem::take(&mut self.last);
         for (row, answer) in shown.into_iter().zip(answers) {
             let former = all.iter().filter(|other| other.name == row.name).skip(1);
-            let mut measured = Measured {
+            let mut measured = MeasuredReplica {
                 name: row.name.clone(),
                 host: row.container.host.clone(),
                 state: row.container.state.clone(),
                 health: row.container.health,
                 restarts: former.filter(|task| task.message.is_some()).count() as u64,
-                ..Measured::default()
+                ..MeasuredReplica::default()
             };
             if let Some((at, usage, restarts)) = answer {
                 measured.restarts += restarts;
@@ -102,7 +102,11 @@ impl Sampler {
 }
 
 /// Returns the time, a container's usage, and how often its engine has restarted it.
-async fn measure(container: &ObservedContainer, pool: &Pool, observed: &Observation) -> Option<(Instant, Usage, u64)> {
+async fn measure(
+    container: &ObservedContainer,
+    pool: &Pool,
+    observed: &Observation,
+) -> Option<(Instant, ContainerUsage, u64)> {
     if container.id.is_empty() || !has_answered(&container.host, observed) {
         return None;
     }

@@ -86,7 +86,7 @@ pub async fn planned(
     )?;
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;
-    nobody_else_uses(&session.deployment(), &planned).await?;
+    check_no_other_user(&session.deployment(), &planned).await?;
     Ok(planned)
 }
 
@@ -135,7 +135,7 @@ async fn change(
     let deployment = session.deployment();
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;
-    nobody_else_uses(&deployment, &planned).await?;
+    check_no_other_user(&deployment, &planned).await?;
     for mark in &planned.stale_marks {
         unless_missing(deployment.manager()?.remove_config(mark).await)?;
     }
@@ -144,7 +144,7 @@ async fn change(
         deployment: &deployment,
         planned: &planned,
     };
-    if planned.is_through() && running.runs_there(&observed) {
+    if planned.is_complete() && running.runs_on_target(&observed) {
         return Ok(0);
     }
     let from = planned
@@ -165,7 +165,7 @@ async fn change(
     Ok(planned
         .volumes
         .iter()
-        .filter(|moving_volume| moving_volume.stage != Stage::There)
+        .filter(|moving_volume| moving_volume.stage != Stage::OnTarget)
         .count()
         .max(1))
 }
@@ -173,7 +173,7 @@ async fn change(
 fn from(stage: &Stage) -> Option<&str> {
     match stage {
         Stage::Copy { from, .. } | Stage::Copied { from } => Some(from),
-        Stage::Return { .. } | Stage::There => None,
+        Stage::Return { .. } | Stage::OnTarget => None,
     }
 }
 
@@ -182,7 +182,7 @@ fn is_copied(moving_volume: &MovingVolume) -> bool {
 }
 
 /// Fails if a container outside the project mounts one of the volumes, whether it runs or not.
-async fn nobody_else_uses(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
+async fn check_no_other_user(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
     for moving_volume in &planned.volumes {
         let hosts = from(&moving_volume.stage).into_iter().chain([planned.to.as_str()]);
         for host in hosts {
@@ -220,7 +220,7 @@ struct RunningMove<'a> {
 
 impl RunningMove<'_> {
     /// Returns whether all services already run on the new host and none is stopped for the move.
-    fn runs_there(&self, observed: &Observation) -> bool {
+    fn runs_on_target(&self, observed: &Observation) -> bool {
         let services = self.services(observed).all(|service| {
             let pinned = service.labels.get(labels::PINNED_TO) == Some(&self.planned.to);
             has_ended(service, observed) || (pinned && !service.labels.contains_key(labels::REPLICAS_MOVING))
@@ -258,7 +258,7 @@ impl RunningMove<'_> {
             match &moving_volume.stage {
                 Stage::Copy { from, discard } => self.copy(moving_volume, from, *discard).await?,
                 Stage::Return { unfinished } => self.discard(moving_volume, unfinished).await?,
-                Stage::Copied { .. } | Stage::There => {}
+                Stage::Copied { .. } | Stage::OnTarget => {}
             }
         }
         Ok(())
@@ -283,7 +283,7 @@ impl RunningMove<'_> {
             {
                 continue;
             }
-            self.deployment.tell(name, ServiceProgress::Updating);
+            self.deployment.report_progress(name, ServiceProgress::Updating);
             manager.modify_service(&service.id, volume_move::stopped).await?;
             let stopped = self.deployment.wait_for_tasks(name, at_most(&service.id, 0)).await;
             stopped.map_err(|error| self.failure(name, error))?;
@@ -310,12 +310,12 @@ impl RunningMove<'_> {
             (labels::MOVED_TO, self.planned.to.as_str()),
         ];
         let all = all.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
-        let made = self
+        let created = self
             .deployment
             .manager()?
             .create_config(&mark(&moving_volume.name), &all, b"complete")
             .await;
-        match made {
+        match created {
             Err(error) if !error.is_conflict() => Err(error.into()),
             _ => Ok(()),
         }
@@ -331,7 +331,7 @@ impl RunningMove<'_> {
             let Some(from) = from(&moving_volume.stage) else {
                 continue;
             };
-            self.tell(moving_volume, ResourceProgress::Removing);
+            self.report_progress(moving_volume, ResourceProgress::Removing);
             self.remove(self.deployment.engine(from)?, moving_volume).await?;
             unless_missing(
                 self.deployment
@@ -339,14 +339,14 @@ impl RunningMove<'_> {
                     .remove_config(&mark(&moving_volume.name))
                     .await,
             )?;
-            self.tell(moving_volume, ResourceProgress::Removed);
+            self.report_progress(moving_volume, ResourceProgress::Removed);
         }
         Ok(())
     }
 
     /// Removes a copy and the stopped containers that use it.
     async fn remove(&self, engine: &Engine, moving_volume: &MovingVolume) -> Result<(), DeployError> {
-        engine.let_go(&moving_volume.name).await?;
+        engine.release_volume(&moving_volume.name).await?;
         for found in engine.containers_with_volume(&moving_volume.name).await? {
             if found.state != "running" {
                 unless_missing(container_files::remove_with_secrets(self.deployment, engine, &found.id).await)?;
@@ -358,7 +358,7 @@ impl RunningMove<'_> {
         removed.map_err(|error| self.failure(&moving_volume.name, error))
     }
 
-    fn tell(&self, moving_volume: &MovingVolume, progress: ResourceProgress) {
+    fn report_progress(&self, moving_volume: &MovingVolume, progress: ResourceProgress) {
         self.deployment.events.emit(Event::Resource {
             kind: ResourceKind::Volume,
             name: moving_volume.name.clone(),

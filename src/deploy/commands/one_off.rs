@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::attach::{Attached, is_removed_at_exit};
+use super::attach::{AttachedProcess, is_removed_at_exit};
 use crate::bootstrap::Tunnel;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{DeployError, StepError};
@@ -34,9 +34,9 @@ impl OneOffContainer {
     }
 
     /// Attaches before the start, so that neither output nor the exit code is lost.
-    pub async fn start_attached(&self) -> Result<Attached, DeployError> {
+    pub async fn start_attached(&self) -> Result<AttachedProcess, DeployError> {
         let started = async {
-            let attached = Attached::open(&self.engine, &self.details, true, None).await?;
+            let attached = AttachedProcess::open(&self.engine, &self.details, true, None).await?;
             self.start().await.map(|()| attached)
         };
         self.undo_if_failed(started.await).await

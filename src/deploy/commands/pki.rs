@@ -10,8 +10,8 @@ use std::sync::Arc;
 use super::manage_hosts::needs_groups;
 use crate::bootstrap::pki::{Protection, Trust, TrustError};
 use crate::deploy::error::DeployError;
-use crate::deploy::hosts::pool::{self, Survey};
-use crate::deploy::hosts::trust::{Logins, of_pool};
+use crate::deploy::hosts::pool::{self, PoolSurvey};
+use crate::deploy::hosts::trust::{HostSessions, of_pool};
 use crate::deploy::operator::Operator;
 use hoist_compose::Project;
 
@@ -19,7 +19,8 @@ use hoist_compose::Project;
 ///
 /// # Errors
 ///
-/// This machine does not have the key, or cannot encrypt or decrypt it. The key then stays as it is.
+/// This machine does not have the key, or cannot encrypt or decrypt it. The key then stays as it
+/// is.
 pub fn protect(project: &Project, operator: &Operator, protection: Protection) -> Result<(), DeployError> {
     needs_groups(project)?;
     let (pool, store) = (&project.pool.name, operator.certificate_store(&project.pool.name));
@@ -34,16 +35,16 @@ pub fn protect(project: &Project, operator: &Operator, protection: Protection) -
     }
 }
 
-/// Surveys the pool, also if its engines refuse this machine, and logs in to its hosts.
-async fn log_in(project: &Project, operator: &Operator) -> Result<(Survey, Logins), DeployError> {
+/// Surveys the pool, even if its engines refuse this machine, and logs in to its hosts.
+async fn log_in(project: &Project, operator: &Operator) -> Result<(PoolSurvey, HostSessions), DeployError> {
     needs_groups(project)?;
     let survey = pool::survey_unchecked(project, operator).await?;
-    let logins = Logins::refresh(&survey.existing, &survey.certificate_store, operator).await?;
+    let logins = HostSessions::refresh(&survey.existing, &survey.certificate_store, operator).await?;
     Ok((survey, logins.require_one(operator)?))
 }
 
-/// Returns what this machine knows about the pool, or why it knows nothing.
-fn known(survey: &Survey) -> Result<Arc<Trust>, DeployError> {
+/// Returns this machine's trust in the pool, or the reason why it has none.
+fn known(survey: &PoolSurvey) -> Result<Arc<Trust>, DeployError> {
     let pool = survey.certificate_store.pool();
     match (survey.certificate_store.trust().map_err(of_pool(pool))?, &survey.access) {
         (Some(trust), _) => Ok(trust),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::inspect::Report;
+use super::inspect::InspectReport;
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool;
 use crate::deploy::operator::Operator;
@@ -30,12 +30,12 @@ pub async fn list(
     member: Option<&Project>,
     operator: &Operator,
     all: bool,
-) -> Result<Report<ProjectStatus>, DeployError> {
+) -> Result<InspectReport<ProjectStatus>, DeployError> {
     let pool = match member {
         None => pool::without_hosts(operator.local_engine()?),
         Some(project) => match pool::reached(project, operator).await {
             Err(DeployError::NoHosts { .. }) => {
-                return Ok(Report {
+                return Ok(InspectReport {
                     rows: Vec::new(),
                     failures: Vec::new(),
                 });
@@ -76,7 +76,7 @@ pub async fn list(
     let rows = projects
         .into_values()
         .filter(|project| all || !project.states.is_empty());
-    Ok(Report {
+    Ok(InspectReport {
         rows: rows.collect(),
         failures,
     })

@@ -26,8 +26,8 @@ pub struct ReplicaStatus {
     pub name: String,
     pub service: String,
     pub number: Option<u64>,
-    /// What the cluster knows, if the task has no container or its host does not answer. The state
-    /// is `unknown` if the host is down.
+    /// The task state from the cluster, used if the task has no container or its host does not
+    /// answer. The state is `unknown` if the host is down.
     pub container: ObservedContainer,
     /// Whether the replica runs or should run. `ps` lists the others only on request.
     pub is_current: bool,

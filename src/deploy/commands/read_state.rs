@@ -9,14 +9,14 @@ use super::ps::{self, MeshPorts, ReplicaStatus};
 use super::status::{self, HostStatus, VolumeStatus};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
-use crate::deploy::hosts::pool::{self, Survey};
+use crate::deploy::hosts::pool::{self, PoolSurvey};
 use crate::deploy::operator::Operator;
 use crate::deploy::selection::Selection;
 use crate::hosts::Host;
 use crate::plan::resources::volumes::is_instance;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedNode, TaskState};
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Engines, Observation, labels, models, observe};
 
 /// Time limit for one list from the cluster.
@@ -55,17 +55,17 @@ pub async fn replicas(
             return Ok((rows, Some(survey.not_ready(project))));
         }
         stopped.extend(survey.existing.iter().filter(|host| !host.running).cloned());
-        tell_stopped(&stopped, operator);
+        warn_of_stopped(&stopped, operator);
         without_lost_hosts(survey, operator).into_pool(project)?
     };
     selection.check_hosts(&pool)?;
     pool.engines.hosts.retain(|host, _| selection.has_host(host));
-    let (mut observed, silent) = observe::observe_what_answers(&pool.engines, &project.name).await?;
+    let (mut observed, silent) = observe::observe_reachable(&pool.engines, &project.name).await?;
     // The cluster needs some seconds to notice that a host has stopped.
     for node in observed.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
         node.ready &= !stopped.iter().any(|host| host.name == node.host_name());
     }
-    tell_unreachable(&observed, operator);
+    warn_of_unreachable(&observed, operator);
     selection.check_services(&pool, &observed.containers).await?;
     let mesh = mesh_ports(&pool.engines, &observed).await?;
     let silent = (!silent.is_empty()).then_some(DeployError::Silent { silent });
@@ -98,18 +98,18 @@ async fn mesh_ports(engines: &Engines, observed: &Observation) -> Result<MeshPor
 
 /// Removes hosts that neither this machine nor the cluster can reach, and warns about them.
 /// Querying them again would only cost time.
-fn without_lost_hosts(mut survey: Survey, operator: &Operator) -> Survey {
-    let Survey {
+fn without_lost_hosts(mut survey: PoolSurvey, operator: &Operator) -> PoolSurvey {
+    let PoolSurvey {
         engines, quorum, nodes, ..
     } = &mut survey;
     let lost = |host: &str| {
-        let silent = matches!(quorum.answers.get(host), Some(Answer::Silent(_)));
+        let silent = matches!(quorum.answers.get(host), Some(QuorumAnswer::Silent(_)));
         silent && ObservedNode::of_host(nodes, host).is_some_and(|node| !node.ready)
     };
     engines.hosts.retain(|host, _| {
         let lost = lost(host);
         if lost {
-            tell_lost(host, "no answer", operator);
+            warn_of_lost_host(host, "no answer", operator);
         }
         !lost
     });
@@ -117,7 +117,7 @@ fn without_lost_hosts(mut survey: Survey, operator: &Operator) -> Survey {
 }
 
 /// Warns about stopped hosts.
-fn tell_stopped(hosts: &[Host], operator: &Operator) {
+fn warn_of_stopped(hosts: &[Host], operator: &Operator) {
     for host in hosts {
         operator.events.emit(Event::Warning {
             message: format!("host `{}` is stopped", host.name),
@@ -127,13 +127,13 @@ fn tell_stopped(hosts: &[Host], operator: &Operator) {
 }
 
 /// Warns about hosts that are missing in an observation.
-pub(in crate::deploy) fn tell_unreachable(observed: &Observation, operator: &Operator) {
+pub(in crate::deploy) fn warn_of_unreachable(observed: &Observation, operator: &Operator) {
     for (host, reason) in &observed.unreachable {
-        tell_lost(host, reason, operator);
+        warn_of_lost_host(host, reason, operator);
     }
 }
 
-fn tell_lost(host: &str, reason: &str, operator: &Operator) {
+fn warn_of_lost_host(host: &str, reason: &str, operator: &Operator) {
     operator.events.emit(Event::Warning {
         message: format!("neither this machine nor the cluster can reach host `{host}`: {reason}"),
         hint: Some("start the machine, then run `hoist up`".to_owned()),
@@ -152,7 +152,7 @@ pub async fn volumes(project: &Project, operator: &Operator) -> Result<Vec<Volum
         found.labels.get(labels::PROJECT) == Some(&project.name)
             || project.volumes.keys().any(|key| is_instance(project, key, found))
     });
-    tell_unreachable(&observed, operator);
+    warn_of_unreachable(&observed, operator);
     Ok(status::volumes(project, &observed))
 }
 
@@ -196,16 +196,16 @@ pub async fn hosts(project: &Project, operator: &Operator) -> Result<Vec<HostSta
 }
 
 /// Pings hosts that have not answered yet once more. Skips those that the cluster reports as down.
-async fn ask_again(survey: &mut Survey) {
+async fn ask_again(survey: &mut PoolSurvey) {
     let nodes = &survey.nodes;
     let counts = |host: &str| ObservedNode::of_host(nodes, host).is_some_and(|node| node.ready);
     let answers = survey.quorum.answers.iter_mut();
-    let late = answers.filter(|(host, answer)| matches!(answer, Answer::Silent(_)) && counts(host));
+    let late = answers.filter(|(host, answer)| matches!(answer, QuorumAnswer::Silent(_)) && counts(host));
     let engines = &survey.engines.hosts;
     join_all(late.map(|(name, answer)| async move {
         let Some(engine) = engines.get(name) else { return };
         if let Ok(Ok(())) = tokio::time::timeout(MOMENT, engine.ping()).await {
-            *answer = Answer::Undecided;
+            *answer = QuorumAnswer::Undecided;
         }
     }))
     .await;

@@ -1,4 +1,5 @@
-//! Spreads the replicas of a project over its hosts again. `plan::operations::rebalance` chooses the moves.
+//! Spreads the replicas of a project over its hosts again. `plan::operations::rebalance` chooses
+//! the moves.
 //!
 //! Moves one replica at a time. The new one is up before the old one stops. Hoist replaces
 //! containers itself. For a Swarm service, it excludes the old host with a temporary constraint. A
@@ -20,7 +21,7 @@ use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
 use crate::deploy::wait::condition::{all_run_once, is_alive};
 use crate::plan::Intent;
-use crate::plan::operations::rebalance::{self, Move, Off, Running, RunsAs};
+use crate::plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
 use crate::plan::resources::images;
 use hoist_compose::Project;
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
@@ -28,7 +29,7 @@ use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, Progress, labels};
 
 /// If the cluster has found no host for a replica after this time, it will not find one.
-const NO_ROOM: Duration = Duration::from_secs(10);
+const PENDING_LIMIT: Duration = Duration::from_secs(10);
 /// Number of new replicas that may fail before the move gives up.
 const FAILURES: usize = 3;
 
@@ -75,7 +76,7 @@ async fn spread(
         .collect();
     let mut placed = BTreeMap::new();
     for one in &moves {
-        let Move {
+        let ReplicaMove {
             service,
             number,
             from,
@@ -109,7 +110,7 @@ async fn spread(
         true => observed,
         false => session.observe().await?,
     };
-    session.tell_addresses(&observed).await;
+    session.report_addresses(&observed).await;
     operator.events.emit(Event::Finished {
         command: "rebalance",
         project: project.name.clone(),
@@ -124,7 +125,11 @@ async fn spread(
 /// # Errors
 ///
 /// The same as [`rebalance`], as far as they occur while querying engines.
-pub async fn moves(project: &Arc<Project>, operator: &Operator, services: &[String]) -> Result<Vec<Move>, DeployError> {
+pub async fn moves(
+    project: &Arc<Project>,
+    operator: &Operator,
+    services: &[String],
+) -> Result<Vec<ReplicaMove>, DeployError> {
     check(project, services)?;
     let pool = pool::reached(project, operator).await?;
     let session = DeploymentSession::new(
@@ -160,7 +165,7 @@ async fn repair(deployment: &Deployment, observed: &Observation) -> Result<bool,
         .peekable();
     let any = found.peek().is_some();
     for service in found {
-        put_back(manager, &service.id).await?;
+        restore_previous(manager, &service.id).await?;
         let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
         let whole = all_run_once(&service.id, service.replicas.unwrap_or_default());
         let waited = deployment.wait_for_tasks(name, whole).await;
@@ -170,7 +175,7 @@ async fn repair(deployment: &Deployment, observed: &Observation) -> Result<bool,
 }
 
 /// Removes the temporary constraint of a service, if it has one.
-async fn put_back(manager: &Engine, service: &str) -> Result<(), EngineError> {
+async fn restore_previous(manager: &Engine, service: &str) -> Result<(), EngineError> {
     let back = |found: &ObservedService| rebalance::without_exclusion(&found.spec);
     manager.modify_service(service, back).await.map(drop)
 }
@@ -180,7 +185,7 @@ async fn plan_moves(
     observed: &Observation,
     manager: &Engine,
     services: &[String],
-) -> Result<(Vec<Running>, Vec<Move>), DeployError> {
+) -> Result<(Vec<MovableService>, Vec<ReplicaMove>), DeployError> {
     let Some(cluster) = &observed.cluster else {
         return Ok(Default::default());
     };
@@ -207,23 +212,23 @@ impl ClusterService<'_> {
 
 /// Moves one replica of a Swarm service off its host. Waits until it is up elsewhere and stopped
 /// here.
-async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &Move) -> Result<(), StepError> {
+async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMove) -> Result<(), StepError> {
     let manager = deployment.manager()?;
     let (Some(node), Some(found)) = (at.node(&one.from), manager.service(at.id).await?) else {
         return Ok(());
     };
-    deployment.tell(&one.service, ServiceProgress::Updating);
-    bring_image(at.engines, one, &found).await?;
+    deployment.report_progress(&one.service, ServiceProgress::Updating);
+    copy_image_to_target(at.engines, one, &found).await?;
     let before = manager.tasks_of(&[at.id]).await?;
-    let off = |found: &ObservedService| Some(rebalance::off(&found.spec, Off(node)));
+    let off = |found: &ObservedService| Some(rebalance::off(&found.spec, ExcludedNode(node)));
     manager.modify_service(at.id, off).await?;
     let left = until_left(deployment, at.id, node, one, &before).await;
     // Remove the temporary constraint in any case.
-    put_back(manager, at.id).await?;
+    restore_previous(manager, at.id).await?;
     left?;
     let replicas = found.replicas.unwrap_or_default();
     let healthy = before.iter().any(|task| task.health_checked);
-    deployment.tell(&one.service, ServiceProgress::Running { replicas, healthy });
+    deployment.report_progress(&one.service, ServiceProgress::Running { replicas, healthy });
     let delay = found.spec.update_config.and_then(|update| update.delay);
     let delay = delay
         .and_then(|delay| u64::try_from(delay).ok())
@@ -233,7 +238,7 @@ async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &Move) -> 
 
 /// Copies the image from the old host to the new one. A new host lacks images that were sent from
 /// the operator's machine.
-async fn bring_image(engines: &Engines, one: &Move, found: &ObservedService) -> Result<(), StepError> {
+async fn copy_image_to_target(engines: &Engines, one: &ReplicaMove, found: &ObservedService) -> Result<(), StepError> {
     let image = images::image_of(found).filter(ImageName::is_id);
     let (Some(image), Some(from), Some(to)) = (image, engines.hosts.get(&one.from), engines.hosts.get(&one.to)) else {
         return Ok(());
@@ -251,7 +256,7 @@ async fn until_left(
     deployment: &Deployment,
     id: &str,
     node: &str,
-    one: &Move,
+    one: &ReplicaMove,
     before: &[ObservedTask],
 ) -> Result<(), StepError> {
     let on_node = |task: &&ObservedTask| task.node_id.as_deref() == Some(node);
@@ -287,7 +292,7 @@ async fn until_left(
             }
             let pending = alive().find(|task| task.state == TaskState::Pending && task.error.is_some());
             if let Some(reason) = pending.and_then(|task| task.error.clone())
-                && started.elapsed() > NO_ROOM
+                && started.elapsed() > PENDING_LIMIT
             {
                 let service = one.service.clone();
                 return Err(StepError::NoHost { service, reason });

@@ -9,21 +9,21 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use super::manage_hosts::needs_groups;
-use super::up::{Named, change};
-use crate::bootstrap::recovery::{HostReport, Recovery, StoredState, choose};
+use super::up::{CommandName, change};
+use crate::bootstrap::recovery::{HostClusterState, Recovery, StoredState, choose};
 use crate::bootstrap::{self, known_cluster};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
-use crate::deploy::hosts::pool::{Survey, survey};
+use crate::deploy::hosts::pool::{PoolSurvey, survey};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::lock;
 use crate::hosts::HostError;
 use crate::plan::{Intent, UpOptions};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 
-/// A cluster without a leader, and the way to recover it.
+/// A cluster without a leader, and its recovery plan.
 #[derive(Debug)]
 pub struct LeaderlessCluster {
     /// The error that lists the hosts and their answers.
@@ -52,7 +52,7 @@ pub async fn leaderless(
 async fn assess(
     project: &Project,
     operator: &Operator,
-    survey: &Survey,
+    survey: &PoolSurvey,
     from: Option<&str>,
 ) -> Result<Option<LeaderlessCluster>, DeployError> {
     if survey.existing.is_empty() {
@@ -71,7 +71,7 @@ async fn assess(
     let asked = survey.existing.iter().map(|host| async {
         let answer = quorum.answers.get(&host.name).filter(|_| host.running).cloned();
         let stored = match (&answer, survey.engines.hosts.get(&host.name)) {
-            (None | Some(Answer::Silent(_) | Answer::NoEngine), _) | (_, None) => Ok(None),
+            (None | Some(QuorumAnswer::Silent(_) | QuorumAnswer::NoEngine), _) | (_, None) => Ok(None),
             (Some(_), Some(engine)) => bootstrap::stored_state(host, engine, &operator.runtime).await,
         };
         let host = host.name.clone();
@@ -80,24 +80,24 @@ async fn assess(
                 // If the certificate has expired, the log position may come from a much earlier
                 // election.
                 let named = |state: StoredState| match answer {
-                    Some(Answer::CertificateExpired) => StoredState { log: None, ..state },
+                    Some(QuorumAnswer::CertificateExpired) => StoredState { log: None, ..state },
                     _ => state,
                 };
                 let stored = stored.map(named);
-                HostReport { host, answer, stored }
+                HostClusterState { host, answer, stored }
             }
             // This host may have the state, like any host that does not answer. It does not block
             // the use of a host that certainly has it.
-            Err(error) => HostReport {
+            Err(error) => HostClusterState {
                 host,
-                answer: Some(Answer::Silent(cause_chain(&error))),
+                answer: Some(QuorumAnswer::Silent(cause_chain(&error))),
                 stored: None,
             },
         }
     });
-    let reports: Vec<HostReport> = join_all(asked).await;
+    let reports: Vec<HostClusterState> = join_all(asked).await;
     let recovery = choose(&reports, from).map_err(DeployError::NoRecovery)?;
-    let away = reports.iter().filter(|report| report.is_away());
+    let away = reports.iter().filter(|report| report.may_be_silent_manager());
     Ok(Some(LeaderlessCluster {
         situation: survey.not_ready(project),
         recovery,
@@ -117,7 +117,7 @@ pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&s
     let Some(leaderless) = assess(&project, operator, &survey, from).await? else {
         return Ok(false);
     };
-    let tell = |message: String| operator.events.emit(Event::Note { message, place: None });
+    let report_progress = |message: String| operator.events.emit(Event::Note { message, place: None });
     match &leaderless.recovery {
         Recovery::RestoreFrom { host, expired } => {
             let found = survey.existing.iter().find(|found| found.name == *host);
@@ -126,7 +126,7 @@ pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&s
             };
             let copy = bootstrap::restore_from(found, engine, &operator.runtime, *expired);
             let copy = copy.await.map_err(DeployError::Cluster)?;
-            tell(format!(
+            report_progress(format!(
                 "`{host}` is the leader of the cluster; it keeps a backup of the former cluster state in {copy}"
             ));
         }
@@ -135,7 +135,7 @@ pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&s
                 if let Some(engine) = survey.engines.hosts.get(&host.name) {
                     let left = bootstrap::leave(host, engine, &operator.runtime);
                     left.await.map_err(DeployError::Cluster)?;
-                    tell(format!("`{}` has left the former cluster", host.name));
+                    report_progress(format!("`{}` has left the former cluster", host.name));
                 }
             }
             let folder = survey.certificate_store.folder();
@@ -149,7 +149,7 @@ pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&s
         }
     }
     // The final message is about the services, because the recovery is already reported.
-    let named = Named {
+    let named = CommandName {
         command: "up",
         words: "recover",
     };

@@ -1,8 +1,8 @@
 //! Runs `upgrade OLD NEW`: scales the new service up in healthy batches and the old one down. The
 //! old service stays without replicas for a rollback.
 //!
-//! `plan::operations::rolling` computes the steps. After an interruption, the labels of the services contain
-//! the state of the upgrade.
+//! `plan::operations::rolling` computes the steps. After an interruption, the labels of the
+//! services contain the state of the upgrade.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -39,7 +39,7 @@ pub struct RollingUpgrade {
 /// The action if a batch does not come up (`deploy.update_config.failure_action` of the new
 /// service).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OnFailure {
+pub enum OnBatchFailure {
     /// Undo the batch and stop the upgrade.
     Pause,
     /// Restore all replicas of the old service and stop the new one.
@@ -103,7 +103,7 @@ async fn change(
     };
     let upgraded = upgrade.run(&observed, &begun).await;
     if let Err(DeployError::UpgradeStopped { .. }) = upgraded {
-        session.tell_what_still_answers().await;
+        session.report_remaining_addresses().await;
     }
     let changes = built.len() + upgraded?;
     if changes > 0 {
@@ -111,7 +111,7 @@ async fn change(
         let taken = |service: &Service| service.name == request.upgrade.new;
         session.keep_revision(words, &observed, &taken).await;
     }
-    session.tell_addresses(&observed).await;
+    session.report_addresses(&observed).await;
     operator.events.emit(Event::Finished {
         command: "upgrade",
         project: project.name.clone(),
@@ -168,7 +168,7 @@ impl Upgrade<'_> {
             // Check that all replicas fit on the hosts before anything changes.
             let all = self.replace(replacement, begun.last, Vec::new());
             self.session.checked_plan(observed, &all).await?;
-            self.tell(now);
+            self.report_progress(now);
         }
         if !begun.new_exists {
             let first = self.replace(replacement, 0, self.missing_dependencies(observed));
@@ -187,7 +187,7 @@ impl Upgrade<'_> {
             }
             now = next;
             changes += 1;
-            self.tell(now);
+            self.report_progress(now);
             if now.next(begun.last, upgrade.batch).is_some() {
                 self.rest().await?;
             }
@@ -230,22 +230,22 @@ impl Upgrade<'_> {
         let upgrade = &self.request.upgrade;
         let action = self.on_failure();
         let stands = match action {
-            OnFailure::Continue => {
-                let said = hoist_engine::error::cause_chain(&cause);
+            OnBatchFailure::Continue => {
+                let detail = hoist_engine::error::cause_chain(&cause);
                 self.session.operator.events.emit(Event::Warning {
-                    message: format!("a batch of `{}` failed: {said}", upgrade.new),
+                    message: format!("a batch of `{}` failed: {detail}", upgrade.new),
                     hint: Some("the upgrade continues, because `failure_action` is `continue`".to_owned()),
                 });
                 return Ok(());
             }
             // Remove a batch that is only partially up, because it does not serve reliably.
-            OnFailure::Pause if next.new > now.new => {
+            OnBatchFailure::Pause if next.new > now.new => {
                 self.scale_down(&upgrade.new, now.new).await?;
                 now
             }
-            OnFailure::Pause => now,
-            OnFailure::RollBack => {
-                self.give_back(begun).await?;
+            OnBatchFailure::Pause => now,
+            OnBatchFailure::RollBack => {
+                self.restore_old_service(begun).await?;
                 Scales {
                     old: begun.replacement.first,
                     new: 0,
@@ -256,13 +256,13 @@ impl Upgrade<'_> {
             old: upgrade.old.clone(),
             new: upgrade.new.clone(),
             stands,
-            rolled_back: action == OnFailure::RollBack,
+            rolled_back: action == OnBatchFailure::RollBack,
             cause: Box::new(cause),
         })
     }
 
     /// Restores the old service and then scales the new one down to zero.
-    async fn give_back(&self, begun: &Rolling) -> Result<(), DeployError> {
+    async fn restore_old_service(&self, begun: &Rolling) -> Result<(), DeployError> {
         let upgrade = &self.request.upgrade;
         let first = begun.replacement.first;
         let observed = self.session.observe().await?;
@@ -288,8 +288,8 @@ impl Upgrade<'_> {
             .await
             .map_err(|error| self.failure(old, error))?;
         let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(old);
-        let had_ingress_route = |labels: &BTreeMap<String, String>| own(labels) && labels.contains_key(labels::INGRESS);
-        if observed.services.iter().any(|found| had_ingress_route(&found.labels)) {
+        let has_own_route = |labels: &BTreeMap<String, String>| own(labels) && labels.contains_key(labels::INGRESS);
+        if observed.services.iter().any(|found| has_own_route(&found.labels)) {
             // Remove the routes to the old service.
             let settled = ingress::settle(&deployment).await;
             settled.map_err(|error| self.failure(old, error))?;
@@ -340,7 +340,7 @@ impl Upgrade<'_> {
         wanted[1..].iter().map(|name| (*name).to_owned()).collect()
     }
 
-    fn on_failure(&self) -> OnFailure {
+    fn on_failure(&self) -> OnBatchFailure {
         let service = &self.session.project.services[self.request.upgrade.new.as_str()];
         let action = service
             .deploy
@@ -348,9 +348,9 @@ impl Upgrade<'_> {
             .as_ref()
             .and_then(|update| update.failure_action.as_deref());
         match action {
-            Some("rollback") => OnFailure::RollBack,
-            Some("continue") => OnFailure::Continue,
-            _ => OnFailure::Pause,
+            Some("rollback") => OnBatchFailure::RollBack,
+            Some("continue") => OnBatchFailure::Continue,
+            _ => OnBatchFailure::Pause,
         }
     }
 
@@ -383,7 +383,7 @@ impl Upgrade<'_> {
         }
     }
 
-    fn tell(&self, scales: Scales) {
+    fn report_progress(&self, scales: Scales) {
         let upgrade = &self.request.upgrade;
         self.session.operator.events.emit(Event::Rolling {
             old: upgrade.old.clone(),

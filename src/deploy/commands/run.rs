@@ -67,8 +67,8 @@ pub async fn create(
         let planned = planned.ok_or_else(|| selection.not_running())?;
         let deployment = session.deployment();
         let engine = deployment.engine(&planned.host)?.clone();
-        let made = containers::make(&deployment, &engine, &planned, &planned.name, None).await;
-        let id = made.map_err(|error| error.of_service(&planned.service))?;
+        let created = containers::create_unstarted(&deployment, &engine, &planned, &planned.name, None).await;
+        let id = created.map_err(|error| error.of_service(&planned.service))?;
         Ok(OneOffContainer {
             details: engine.inspect_container(&id).await?,
             deployment,
@@ -81,7 +81,8 @@ pub async fn create(
     .await
 }
 
-/// Reads the configs and secrets. Those of services that the command does not involve may be missing.
+/// Reads the configs and secrets. Those of services that the command does not involve may be
+/// missing.
 fn read_contents(project: &Project, intent: &Intent) -> Result<Contents, DeployError> {
     Contents::read(project).or_else(|_| {
         let mut involved = project.clone();

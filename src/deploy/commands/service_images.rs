@@ -82,9 +82,11 @@ pub async fn push(images: &BTreeSet<ImageName>, ignore_failures: bool, operator:
     let engine = &operator.local_engine()?;
     let pushes = images.iter().map(|image| async move {
         let credentials = operator.credentials.for_image(image).await;
-        let progress = |status| tell(operator, image, ImageProgress::Pushing { status });
+        let progress = |status| report_progress(operator, image, ImageProgress::Pushing { status });
         let pushed = engine.push(image, &credentials, progress).await;
-        let error = pushed.map(|()| tell(operator, image, ImageProgress::Pushed)).err()?;
+        let error = pushed
+            .map(|()| report_progress(operator, image, ImageProgress::Pushed))
+            .err()?;
         failure(operator, image, error, ignore_failures)
     });
     run_all(operator, pushes).await
@@ -151,7 +153,7 @@ pub async fn pull(
             .map(|((image, host), (engine, service, is_buildable))| async move {
                 let only_missing = options.policy.or(service.pull_policy) == Some(PullPolicy::Missing);
                 if only_missing && matches!(engine.image(image.as_str()).await, Ok(Some(_))) {
-                    tell(operator, &image, ImageProgress::Provided { host });
+                    report_progress(operator, &image, ImageProgress::Provided { host });
                     return None;
                 }
                 let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine).await;
@@ -168,7 +170,7 @@ pub async fn pull(
     .await
 }
 
-fn tell(operator: &Operator, image: &ImageName, progress: ImageProgress) {
+fn report_progress(operator: &Operator, image: &ImageName, progress: ImageProgress) {
     operator.events.emit(Event::Image {
         image: image.to_string(),
         progress,
@@ -182,7 +184,7 @@ fn failure(operator: &Operator, image: &ImageName, error: EngineError, is_ignore
         subject: format!("image `{image}`"),
         error: error.into(),
     };
-    tell(
+    report_progress(
         operator,
         image,
         ImageProgress::Failed {

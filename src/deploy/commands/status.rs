@@ -6,7 +6,7 @@ use crate::hosts::Host;
 use crate::plan::resources::volumes::{is_instance, mounted};
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedNode, ObservedVolume};
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Observation, Quorum, labels};
 
 /// One host of a pool.
@@ -106,33 +106,36 @@ pub fn hosts(
 }
 
 /// Returns the role that the cluster reports. Without a leader, uses the engine's own answer.
-fn host_role(node: Option<&ObservedNode>, answer: Option<&Answer>) -> &'static str {
+fn host_role(node: Option<&ObservedNode>, answer: Option<&QuorumAnswer>) -> &'static str {
     match (node, answer) {
         (Some(node), _) if node.leader => "manager (leader)",
         (Some(node), _) if node.manager => "manager",
-        (Some(_), _) | (None, Some(Answer::Worker)) => "worker",
+        (Some(_), _) | (None, Some(QuorumAnswer::Worker)) => "worker",
         (None, Some(answer)) if answer.manages() => "manager",
         (None, _) => "",
     }
 }
 
-fn host_state(host: &Host, node: Option<&ObservedNode>, answer: Option<&Answer>, replicas: u64) -> &'static str {
+fn host_state(host: &Host, node: Option<&ObservedNode>, answer: Option<&QuorumAnswer>, replicas: u64) -> &'static str {
     match (node, answer) {
         _ if !host.running => "stopped",
-        (_, Some(Answer::Locked)) => "locked",
-        (_, Some(Answer::CertificateExpired)) => "certificate expired",
+        (_, Some(QuorumAnswer::Locked)) => "locked",
+        (_, Some(QuorumAnswer::CertificateExpired)) => "certificate expired",
         // A new leader has not heard from all hosts yet.
         (Some(node), Some(answer)) if !node.ready && answer.is_member() => "reconnecting",
         (Some(node), _) if !node.ready => "down",
         (_, Some(answer)) if answer.is_tls_failure() => "TLS fails",
-        (Some(_), Some(Answer::Silent(_))) => "no answer",
+        (Some(_), Some(QuorumAnswer::Silent(_))) => "no answer",
         (Some(node), _) if !node.active && replicas > 0 => "draining",
         (Some(node), _) if !node.active => "drained",
         (Some(_), _) => "ready",
-        (None, Some(Answer::Troubled(_))) => "error",
-        (None, Some(Answer::Silent(_))) => "no answer",
-        (None, Some(Answer::NoLeader | Answer::Preparing | Answer::Undecided | Answer::Worker)) => "no leader",
-        (None, Some(Answer::Nodes(_) | Answer::Outside | Answer::NoEngine) | None) => "not joined",
+        (None, Some(QuorumAnswer::Degraded(_))) => "error",
+        (None, Some(QuorumAnswer::Silent(_))) => "no answer",
+        (
+            None,
+            Some(QuorumAnswer::NoLeader | QuorumAnswer::Preparing | QuorumAnswer::Undecided | QuorumAnswer::Worker),
+        ) => "no leader",
+        (None, Some(QuorumAnswer::Nodes(_) | QuorumAnswer::Outside | QuorumAnswer::NoEngine) | None) => "not joined",
     }
 }
 
@@ -157,12 +160,12 @@ mod tests {
             login,
             private_address: None,
             labels: BTreeMap::new(),
-            shape: BTreeMap::new(),
+            creation_settings: BTreeMap::new(),
             running,
         }
     }
 
-    fn shown(existing: &[Host], nodes: &[ObservedNode], answers: &[(&str, Answer)]) -> Vec<(String, String)> {
+    fn shown(existing: &[Host], nodes: &[ObservedNode], answers: &[(&str, QuorumAnswer)]) -> Vec<(String, String)> {
         let answers = answers.iter().cloned().map(|(name, answer)| (name.to_owned(), answer));
         let quorum = Quorum {
             answers: answers.collect(),
@@ -179,11 +182,11 @@ mod tests {
             host("lab-3", false),
             host("lab-4", true),
         ];
-        let silent = Answer::Silent(String::new());
+        let silent = QuorumAnswer::Silent(String::new());
         let answers = [
-            ("lab-1", Answer::NoLeader),
+            ("lab-1", QuorumAnswer::NoLeader),
             ("lab-2", silent),
-            ("lab-4", Answer::Worker),
+            ("lab-4", QuorumAnswer::Worker),
         ];
         let row = |role: &str, state: &str| (role.to_owned(), state.to_owned());
         assert_eq!(
@@ -206,7 +209,7 @@ mod tests {
             manager: true,
             ..ObservedNode::default()
         };
-        let silent = [("lab-1", Answer::Silent(String::new()))];
+        let silent = [("lab-1", QuorumAnswer::Silent(String::new()))];
         let rows = shown(&[host("lab-1", true)], &[node], &silent);
         assert_eq!(rows, [("manager".to_owned(), "no answer".to_owned())]);
     }

@@ -11,13 +11,13 @@ use crate::deploy::error::{DeployError, LocatedError};
 use crate::deploy::event::Event;
 use crate::deploy::execute;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
-use crate::deploy::hosts::pool::{self, Survey};
+use crate::deploy::hosts::pool::{self, PoolSurvey};
 use crate::deploy::hosts::settings::settings;
 use crate::deploy::operator::Operator;
 use crate::deploy::preflight::Preflight;
 use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::contents::Contents;
-use crate::deploy::state::lock::{self, Lock, Taken};
+use crate::deploy::state::lock::{self, Acquisition, Lock};
 use crate::deploy::state::{command_text, digest_key, known_projects};
 use crate::deploy::steps::mirror;
 use crate::plan::operations::rolling;
@@ -36,7 +36,7 @@ use hoist_engine::{Engine, ImageName, Observation, labels};
 /// there.
 pub async fn up(project: Arc<Project>, operator: &Operator, options: &UpOptions) -> Result<(), DeployError> {
     let words = command_text::of_up(options);
-    let named = Named {
+    let named = CommandName {
         command: if options.no_start { "create" } else { "up" },
         words: &words,
     };
@@ -55,14 +55,19 @@ pub async fn scale(
     intent: &Intent,
 ) -> Result<(), DeployError> {
     let words = command_text::of_scale(replicas);
-    let named = Named {
+    let named = CommandName {
         command: "scale",
         words: &words,
     };
     run(project, operator, intent, named).await
 }
 
-async fn run(project: Arc<Project>, operator: &Operator, intent: &Intent, named: Named<'_>) -> Result<(), DeployError> {
+async fn run(
+    project: Arc<Project>,
+    operator: &Operator,
+    intent: &Intent,
+    named: CommandName<'_>,
+) -> Result<(), DeployError> {
     lock::while_holding(&project.name, operator, named.words, async |lock, operator| {
         change(&project, operator, intent, lock, named).await
     })
@@ -72,7 +77,7 @@ async fn run(project: Arc<Project>, operator: &Operator, intent: &Intent, named:
 /// The name of a command: its short name for the final message, and its full text for revisions and
 /// locks.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::deploy) struct Named<'a> {
+pub(in crate::deploy) struct CommandName<'a> {
     pub command: &'static str,
     pub words: &'a str,
 }
@@ -87,7 +92,7 @@ pub(in crate::deploy) async fn change(
     operator: &Operator,
     intent: &Intent,
     lock: &Lock,
-    named: Named<'_>,
+    named: CommandName<'_>,
 ) -> Result<(), DeployError> {
     let started = Instant::now();
     check_intent(project, intent)?;
@@ -126,17 +131,17 @@ pub(in crate::deploy) async fn change(
                 .with_images(exact_images(intent))
                 .with_pull_policies(intent)
                 .await?;
-            let looked = session.observe().await;
-            let mut observed = match looked {
+            let observation = session.observe().await;
+            let mut observed = match observation {
                 // Failed hosts are the likely cause, so report them first.
                 Err(error) if !failed.is_empty() => {
                     let then = Some(Box::new(error));
                     return Err(DeployError::Hosts { failed, total, then });
                 }
-                looked => looked?,
+                observation => observation?,
             };
             if quiet && !session.plan(&observed, intent)?.is_empty() {
-                if lock.take(&pool).await? == Taken::AfterWaiting {
+                if lock.take(&pool).await? == Acquisition::AfterWaiting {
                     // The previous holder of the lock may have changed anything.
                     return Box::pin(change(project, operator, intent, lock, named)).await;
                 }
@@ -191,7 +196,7 @@ fn exact_images(intent: &Intent) -> impl Iterator<Item = &ImageName> {
 }
 
 /// Surveys the pool. `None` if the project has no pool.
-async fn survey(project: &Project, operator: &Operator) -> Result<Option<Survey>, DeployError> {
+async fn survey(project: &Project, operator: &Operator) -> Result<Option<PoolSurvey>, DeployError> {
     match project.hosts.is_empty() {
         true => Ok(None),
         false => pool::survey(project, operator).await.map(Some),
@@ -203,7 +208,7 @@ async fn survey(project: &Project, operator: &Operator) -> Result<Option<Survey>
 ///
 /// Returns false if hosts need changes, if images may be built, or if the project uses OpenStack:
 /// each run checks the security group rules there.
-fn may_be_quiet(project: &Project, survey: Option<&Survey>, intent: &Intent) -> bool {
+fn may_be_quiet(project: &Project, survey: Option<&PoolSurvey>, intent: &Intent) -> bool {
     let cloud = |group: &HostGroup| matches!(group.provider, GroupProvider::Openstack(_));
     survey.is_none_or(|survey| survey.is_settled(replaces_hosts(intent)))
         && !project.hosts.values().any(cloud)
@@ -225,7 +230,7 @@ async fn services(
     let detaches = observed.cluster.is_none() && intent.has(|options| options.detach);
     let waited = !detaches && !intent.has(|options| options.no_start);
     if waited && let Err(DeployError::Steps { .. }) = brought {
-        session.tell_what_still_answers().await;
+        session.report_remaining_addresses().await;
     }
     let counted = plan.images();
     let changes = brought? + built.iter().filter(|image| !counted.contains(image)).count();
@@ -257,16 +262,16 @@ async fn services(
         _ => session.keep_revision(words, &observed, &taken).await,
     }
     if intent.in_service().is_some() && changes > 0 {
-        tell_what_waits(session, &observed);
+        report_unconfirmed(session, &observed);
     }
     if waited {
-        session.tell_addresses(&observed).await;
+        session.report_addresses(&observed).await;
     }
     read_back.map(|()| changes)
 }
 
 /// Reports the services that wait for `hoist confirm` or `hoist rollback`.
-fn tell_what_waits(session: &DeploymentSession<'_>, observed: &Observation) {
+fn report_unconfirmed(session: &DeploymentSession<'_>, observed: &Observation) {
     let states = plan::operations::in_service::states(observed);
     let names: Vec<String> = states.keys().map(|service| format!("`{service}`")).collect();
     if !names.is_empty() {
@@ -282,7 +287,8 @@ fn tell_what_waits(session: &DeploymentSession<'_>, observed: &Observation) {
 
 /// Plans `up` without changing anything. Treats missing hosts as if they were created already.
 ///
-/// This fails if the engines do not answer. `show_hosts` first gets the steps that may bring them back.
+/// This fails if the engines do not answer. `show_hosts` first gets the steps that may bring them
+/// back.
 ///
 /// # Errors
 ///

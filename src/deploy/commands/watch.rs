@@ -1,7 +1,7 @@
-//! Runs `watch`: applies changes of files to all replicas, as `develop.watch` says.
+//! Runs `watch`: applies changes of files to all replicas, according to `develop.watch`.
 //!
 //! Changes are collected in numbered batches. Hoist remembers the last batch of each container, so
-//! new containers and hosts that did not answer get exactly what they lack.
+//! new containers and hosts that did not answer get exactly the changes that they missed.
 
 mod rules;
 mod swarm_restart;
@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout};
 
-use self::rules::Rule;
+use self::rules::ActiveRule;
 use self::tree::Tree;
 use super::lifecycle::{self, RestartOptions};
 use super::up;
@@ -45,14 +45,14 @@ const POLL: Duration = Duration::from_secs(1);
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The watched files of a project.
-pub struct Watch {
+pub struct ProjectWatch {
     project: Arc<Project>,
     options: UpOptions,
-    services: Vec<Watched>,
+    services: Vec<WatchedService>,
 }
 
-/// What all services share.
-struct Context<'a> {
+/// The context that all watched services share.
+struct WatchContext<'a> {
     operator: &'a Operator,
     pool: &'a Pool,
     options: &'a UpOptions,
@@ -63,10 +63,10 @@ struct Context<'a> {
 }
 
 /// One service with its files and replicas.
-struct Watched {
+struct WatchedService {
     service: Service,
     selection: Selection,
-    rules: Vec<Rule>,
+    rules: Vec<ActiveRule>,
     mounted: Vec<Tree>,
     events: mpsc::UnboundedReceiver<PathBuf>,
     batch: u64,
@@ -77,14 +77,14 @@ struct Watched {
     base_image: Option<ImageName>,
 }
 
-impl Watch {
+impl ProjectWatch {
     /// Starts to collect changes for the services of this `up`. Call it before `up`, so that no
     /// change during a build is lost. Returns `None` if there is nothing to watch.
     ///
     /// # Errors
     ///
     /// A service is unknown, or a rule cannot be used.
-    pub fn open(project: &Arc<Project>, options: &UpOptions) -> Result<Option<Watch>, DeployError> {
+    pub fn open(project: &Arc<Project>, options: &UpOptions) -> Result<Option<ProjectWatch>, DeployError> {
         up::check_named(project, &options.services)?;
         let intent = Intent::from(options);
         let mut services = Vec::new();
@@ -94,7 +94,7 @@ impl Watch {
             .filter(|service| intent.selects(project, service))
         {
             let (sender, events) = mpsc::unbounded_channel();
-            services.push(Watched {
+            services.push(WatchedService {
                 service: service.clone(),
                 selection: Selection {
                     project: Arc::clone(project),
@@ -114,7 +114,7 @@ impl Watch {
             });
         }
         services.retain(|watched| !watched.rules.is_empty() || !watched.mounted.is_empty());
-        Ok((!services.is_empty()).then(|| Watch {
+        Ok((!services.is_empty()).then(|| ProjectWatch {
             project: Arc::clone(project),
             options: options.clone(),
             services,
@@ -145,7 +145,7 @@ impl Watch {
             pool::reached(&self.project, operator),
         )
         .await?;
-        let context = Context {
+        let context = WatchContext {
             operator,
             pool: &pool,
             options: &self.options,
@@ -165,7 +165,7 @@ impl Watch {
     }
 }
 
-impl Context<'_> {
+impl WatchContext<'_> {
     fn note(&self, message: String) {
         self.operator.events.emit(Event::Note { message, place: None });
     }
@@ -183,8 +183,8 @@ impl Context<'_> {
     }
 }
 
-impl Watched {
-    async fn follow(&mut self, context: &Context<'_>) {
+impl WatchedService {
+    async fn follow(&mut self, context: &WatchContext<'_>) {
         while let Some(paths) = context.operator.interrupt.run_until_cancelled(self.next_paths()).await {
             let before = self.batch;
             self.batch += 1;
@@ -206,7 +206,7 @@ impl Watched {
             if deploys {
                 context.in_turn(Box::pin(self.deploy(context, rebuilds))).await;
             }
-            // `up` takes a Swarm service back to the image without synced files.
+            // `up` reverts a Swarm service to the image without synced files.
             let lost_layer = deploys && self.base_image.is_some() && self.is_due(WatchAction::SyncRestart, 0);
             let started_too_early = self.sync(context).await || lost_layer;
             if started_too_early
@@ -239,7 +239,7 @@ impl Watched {
     }
 
     /// Runs `up` for this service, which also copies its bind mounts.
-    async fn deploy(&self, context: &Context<'_>, build: bool) -> Result<(), DeployError> {
+    async fn deploy(&self, context: &WatchContext<'_>, build: bool) -> Result<(), DeployError> {
         let (project, first) = (&self.selection.project, context.options);
         let options = UpOptions {
             services: self.selection.services.clone(),
@@ -285,7 +285,7 @@ impl Watched {
         ]
     }
 
-    async fn restart(&mut self, context: &Context<'_>) -> Result<(), DeployError> {
+    async fn restart(&mut self, context: &WatchContext<'_>) -> Result<(), DeployError> {
         let [of_project, of_service] = self.labels();
         let (project, name) = (&self.selection.project, &self.service.name);
         let manager = context
@@ -332,7 +332,7 @@ impl Watched {
 
     /// Brings all replicas up to date. Returns whether one got files that need a restart. The image
     /// of a Swarm service has these already.
-    async fn sync(&mut self, context: &Context<'_>) -> bool {
+    async fn sync(&mut self, context: &WatchContext<'_>) -> bool {
         if !self.rules.iter().any(|rule| rule.has_files_for(None)) && !self.is_due(WatchAction::SyncExec, 0) {
             return false;
         }
@@ -382,7 +382,7 @@ impl Watched {
     /// Returns each container of the host with the number of its changed files.
     async fn sync_host(
         &self,
-        context: &Context<'_>,
+        context: &WatchContext<'_>,
         engine: &Engine,
     ) -> Vec<Result<(ObservedContainer, usize), EngineError>> {
         let [project, service] = self.labels();
@@ -408,7 +408,7 @@ impl Watched {
 
     async fn sync_replica(
         &self,
-        context: &Context<'_>,
+        context: &WatchContext<'_>,
         engine: &Engine,
         container: ObservedContainer,
     ) -> Result<(ObservedContainer, usize), EngineError> {
@@ -432,7 +432,7 @@ impl Watched {
     }
 }
 
-async fn run_command(context: &Context<'_>, engine: &Engine, container: &ObservedContainer, hook: &Hook) {
+async fn run_command(context: &WatchContext<'_>, engine: &Engine, container: &ObservedContainer, hook: &Hook) {
     let name = hoist_engine::logs::replica_name(container);
     let running = engine.exec(&container.id, hook_command(hook), |output| {
         for line in String::from_utf8_lossy(&output.bytes).lines() {

@@ -98,7 +98,7 @@ pub enum StepError {
     Cancelled { service: String },
     /// The version before an upgrade is no longer stored or cannot be read.
     #[error("service `{service}`: the version before its upgrade {}", if unreadable.is_some() { "cannot be read" } else { "is no longer stored" })]
-    BeforeLost {
+    PreviousVersionLost {
         service: String,
         #[source]
         unreadable: Option<serde_json::Error>,
@@ -175,7 +175,7 @@ impl StepError {
             StepError::PortTaken { host, .. } => format!("a published port is already in use{}", on(host.as_deref())),
             StepError::NoAddress { .. } => "no address left".to_owned(),
             StepError::FileConflict { host, .. } => format!("a file was changed on {host}"),
-            StepError::NoHost { .. } => "no suitable host".to_owned(),
+            StepError::NoHost { .. } => "no eligible host".to_owned(),
             StepError::ImageMissing { .. } | StepError::Engine(EngineError::Image { .. }) => {
                 "the image cannot be pulled".to_owned()
             }
@@ -185,8 +185,10 @@ impl StepError {
             StepError::Engine(EngineError::Build { .. }) => "the build failed".to_owned(),
             StepError::Engine(error) => cause_chain(error),
             StepError::Cancelled { .. } => "its upgrade was cancelled".to_owned(),
-            StepError::BeforeLost { unreadable: None, .. } => "the previous version is no longer stored".to_owned(),
-            StepError::BeforeLost { .. } => "the previous version cannot be read".to_owned(),
+            StepError::PreviousVersionLost { unreadable: None, .. } => {
+                "the previous version is no longer stored".to_owned()
+            }
+            StepError::PreviousVersionLost { .. } => "the previous version cannot be read".to_owned(),
             StepError::NetworkKept { .. }
             | StepError::NetworkNotAllocated { .. }
             | StepError::DependencyFailed { .. }
@@ -244,7 +246,7 @@ impl StepError {
             StepError::Cancelled { service } => {
                 format!("run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version")
             }
-            StepError::BeforeLost { service, .. } => {
+            StepError::PreviousVersionLost { service, .. } => {
                 format!("run `hoist confirm {service}` to keep the current version, or `hoist history` to list the revisions that you can restore")
             }
             StepError::FileConflict { host, on_host, .. } => {

@@ -1,5 +1,5 @@
-//! Creates and bootstraps hosts concurrently, and joins them to the cluster. One failed host does not
-//! stop the others.
+//! Creates and bootstraps hosts concurrently, and joins them to the cluster. One failed host does
+//! not stop the others.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::signing;
 use crate::hosts::providers::Providers;
-use crate::hosts::{Host, HostRequest, MakeProgress};
+use crate::hosts::{CreateProgress, Host, HostRequest};
 use crate::plan::operations::host_updates;
 use hoist_compose::Project;
 use hoist_compose::model::HostUpdates;
@@ -29,7 +29,7 @@ use hoist_engine::{Engine, EngineError, Engines};
 pub(super) const REJOIN_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The context for changing the hosts of one project.
-pub(in crate::deploy) struct HostContext<'a> {
+pub(in crate::deploy) struct HostChangeContext<'a> {
     pub project: &'a Project,
     pub operator: &'a Operator,
     pub providers: &'a Providers,
@@ -51,34 +51,38 @@ pub(super) struct Connected {
     pub deferred: Vec<Host>,
 }
 
-impl HostContext<'_> {
+impl HostChangeContext<'_> {
     /// Creates new hosts, bootstraps new and existing ones, and joins them to the cluster.
-    pub(super) async fn connect(&self, there: Vec<Host>, make: Vec<HostRequest>) -> Result<Connected, DeployError> {
-        let HostContext {
+    pub(super) async fn connect(
+        &self,
+        existing: Vec<Host>,
+        create: Vec<HostRequest>,
+    ) -> Result<Connected, DeployError> {
+        let HostChangeContext {
             project,
             operator,
             certificate_store,
             ..
         } = *self;
         let settings = settings(project, operator);
-        firewall::admit(project, operator, &there.iter().collect::<Vec<_>>(), &[]).await;
-        let there = there.into_iter().map(Wanted::There);
-        let all: Vec<Wanted> = there.chain(make.into_iter().map(Wanted::ToMake)).collect();
+        firewall::admit(project, operator, &existing.iter().collect::<Vec<_>>(), &[]).await;
+        let existing = existing.into_iter().map(DesiredHost::Existing);
+        let all: Vec<DesiredHost> = existing.chain(create.into_iter().map(DesiredHost::Missing)).collect();
         let total = all.len();
         // Report all hosts in the pool's order first, because the display keeps the order of the
         // first events.
         for wanted in &all {
             let (name, progress) = match wanted {
-                Wanted::There(host) => {
+                DesiredHost::Existing(host) => {
                     let waiting = bootstrap::BootstrapProgress::WaitingForSsh { reason: None };
                     (&host.name, HostProgress::Bootstrap(waiting))
                 }
-                Wanted::ToMake(request) => (
+                DesiredHost::Missing(request) => (
                     &request.name,
-                    HostProgress::Make(MakeProgress::Preparing(String::new())),
+                    HostProgress::Create(CreateProgress::Preparing(String::new())),
                 ),
             };
-            operator.tell_host(name, progress);
+            operator.report_host(name, progress);
         }
         let work = join_all(all.into_iter().map(|wanted| self.one_host(&settings, wanted)));
         let outcomes = tokio::select! {
@@ -144,10 +148,10 @@ impl HostContext<'_> {
         let absent: Vec<Host> = (self.existing.iter()).filter(|host| !is_ready(host)).cloned().collect();
         let members: Vec<&Host> = ready.iter().map(|ready| &ready.host).chain(&absent).collect();
         firewall::admit(project, operator, &members, &ready).await;
-        let on_progress = |host: &str, progress| tell(operator, host, progress);
+        let on_progress = |host: &str, progress| report_progress(operator, host, progress);
         let absent = AbsentHosts {
             hosts: &absent,
-            may_know_cluster: known_cluster::had_cluster(certificate_store.folder()),
+            may_know_cluster: known_cluster::is_cluster_recorded(certificate_store.folder()),
         };
         let networks = project.pool.networks.map(|range| range.to_string());
         let options = bootstrap::JoinOptions {
@@ -171,7 +175,7 @@ impl HostContext<'_> {
         let labelled = |ready: &&ReadyHost| cluster.labelled.contains(&ready.host.name);
         // A host that this run changed is reported already.
         for ready in ready.iter().filter(labelled).filter(|ready| !ready.changed) {
-            operator.tell_host(&ready.host.name, HostProgress::Labelled);
+            operator.report_host(&ready.host.name, HostProgress::Labelled);
         }
         let was_off = |ready: &ReadyHost| {
             self.existing
@@ -206,11 +210,14 @@ impl HostContext<'_> {
     /// Bootstraps a host and allows its engine to stop.
     pub(super) async fn restart(&self, host: &Host) -> Result<ReadyHost, HostFailure> {
         let settings = settings(self.project, self.operator);
-        let all_at_once = HostContext {
+        let all_at_once = HostChangeContext {
             all_at_once: true,
             ..*self
         };
-        match all_at_once.one_host(&settings, Wanted::There(host.clone())).await? {
+        match all_at_once
+            .one_host(&settings, DesiredHost::Existing(host.clone()))
+            .await?
+        {
             (_, Prepared::Ready(host)) => Ok(host),
             (host, Prepared::Deferred(deferred)) => Err(HostFailure {
                 error: HostFailureCause::NotUpdated {
@@ -223,8 +230,12 @@ impl HostContext<'_> {
     }
 
     /// Creates the host if it is missing, bootstraps it, and reports its progress.
-    async fn one_host(&self, settings: &bootstrap::Settings, wanted: Wanted) -> Result<(Host, Prepared), HostFailure> {
-        let HostContext {
+    async fn one_host(
+        &self,
+        settings: &bootstrap::BootstrapSettings,
+        wanted: DesiredHost,
+    ) -> Result<(Host, Prepared), HostFailure> {
+        let HostChangeContext {
             project,
             operator,
             providers,
@@ -232,34 +243,37 @@ impl HostContext<'_> {
             ..
         } = *self;
         let name = match &wanted {
-            Wanted::There(host) => host.name.clone(),
-            Wanted::ToMake(request) => request.name.clone(),
+            DesiredHost::Existing(host) => host.name.clone(),
+            DesiredHost::Missing(request) => request.name.clone(),
         };
-        let tell = |progress| operator.tell_host(&name, progress);
+        let report_progress = |progress| operator.report_host(&name, progress);
         let steps = async {
             let host = match wanted {
-                Wanted::There(host) => host,
-                Wanted::ToMake(request) => {
+                DesiredHost::Existing(host) => host,
+                DesiredHost::Missing(request) => {
                     let provider = providers.of_group(&project.hosts[&request.group])?;
                     provider
-                        .make(&request, &|progress| tell(HostProgress::Make(progress)))
+                        .create(&request, &|progress| report_progress(HostProgress::Create(progress)))
                         .await?
                 }
             };
             let host = Box::pin(protection::before_bootstrap(project, operator, providers, host)).await?;
-            let tell = |progress| self::tell(operator, &name, progress);
+            let report_progress = |progress| self::report_progress(operator, &name, progress);
             let prepared = match self.all_at_once {
                 true => {
-                    let ready = bootstrap::bootstrap(&host, settings, certificate_store, &operator.runtime, &tell);
+                    let ready =
+                        bootstrap::bootstrap(&host, settings, certificate_store, &operator.runtime, &report_progress);
                     Prepared::Ready(ready.await?)
                 }
-                false => bootstrap::prepare(&host, settings, certificate_store, &operator.runtime, &tell).await?,
+                false => {
+                    bootstrap::prepare(&host, settings, certificate_store, &operator.runtime, &report_progress).await?
+                }
             };
             Ok::<_, HostFailureCause>((host, prepared))
         };
         let span = tracing::debug_span!("host", %name);
         steps.instrument(span).await.map_err(|error| {
-            tell(HostProgress::Failed {
+            report_progress(HostProgress::Failed {
                 reason: cause_chain(&error),
             });
             HostFailure {
@@ -277,13 +291,13 @@ fn engines_of(ready: &[ReadyHost]) -> IndexMap<String, Engine> {
     named.collect()
 }
 
-enum Wanted {
-    There(Host),
-    ToMake(HostRequest),
+enum DesiredHost {
+    Existing(Host),
+    Missing(HostRequest),
 }
 
 /// Reports a host's progress. A notice for the operator becomes a warning.
-fn tell(operator: &Operator, host: &str, progress: bootstrap::BootstrapProgress) {
+fn report_progress(operator: &Operator, host: &str, progress: bootstrap::BootstrapProgress) {
     operator.events.emit(match progress {
         bootstrap::BootstrapProgress::Notice(message) => Event::Warning {
             message: format!("host `{host}`: {message}"),
@@ -323,7 +337,7 @@ async fn wait_until_it_may_stop(
             None => Ok(nodes.to_vec()),
         };
         Ok::<_, EngineError>(match found {
-            Ok(nodes) => host_updates::objection(&[host], &nodes, pace).map_or(Waiting::Ready(()), Waiting::Pending),
+            Ok(nodes) => host_updates::blocker(&[host], &nodes, pace).map_or(Waiting::Ready(()), Waiting::Pending),
             Err(error) => Waiting::Pending(error.to_string()),
         })
     });

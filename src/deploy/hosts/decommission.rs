@@ -20,7 +20,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// What the provider removes.
 #[derive(Debug, Clone, Copy)]
-pub enum Removal {
+pub enum ProviderRemoval {
     /// The machine and all its resources.
     Host,
     /// Only the machine, because the host gets a new one.
@@ -39,7 +39,7 @@ pub async fn decommission(
     providers: &Providers,
     hosts: &[&Host],
     engines: &mut Engines,
-    removal: Removal,
+    removal: ProviderRemoval,
 ) -> Result<Vec<HostFailure>, DeployError> {
     let mut failed = Vec::new();
     let nodes = match &engines.manager {
@@ -87,9 +87,9 @@ async fn one(
     host: &Host,
     nodes: &[ObservedNode],
     engines: &mut Engines,
-    removal: Removal,
+    removal: ProviderRemoval,
 ) -> Result<(), HostFailure> {
-    let tell = |progress| operator.tell_host(&host.name, progress);
+    let report_progress = |progress| operator.report_host(&host.name, progress);
     let steps = async {
         // If the manager does not answer, the drain reports it.
         if let Some(manager) = engines.manager.as_ref().filter(|_| host.running)
@@ -98,7 +98,7 @@ async fn one(
             super::serving::announce_ports(&host.name, &ports, operator);
         }
         drain(&host.name, engines, operator, Purpose::Leave).await?;
-        tell(HostProgress::Removing);
+        report_progress(HostProgress::Removing);
         let remaining = remaining_engine(host, engines).await;
         let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
         if let Some(engine) = remaining {
@@ -108,8 +108,8 @@ async fn one(
         }
         let provider = providers.of_host(host)?;
         match removal {
-            Removal::Host => provider.remove(host).await?,
-            Removal::Machine => provider.remove_machine(host).await?,
+            ProviderRemoval::Host => provider.remove(host).await?,
+            ProviderRemoval::Machine => provider.remove_machine(host).await?,
         }
         Ok::<_, HostFailureCause>(manager)
     };
@@ -117,11 +117,11 @@ async fn one(
         Ok(manager) => {
             engines.manager = manager;
             engines.hosts.shift_remove(&host.name);
-            tell(HostProgress::Removed);
+            report_progress(HostProgress::Removed);
             Ok(())
         }
         Err(error) => {
-            tell(HostProgress::Failed {
+            report_progress(HostProgress::Failed {
                 reason: cause_chain(&error),
             });
             Err(HostFailure {

@@ -27,7 +27,7 @@ use crate::deploy::error::HostFailureCause;
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
 use crate::deploy::wait::task_watch::TaskWatch;
-use crate::plan::operations::draining::{Draining, Move, draining};
+use crate::plan::operations::draining::{Draining, ServiceMove, draining};
 use crate::plan::swarm::replicas::Replicas;
 use hoist_engine::models::ServiceSpec;
 use hoist_engine::nodes::{Availability, NodeChange};
@@ -38,7 +38,7 @@ use hoist_engine::{Engine, EngineError, Engines, labels};
 
 const INTERVAL: Duration = Duration::from_millis(200);
 /// If the cluster has found no host for a replica after this time, it will not find one.
-const NO_ROOM: Duration = Duration::from_secs(10);
+const PENDING_LIMIT: Duration = Duration::from_secs(10);
 /// Number of new replicas that may fail before the drain gives up.
 const FAILURES: usize = 3;
 /// How long an interrupted drain waits for replicas that are still starting.
@@ -95,20 +95,24 @@ pub async fn drain(
         &serving::ports(manager, &node.id).await.map_err(draining_it)?,
         operator,
     );
-    let moves: Vec<&Move> = found.moves.iter().filter(|one| one.overlap.is_ok()).collect();
-    bring_images(host, &found.moves, engines).await.map_err(draining_it)?;
+    let moves: Vec<&ServiceMove> = found.moves.iter().filter(|one| one.overlap.is_ok()).collect();
+    provide_images(host, &found.moves, engines).await.map_err(draining_it)?;
     if !moves.is_empty() {
         set(manager, &node.id, Availability::Pause).await.map_err(draining_it)?;
     }
-    let making = join_all(moves.iter().map(|one| make_ahead(manager, &node.id, one, operator)));
+    let replacements = join_all(
+        moves
+            .iter()
+            .map(|one| start_replacements(manager, &node.id, one, operator)),
+    );
     let (mut ahead, mut broken) = (Vec::new(), Vec::new());
     let interrupted = tokio::select! {
         () = operator.interrupt.cancelled(), if !moves.is_empty() => true,
-        outcomes = making => {
+        outcomes = replacements => {
             for (&one, outcome) in moves.iter().zip(outcomes) {
                 match outcome {
                     Ok(()) => ahead.push(one),
-                    Err(StartFailure::NoRoom(reason)) => gap(host, &one.service, &reason, operator),
+                    Err(StartFailure::Unschedulable(reason)) => warn_of_gap(host, &one.service, &reason, operator),
                     Err(StartFailure::Broken(reason)) => broken.push(format!("service {}: {reason}", one.service)),
                 }
             }
@@ -161,9 +165,11 @@ pub async fn drain(
         .iter()
         .filter(|one| purpose == Purpose::Leave || one.overlap.is_ok());
     for one in awaited {
-        let missing = wait_until_whole(manager, one, operator).await.map_err(draining_it)?;
+        let missing = wait_for_all_replicas(manager, one, operator)
+            .await
+            .map_err(draining_it)?;
         if let Some((running, reason)) = missing.filter(|_| purpose == Purpose::Leave) {
-            return Err(HostFailureCause::NoPlace {
+            return Err(HostFailureCause::ReplicasDoNotFit {
                 host: host.to_owned(),
                 service: one.service.clone(),
                 running,
@@ -172,7 +178,7 @@ pub async fn drain(
             });
         }
     }
-    operator.tell_host(host, HostProgress::Drained);
+    operator.report_host(host, HostProgress::Drained);
     Ok(changed)
 }
 
@@ -249,14 +255,14 @@ fn announce(host: &str, found: &Draining, operator: &Operator) {
             });
         }
         if let Err(reason) = &one.overlap {
-            gap(host, &one.service, reason, operator);
+            warn_of_gap(host, &one.service, reason, operator);
         }
     }
     let here = found.moves.iter().map(|one| one.here).sum();
-    operator.tell_host(host, HostProgress::Draining { left: here });
+    operator.report_host(host, HostProgress::Draining { left: here });
 }
 
-fn gap(host: &str, service: &str, reason: &str, operator: &Operator) {
+fn warn_of_gap(host: &str, service: &str, reason: &str, operator: &Operator) {
     operator.events.emit(Event::Warning {
         message: format!("service {service} stops on `{host}` before its replicas run on other hosts: {reason}"),
         hint: None,
@@ -264,7 +270,12 @@ fn gap(host: &str, service: &str, reason: &str, operator: &Operator) {
 }
 
 /// Starts as many additional replicas elsewhere as run on the node, and waits until they run.
-async fn make_ahead(manager: &Engine, node: &str, one: &Move, operator: &Operator) -> Result<(), StartFailure> {
+async fn start_replacements(
+    manager: &Engine,
+    node: &str,
+    one: &ServiceMove,
+    operator: &Operator,
+) -> Result<(), StartFailure> {
     let more = one.replicas + one.here;
     let changed = change_replicas(manager, &one.id, |_| Some((more, Some(one.replicas)))).await;
     changed.map_err(|error| StartFailure::Broken(error.to_string()))?;
@@ -275,7 +286,7 @@ async fn make_ahead(manager: &Engine, node: &str, one: &Move, operator: &Operato
 async fn wait_elsewhere(
     manager: &Engine,
     node: &str,
-    one: &Move,
+    one: &ServiceMove,
     wanted: u64,
     operator: &Operator,
 ) -> Result<(), StartFailure> {
@@ -305,7 +316,9 @@ async fn wait_elsewhere(
             return Ok(Waiting::Ready(Err(StartFailure::Broken(reason))));
         }
         Ok::<_, EngineError>(match placement_error(&tasks) {
-            Some(reason) if began.elapsed() > NO_ROOM => Waiting::Ready(Err(StartFailure::NoRoom(reason.to_owned()))),
+            Some(reason) if began.elapsed() > PENDING_LIMIT => {
+                Waiting::Ready(Err(StartFailure::Unschedulable(reason.to_owned())))
+            }
             _ => Waiting::Pending(format!("{elsewhere} of {wanted} replicas run on other hosts")),
         })
     });
@@ -319,14 +332,14 @@ async fn wait_elsewhere(
 /// The reason why replicas do not start.
 enum StartFailure {
     /// The cluster finds no host for more of them.
-    NoRoom(String),
+    Unschedulable(String),
     /// They are created but do not run.
     Broken(String),
 }
 
 /// Copies images from this host to the other hosts. A new host lacks images that were sent from the
 /// operator's machine.
-async fn bring_images(host: &str, moves: &[Move], engines: &Engines) -> Result<(), EngineError> {
+async fn provide_images(host: &str, moves: &[ServiceMove], engines: &Engines) -> Result<(), EngineError> {
     let Some(from) = engines.hosts.get(host) else {
         return Ok(());
     };
@@ -352,7 +365,7 @@ async fn wait_until_empty(
         Ok(match left {
             0 => Waiting::Ready(()),
             left => {
-                operator.tell_host(host, HostProgress::Draining { left: left as u64 });
+                operator.report_host(host, HostProgress::Draining { left: left as u64 });
                 Waiting::Pending(match left {
                     1 => "1 replica still runs".to_owned(),
                     _ => format!("{left} replicas still run"),
@@ -378,9 +391,9 @@ async fn wait_until_empty(
 ///
 /// If the cluster finds no host for some replicas, returns the number of running ones and the
 /// reason. Any other delay is only a warning.
-async fn wait_until_whole(
+async fn wait_for_all_replicas(
     manager: &Engine,
-    one: &Move,
+    one: &ServiceMove,
     operator: &Operator,
 ) -> Result<Option<(u64, String)>, EngineError> {
     let began = tokio::time::Instant::now();
@@ -395,7 +408,9 @@ async fn wait_until_whole(
             return Ok(Waiting::Ready(None));
         }
         Ok(match placement_error(&tasks) {
-            Some(reason) if began.elapsed() > NO_ROOM => Waiting::Ready(Some((replicas.running, reason.to_owned()))),
+            Some(reason) if began.elapsed() > PENDING_LIMIT => {
+                Waiting::Ready(Some((replicas.running, reason.to_owned())))
+            }
             _ => Waiting::Pending(format!("{all} of {} replicas run", one.replicas)),
         })
     });

@@ -1,4 +1,5 @@
-//! Keeps the firewalls of a pool's hosts in step with the file and with the members of the cluster.
+//! Keeps the firewalls of a pool's hosts consistent with the file and with the members of the
+//! cluster.
 //!
 //! A label of each node has the digest of its rules, so an `up` without changes needs no login.
 
@@ -8,7 +9,7 @@ use futures_util::future::join_all;
 
 use super::settings::settings;
 use crate::bootstrap::firewall::{self, Rules, Sources};
-use crate::bootstrap::{BootstrapError, ReadyHost, Settings};
+use crate::bootstrap::{BootstrapError, BootstrapSettings, ReadyHost};
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
 use crate::hosts::{Host, ProviderKind};
@@ -23,14 +24,14 @@ use hoist_engine::{Engine, Engines};
 const FILTER: &str = "filter:";
 
 /// The desired rules of all hosts.
-pub(super) struct Desired<'a> {
+pub(super) struct DesiredRules<'a> {
     project: &'a Project,
-    settings: Settings,
+    settings: BootstrapSettings,
     sources: Option<Sources>,
 }
 
-impl<'a> Desired<'a> {
-    pub fn new(project: &'a Project, operator: &Operator, hosts: &[Host], nodes: &[ObservedNode]) -> Desired<'a> {
+impl<'a> DesiredRules<'a> {
+    pub fn new(project: &'a Project, operator: &Operator, hosts: &[Host], nodes: &[ObservedNode]) -> DesiredRules<'a> {
         let file = &project.pool.firewall;
         let networks = |cidrs: &[Cidr]| cidrs.iter().map(|cidr| (cidr.network(), cidr.prefix)).collect();
         let private = hosts.iter().filter_map(|host| host.private_address.as_ref());
@@ -40,7 +41,7 @@ impl<'a> Desired<'a> {
             publish_to: networks(&file.publish_to.clone().unwrap_or_else(Cidr::any)),
             hosts: addresses.filter_map(|address| address.parse().ok()).collect(),
         });
-        Desired {
+        DesiredRules {
             project,
             settings: settings(project, operator),
             sources,
@@ -125,14 +126,14 @@ pub(in crate::deploy) async fn update(
     engines: &Engines,
 ) -> Result<usize, DeployError> {
     let Some(manager) = &engines.manager else { return Ok(0) };
-    let before = Desired::new(project, operator, hosts, known);
+    let before = DesiredRules::new(project, operator, hosts, known);
     let has_rules = known.iter().any(|node| node.labels.contains_key(FIREWALL));
     if !has_rules && hosts.iter().all(|host| before.of(host.provider).is_none()) {
         return Ok(0);
     }
     let nodes = manager.nodes().await?;
     check_mentioned(project, &nodes)?;
-    let desired = Desired::new(project, operator, hosts, &nodes);
+    let desired = DesiredRules::new(project, operator, hosts, &nodes);
     let mut updates = Vec::new();
     for node in nodes
         .iter()
@@ -157,7 +158,7 @@ pub(in crate::deploy) async fn update(
 }
 
 async fn update_host(
-    desired: &Desired<'_>,
+    desired: &DesiredRules<'_>,
     operator: &Operator,
     manager: &Engine,
     host: &Host,

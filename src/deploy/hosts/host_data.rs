@@ -1,4 +1,5 @@
-//! Finds the data on hosts that will be removed. `plan::resources::host_data` decides about the consequences.
+//! Finds the data on hosts that will be removed. `plan::resources::host_data` decides about the
+//! consequences.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::connect::{Connected, HostContext};
-use super::decommission::{Removal, decommission, settle_managers};
+use super::connect::{Connected, HostChangeContext};
+use super::decommission::{ProviderRemoval, decommission, settle_managers};
 use super::drain_host;
-use super::pool::{Pool, Survey, machines, survey, without_hosts};
+use super::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
 use super::{firewall, protection, resources, serving, trust, update_hosts};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
@@ -26,7 +26,7 @@ pub struct HostOptions {
     pub all_at_once: bool,
     /// Make hosts that cannot return to the cluster leave it and join it again.
     pub rejoin: bool,
-    /// Examine all hosts over SSH, whatever the labels of their nodes say.
+    /// Examine all hosts over SSH, regardless of their node labels.
     pub examine_all: bool,
     /// Requested replicas of the project's services, by service name. Services that have more are
     /// scaled down before hosts are removed.
@@ -41,7 +41,7 @@ pub struct HostOptions {
 ///
 /// # Errors
 ///
-/// [`DeployError::Hosts`] if no host could be made ready. If only some failed, they are in
+/// [`DeployError::Hosts`] if no host could be prepared. If only some failed, they are in
 /// [`Pool::failed`].
 pub async fn make_ready(project: &Project, operator: &Operator, options: HostOptions) -> Result<Pool, DeployError> {
     let survey = match project.hosts.is_empty() {
@@ -59,7 +59,7 @@ pub async fn make_ready(project: &Project, operator: &Operator, options: HostOpt
 pub async fn make_ready_from(
     project: &Project,
     operator: &Operator,
-    survey: Option<&Survey>,
+    survey: Option<&PoolSurvey>,
     options: &HostOptions,
 ) -> Result<Pool, DeployError> {
     let Some(survey) = survey else {
@@ -69,7 +69,7 @@ pub async fn make_ready_from(
         trust::maintain(&survey.existing, &survey.nodes, &survey.certificate_store, operator).await?;
         let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
         let changes = survey.host_changes(options.replace);
-        if !changes.replace.is_empty() || changes.make.iter().any(|request| is_new(&request.name)) {
+        if !changes.replace.is_empty() || changes.create.iter().any(|request| is_new(&request.name)) {
             // A new machine is of no use without a certificate.
             (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
         }
@@ -81,14 +81,14 @@ pub async fn make_ready_from(
 pub(in crate::deploy) async fn change_hosts(
     project: &Project,
     operator: &Operator,
-    survey: &Survey,
+    survey: &PoolSurvey,
     options: &HostOptions,
 ) -> Result<Pool, DeployError> {
     Box::pin(protection::check(
         project,
         operator,
         &survey.nodes,
-        &survey.difference.make,
+        &survey.difference.create,
         &survey.unready,
     ))
     .await?;
@@ -101,11 +101,11 @@ pub(in crate::deploy) async fn change_hosts(
     };
     let survey = again.as_ref().unwrap_or(survey);
     survey.check_leader(project)?;
-    tell_differences(survey, operator, options.replace);
+    report_differences(survey, operator, options.replace);
     if survey.is_settled(options.replace) && !options.examine_all {
         let hosts = survey.difference.keep.clone();
         for host in &hosts {
-            operator.tell_host(&host.name, HostProgress::UpToDate);
+            operator.report_host(&host.name, HostProgress::UpToDate);
         }
         protection::warn_if_unencrypted(project, operator, &survey.nodes);
         return Ok(Pool {
@@ -124,7 +124,7 @@ pub(in crate::deploy) async fn change_hosts(
     if !survey.nodes.iter().any(|node| node.manager && stays(node)) {
         hosts.extend(survey.difference.remove.iter().filter(|host| host.running).cloned());
     }
-    let work = HostContext {
+    let work = HostChangeContext {
         project,
         operator,
         providers: &survey.providers,
@@ -135,7 +135,7 @@ pub(in crate::deploy) async fn change_hosts(
         all_at_once: options.all_at_once,
         rejoin: options.rejoin,
     };
-    let Connected { mut pool, deferred } = work.connect(hosts, survey.difference.make.clone()).await?;
+    let Connected { mut pool, deferred } = work.connect(hosts, survey.difference.create.clone()).await?;
     pool.changed += updated.planned + usize::from(survey.manager_change().is_some());
     pool.tunnels.extend(survey.tunnels.iter().cloned());
     for (name, engine) in &survey.engines.hosts {
@@ -160,7 +160,8 @@ pub(in crate::deploy) async fn change_hosts(
     if pool.failed.is_empty() {
         machines::remember(project, operator, &pool.hosts);
         if !(changes.remove.is_empty() && changes.replace.is_empty()) {
-            // Remove what only the former machines used. Providers compare with their last list.
+            // Remove the resources that only the former machines used. Providers compare with their
+            // last list.
             survey.providers.list().await.map_err(DeployError::Provider)?;
             resources::update(project, operator, &survey.providers, &HostChanges::default()).await?;
         }
@@ -169,7 +170,7 @@ pub(in crate::deploy) async fn change_hosts(
 }
 
 /// Reports how hosts differ from the file, and which of them stay as they are.
-fn tell_differences(survey: &Survey, operator: &Operator, replace: bool) {
+fn report_differences(survey: &PoolSurvey, operator: &Operator, replace: bool) {
     for note in survey.notes(replace) {
         let message = match note.differences.is_empty() {
             true => note.message,
@@ -195,7 +196,7 @@ fn tell_differences(survey: &Survey, operator: &Operator, replace: bool) {
 /// Removes hosts beyond their group's count, one after another. Scales services down first, then
 /// drains each host and takes it out of the cluster.
 async fn remove_surplus(
-    work: &HostContext<'_>,
+    work: &HostChangeContext<'_>,
     surplus: &[Host],
     replicas: &BTreeMap<String, u64>,
     pool: &mut Pool,
@@ -224,7 +225,7 @@ async fn remove_surplus(
         work.providers,
         &surplus,
         &mut pool.engines,
-        Removal::Host,
+        ProviderRemoval::Host,
     )
     .await?;
     pool.changed += surplus.len() - failed.len();
@@ -236,13 +237,13 @@ async fn remove_surplus(
 /// drained, removed, created again and serving before the next one starts.
 ///
 /// Stops at the first failure, so that the pool does not lose a second host to the same cause.
-async fn replace_hosts(work: &HostContext<'_>, survey: &Survey, pool: &mut Pool) -> Result<(), DeployError> {
+async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: &mut Pool) -> Result<(), DeployError> {
     for held in &survey.not_replaced {
         pool.failed.push(HostFailure {
             host: held.host.clone(),
             error: HostFailureCause::HoldsData {
                 host: held.host.clone(),
-                objection: held.objection.clone(),
+                blocker: held.blocker.clone(),
             },
         });
     }
@@ -263,7 +264,7 @@ async fn replace_hosts(work: &HostContext<'_>, survey: &Survey, pool: &mut Pool)
             work.providers,
             &[host],
             &mut pool.engines,
-            Removal::Machine,
+            ProviderRemoval::Machine,
         )
         .await?;
         if !failed.is_empty() {
@@ -293,7 +294,7 @@ async fn replace_hosts(work: &HostContext<'_>, survey: &Survey, pool: &mut Pool)
 }
 
 /// Corrects the number of managers and updates the list of nodes after hosts were removed.
-async fn refresh(work: &HostContext<'_>, pool: &mut Pool) -> Result<(), DeployError> {
+async fn refresh(work: &HostChangeContext<'_>, pool: &mut Pool) -> Result<(), DeployError> {
     settle_managers(&work.project.pool.name, &mut pool.engines, work.managers).await?;
     if let Some(manager) = &pool.engines.manager {
         pool.nodes = manager.nodes().await?;

@@ -21,16 +21,16 @@ use crate::deploy::operator::Operator;
 use crate::deploy::state::signing;
 use crate::deploy::wait::published;
 use crate::hosts::groups::HostDifference;
-use crate::hosts::openstack::{Asked, Caller};
-use crate::hosts::providers::{Machine, Providers};
+use crate::hosts::openstack::{Caller, SpecInputs};
+use crate::hosts::providers::{OperatorMachine, Providers};
 use crate::hosts::{Host, HostChanges};
 use crate::plan::operations::hosts::HostsSituation;
-use crate::plan::resources::host_data::{Held, keep_hosts_with_data};
+use crate::plan::resources::host_data::{RetainedHost, keep_hosts_with_data};
 use crate::plan::{self, Note, Reason, Step};
 use engines::Contact;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Engine, Engines, Quorum, labels};
 
 /// The hosts that a project runs on, and the engines that answer.
@@ -39,7 +39,7 @@ pub struct Pool {
     pub hosts: Vec<Host>,
     pub engines: Engines,
     pub nodes: Vec<ObservedNode>,
-    /// Hosts that could not be made ready.
+    /// Hosts that could not be prepared.
     pub failed: Vec<HostFailure>,
     /// Number of hosts that were created, changed or removed.
     pub changed: usize,
@@ -57,7 +57,7 @@ impl Pool {
 }
 
 /// The state of a pool before any change.
-pub struct Survey {
+pub struct PoolSurvey {
     /// All hosts of the pool that the providers list, running or not.
     pub existing: Vec<Host>,
     pub difference: HostDifference,
@@ -69,9 +69,9 @@ pub struct Survey {
     /// Existing hosts that need a bootstrap, with the reason.
     pub unready: Vec<(Host, Reason)>,
     /// Surplus hosts that stay because they hold data.
-    pub held: Vec<Held>,
+    pub held: Vec<RetainedHost>,
     /// Hosts that are not replaced because they hold data.
-    pub not_replaced: Vec<Held>,
+    pub not_replaced: Vec<RetainedHost>,
     /// Number of hosts that should manage the cluster.
     pub managers: usize,
     pub(in crate::deploy) tunnels: Vec<Arc<Tunnel>>,
@@ -81,7 +81,7 @@ pub struct Survey {
     pub(in crate::deploy) access: Result<(), TrustError>,
 }
 
-impl Survey {
+impl PoolSurvey {
     /// Fails if this machine may not use the pool. It may read a pool that is not migrated yet.
     pub(in crate::deploy) fn check_access(&self, operator: &Operator) -> Result<(), DeployError> {
         let pool = self.certificate_store.pool();
@@ -95,15 +95,19 @@ impl Survey {
     }
 
     /// Surveys the pool once more, with the same providers.
-    pub(in crate::deploy) async fn again(&self, project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
+    pub(in crate::deploy) async fn again(
+        &self,
+        project: &Project,
+        operator: &Operator,
+    ) -> Result<PoolSurvey, DeployError> {
         survey_with(project, operator, &self.providers).await
     }
 
     /// Asks the hosts over SSH how their settings differ, if none of their engines answers. After a
-    /// change of `docker.api` or `docker.port`, the engines do not listen there yet. Returns whether
-    /// a host is in a cluster.
+    /// change of `docker.api` or `docker.port`, the engines do not listen there yet. Returns
+    /// whether a host is in a cluster.
     pub(in crate::deploy) async fn compare_over_ssh(&mut self, project: &Project, operator: &Operator) -> bool {
-        if self.quorum.answers.values().any(Answer::is_member) {
+        if self.quorum.answers.values().any(QuorumAnswer::is_member) {
             return true;
         }
         let asked = self
@@ -125,7 +129,7 @@ impl Survey {
     pub(in crate::deploy) fn host_changes(&self, replace: bool) -> HostChanges {
         let replaced = self.difference.replace.iter().filter(|_| replace);
         HostChanges {
-            make: self.difference.make.clone(),
+            create: self.difference.create.clone(),
             replace: replaced.map(|replacement| replacement.request.clone()).collect(),
             remove: self.difference.remove.clone(),
         }
@@ -136,7 +140,7 @@ impl Survey {
     pub fn is_settled(&self, replace: bool) -> bool {
         let difference = &self.difference;
         let replaces = replace && !(difference.replace.is_empty() && self.not_replaced.is_empty());
-        difference.make.is_empty()
+        difference.create.is_empty()
             && difference.remove.is_empty()
             && self.unready.is_empty()
             && self.manager_change().is_none()
@@ -174,12 +178,12 @@ impl Survey {
     /// Returns the likely reason why the cluster has no leader.
     pub(in crate::deploy) fn leader_loss(&self) -> LeaderLoss {
         let answers = || self.quorum.answers.values();
-        let away = |answer: &Answer| matches!(answer, Answer::Silent(_) | Answer::NoEngine);
-        let calm = |answer: &Answer| answer.manages() || *answer == Answer::Worker;
-        if answers().any(|answer| *answer == Answer::Locked) {
+        let away = |answer: &QuorumAnswer| matches!(answer, QuorumAnswer::Silent(_) | QuorumAnswer::NoEngine);
+        let calm = |answer: &QuorumAnswer| answer.manages() || *answer == QuorumAnswer::Worker;
+        if answers().any(|answer| *answer == QuorumAnswer::Locked) {
             LeaderLoss::Locked
         } else if answers().any(away) || self.existing.iter().any(|host| !host.running) {
-            LeaderLoss::HostsAway
+            LeaderLoss::HostsUnreachable
         } else if answers().all(calm) && answers().filter(|answer| answer.manages()).count() > 1 {
             LeaderLoss::Election
         } else {
@@ -196,7 +200,7 @@ impl Survey {
     ///
     /// [`DeployError::NoLeader`].
     pub(in crate::deploy) fn check_leader(&self, project: &Project) -> Result<(), DeployError> {
-        match self.quorum.is_leaderless() && self.leader_loss() != LeaderLoss::HostsAway {
+        match self.quorum.is_leaderless() && self.leader_loss() != LeaderLoss::HostsUnreachable {
             true => Err(self.not_ready(project)),
             false => Ok(()),
         }
@@ -214,7 +218,7 @@ impl Survey {
     /// Returns whether hosts belong to a cluster or may belong to one. A second cluster would
     /// abandon the services of the first one and their data.
     pub(in crate::deploy) fn may_have_a_cluster(&self) -> bool {
-        let may = |answer: &Answer| answer.is_member() || matches!(answer, Answer::Silent(_));
+        let may = |answer: &QuorumAnswer| answer.is_member() || matches!(answer, QuorumAnswer::Silent(_));
         self.quorum.answers.values().any(may) || self.existing.iter().any(|host| !host.running)
     }
 
@@ -244,7 +248,7 @@ impl Survey {
 
     /// Returns the hosts whose settings differ from the Compose file. Their engine may have to
     /// restart, which only the bootstrap can find out.
-    pub(in crate::deploy) fn may_restart(&self, settings: &bootstrap::Settings) -> Vec<&str> {
+    pub(in crate::deploy) fn may_restart(&self, settings: &bootstrap::BootstrapSettings) -> Vec<&str> {
         let changed = self.unready.iter().filter(|(host, _)| {
             let node = ObservedNode::of_host(&self.nodes, &host.name).filter(|node| node.ready);
             node.is_some_and(|node| applied_settings::compare(host, settings, node).is_some())
@@ -260,7 +264,7 @@ impl Survey {
         (manage > 0).then_some((manage, wanted))
     }
 
-    /// Returns the plan's steps for hosts, and notes about changes that are not made.
+    /// Returns the plan's steps for hosts, and notes about skipped changes.
     ///
     /// # Errors
     ///
@@ -282,7 +286,7 @@ impl Survey {
         ))
     }
 
-    /// Returns notes about changes to hosts that are not made, with the reasons.
+    /// Returns notes about skipped changes to hosts, with the reasons.
     pub fn notes(&self, replace: bool) -> Vec<Note> {
         plan::operations::hosts::notes(&self.situation(replace))
     }
@@ -306,7 +310,7 @@ impl Survey {
 ///
 /// A provider does not support its settings in the Compose file.
 pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Result<Providers, DeployError> {
-    let asked = Asked {
+    let asked = SpecInputs {
         groups: &project.hosts,
         pool: &project.pool,
         project: &project.name,
@@ -318,7 +322,7 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
         interrupt: operator.interrupt.clone(),
         warn: operator.events.warnings(),
     };
-    let machine = Machine {
+    let machine = OperatorMachine {
         caller: &caller,
         state: &operator.state,
         unknown_host_keys: &operator.unknown_host_keys,
@@ -333,18 +337,21 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
 /// # Errors
 ///
 /// A provider cannot list its hosts, or this machine may not use the pool.
-pub async fn survey(project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
+pub async fn survey(project: &Project, operator: &Operator) -> Result<PoolSurvey, DeployError> {
     let survey = survey_unchecked(project, operator).await?;
     survey.check_access(operator)?;
     Ok(survey)
 }
 
-/// Surveys the pool, also if this machine may not use it: see [`Survey::access`].
-pub(in crate::deploy) async fn survey_unchecked(project: &Project, operator: &Operator) -> Result<Survey, DeployError> {
+/// Surveys the pool, also if this machine may not use it: see [`PoolSurvey::access`].
+pub(in crate::deploy) async fn survey_unchecked(
+    project: &Project,
+    operator: &Operator,
+) -> Result<PoolSurvey, DeployError> {
     survey_with(project, operator, &providers(project, operator)?).await
 }
 
-async fn survey_with(project: &Project, operator: &Operator, providers: &Providers) -> Result<Survey, DeployError> {
+async fn survey_with(project: &Project, operator: &Operator, providers: &Providers) -> Result<PoolSurvey, DeployError> {
     let Contact {
         providers,
         existing,
@@ -390,9 +397,9 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
         signing::attach(&project.pool.name, operator, &engines, &tunnels).await?;
     }
     super::protection::add_unready(project, operator, &providers, &difference.keep, &nodes, &mut unready);
-    let total = difference.keep.len() + difference.make.len();
+    let total = difference.keep.len() + difference.create.len();
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
-    Ok(Survey {
+    Ok(PoolSurvey {
         managers: requested.unwrap_or_else(|| bootstrap::usual_managers(total)),
         held,
         not_replaced,
@@ -414,7 +421,7 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
 fn why_unready(
     host: &Host,
     own: bool,
-    settings: &bootstrap::Settings,
+    settings: &bootstrap::BootstrapSettings,
     quorum: &Quorum,
     nodes: &[ObservedNode],
 ) -> Option<Reason> {
@@ -423,7 +430,7 @@ fn why_unready(
     };
     let Some(node) = ObservedNode::of_host(nodes, &host.name) else {
         return Some(match answer {
-            Answer::Nodes(_) | Answer::Outside => "not in the cluster".into(),
+            QuorumAnswer::Nodes(_) | QuorumAnswer::Outside => "not in the cluster".into(),
             other => other.to_string().into(),
         });
     };

@@ -1,9 +1,10 @@
-//! Checks that hosts can protect their traffic as the file says, and replaces exposed SSH host keys.
+//! Checks that hosts can protect their traffic as the file requires, and replaces exposed SSH host
+//! keys.
 
 use futures_util::future::try_join_all;
 
-use super::firewall::{self, Desired};
-use crate::bootstrap::{BootstrapError, BootstrapProgress, Session, esp, host_key};
+use super::firewall::{self, DesiredRules};
+use crate::bootstrap::{BootstrapError, BootstrapProgress, SshSession, esp, host_key};
 use crate::deploy::error::{DeployError, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
@@ -23,7 +24,7 @@ pub(super) fn add_unready(
     nodes: &[ObservedNode],
     unready: &mut Vec<(Host, Reason)>,
 ) {
-    let rules = Desired::new(project, operator, hosts, nodes);
+    let rules = DesiredRules::new(project, operator, hosts, nodes);
     let without_esp = hosts_without_esp(nodes);
     for host in hosts {
         let reason = if unready.iter().any(|(other, _)| other.name == host.name) {
@@ -110,13 +111,13 @@ pub(super) async fn before_bootstrap(
     Ok(host)
 }
 
-async fn connect(host: &Host, operator: &Operator) -> Result<Session, BootstrapError> {
+async fn connect(host: &Host, operator: &Operator) -> Result<SshSession, BootstrapError> {
     let on_try = |reason: &str| {
         let reason = Some(reason.to_owned());
-        operator.tell_host(
+        operator.report_host(
             &host.name,
             HostProgress::Bootstrap(BootstrapProgress::WaitingForSsh { reason }),
         );
     };
-    Session::connect(host, &operator.runtime, operator.ssh_timeout, &on_try).await
+    SshSession::connect(host, &operator.runtime, operator.ssh_timeout, &on_try).await
 }

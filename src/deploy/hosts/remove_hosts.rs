@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::decommission::{Removal, decommission};
-use super::pool::{Survey, machines, survey_unchecked};
+use super::decommission::{ProviderRemoval, decommission};
+use super::pool::{PoolSurvey, machines, survey_unchecked};
 use super::{host_data, resources};
 use crate::bootstrap::known_cluster;
 use crate::bootstrap::pki::HostLogin;
@@ -48,7 +48,7 @@ pub async fn remove_hosts(
     let (own, others): (Vec<Host>, Vec<Host>) = existing
         .into_iter()
         .partition(|host| project.hosts.contains_key(&host.group));
-    tell_of_data(&own, &survey, operator).await;
+    warn_of_data_loss(&own, &survey, operator).await;
     let total = own.len();
     let failed: Vec<HostFailure> = if others.is_empty() {
         audit::end_with_cluster(operator).await;
@@ -63,7 +63,7 @@ pub async fn remove_hosts(
             &survey.providers,
             &own,
             &mut survey.engines.clone(),
-            Removal::Host,
+            ProviderRemoval::Host,
         )
         .await?
     };
@@ -144,14 +144,14 @@ async fn users(engines: &Engines) -> Result<BTreeSet<String>, DeployError> {
 }
 
 /// Warns about volumes that are lost with the hosts.
-async fn tell_of_data(hosts: &[Host], survey: &Survey, operator: &Operator) {
+async fn warn_of_data_loss(hosts: &[Host], survey: &PoolSurvey, operator: &Operator) {
     let hosts: Vec<&Host> = hosts.iter().collect();
     let data = host_data::of(&hosts, &survey.engines, &survey.nodes).await;
     for host in hosts {
         let volumes = data.get(&host.name).filter(|data| matches!(data, HostData::Volumes(_)));
-        if let Some(objection) = volumes.and_then(|data| data.objection(host.provider)) {
+        if let Some(blocker) = volumes.and_then(|data| data.blocker(host.provider)) {
             operator.events.emit(Event::Warning {
-                message: format!("host `{}`: {objection}", host.name),
+                message: format!("host `{}`: {blocker}", host.name),
                 hint: None,
             });
         }
@@ -159,9 +159,9 @@ async fn tell_of_data(hosts: &[Host], survey: &Survey, operator: &Operator) {
 }
 
 /// Removes one host of a cluster that is removed completely.
-async fn remove_with_all(host: &Host, survey: &Survey, operator: &Operator) -> Result<(), HostFailure> {
-    let tell = |progress| operator.tell_host(&host.name, progress);
-    tell(HostProgress::Removing);
+async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) -> Result<(), HostFailure> {
+    let report_progress = |progress| operator.report_host(&host.name, progress);
+    report_progress(HostProgress::Removing);
     let removed = async {
         // The machine of an SSH host continues to exist, so it must leave the cluster.
         if let (ProviderKind::Ssh, Some(engine)) = (host.provider, survey.engines.hosts.get(&host.name)) {
@@ -175,11 +175,11 @@ async fn remove_with_all(host: &Host, survey: &Survey, operator: &Operator) -> R
     };
     match removed.await {
         Ok(()) => {
-            tell(HostProgress::Removed);
+            report_progress(HostProgress::Removed);
             Ok(())
         }
         Err(error) => {
-            tell(HostProgress::Failed {
+            report_progress(HostProgress::Failed {
                 reason: cause_chain(&error),
             });
             Err(HostFailure {

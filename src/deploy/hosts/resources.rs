@@ -1,21 +1,22 @@
-//! Updates and removes the resources that providers manage besides hosts, and reports each change.
+//! Updates and removes the resources that providers manage in addition to hosts, and reports each
+//! change.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
-use crate::hosts::{Change, HostChanges, Providers, ResourceChange};
+use crate::hosts::{HostChanges, Providers, ResourceAction, ResourceChange};
 use hoist_compose::Project;
 
 /// The numbers of changed resources.
 pub(super) struct Updated {
-    /// As in the plan: also changes that follow with their hosts.
+    /// Counted as in the plan, including changes that are applied together with their hosts.
     pub planned: usize,
     pub done: usize,
 }
 
-/// Checks the changes of all providers, and makes those that need not wait for a host.
+/// Checks the changes of all providers, and applies those that do not depend on a host.
 pub(super) async fn update(
     project: &Project,
     operator: &Operator,
@@ -54,9 +55,9 @@ pub(super) async fn remove(
 fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
     count.fetch_add(1, Ordering::Relaxed);
     let what = match done.change {
-        Change::Make => "created",
-        Change::Change => "changed",
-        Change::Remove => "removed",
+        ResourceAction::Create => "created",
+        ResourceAction::Change => "changed",
+        ResourceAction::Remove => "removed",
     };
     operator.events.emit(Event::Note {
         message: format!("{} `{}` {what}: {}", done.kind, done.name, done.why.in_full()),

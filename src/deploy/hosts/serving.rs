@@ -36,8 +36,8 @@ pub(in crate::deploy) async fn ports(manager: &Engine, node: &str) -> Result<BTr
     Ok(ports_of(&services, &tasks, PublishMode::HOST))
 }
 
-/// Returns the TCP ports of the routing mesh. They answer on every host, also on a drained one, until
-/// its engine stops or leaves the cluster.
+/// Returns the TCP ports of the routing mesh. They answer on every host, also on a drained one,
+/// until its engine stops or leaves the cluster.
 ///
 /// # Errors
 ///
@@ -150,9 +150,9 @@ pub(in crate::deploy) async fn wait(
     }
 }
 
-/// Makes the new machine of a host serve what the old one did. It gets the images that no registry
-/// has from the other hosts, for the services of all projects. Otherwise they would be lost with
-/// the last replaced host.
+/// Restores the global services on the new machine of a host. Copies images without a registry from
+/// the other hosts, for the services of all projects. Otherwise they would be lost with the last
+/// replaced host.
 ///
 /// # Errors
 ///
@@ -188,7 +188,7 @@ pub(in crate::deploy) async fn restore(
         }
     }
     wait(node.host_name(), &node.id, manager, operator).await?;
-    operator.tell_host(node.host_name(), HostProgress::Activated);
+    operator.report_host(node.host_name(), HostProgress::Activated);
     Ok(())
 }
 

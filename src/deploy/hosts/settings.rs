@@ -6,9 +6,9 @@ use hoist_compose::Project;
 use hoist_compose::model::{DockerApi, DockerInstall};
 
 /// Returns the settings that bootstrap applies to all hosts of the project's pool.
-pub fn settings(project: &Project, operator: &Operator) -> bootstrap::Settings {
+pub fn settings(project: &Project, operator: &Operator) -> bootstrap::BootstrapSettings {
     let docker = &project.pool.docker;
-    bootstrap::Settings {
+    bootstrap::BootstrapSettings {
         pool: project.pool.name.clone(),
         install: match docker.install {
             DockerInstall::Auto => bootstrap::Install::Auto,

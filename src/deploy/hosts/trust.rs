@@ -1,4 +1,5 @@
-//! Keeps this machine's trust record and certificate up to date, and decides whether it may use a pool.
+//! Keeps this machine's trust record and certificate up to date, and decides whether it may use a
+//! pool.
 
 use futures_util::future::join_all;
 use tracing::Instrument;
@@ -22,15 +23,19 @@ pub(in crate::deploy) fn of_pool(pool: &str) -> impl Fn(TrustError) -> DeployErr
 
 /// SSH connections to the hosts of a pool, and the errors of the others.
 #[derive(Default)]
-pub(in crate::deploy) struct Logins {
+pub(in crate::deploy) struct HostSessions {
     pub open: Vec<HostLogin>,
     pub failed: Vec<BootstrapError>,
 }
 
-impl Logins {
+impl HostSessions {
     /// Logs in to the running hosts. Takes a newer record and new certificates from them, if this
     /// machine knows the pool.
-    pub async fn refresh(hosts: &[Host], store: &CertificateStore, operator: &Operator) -> Result<Logins, DeployError> {
+    pub async fn refresh(
+        hosts: &[Host],
+        store: &CertificateStore,
+        operator: &Operator,
+    ) -> Result<HostSessions, DeployError> {
         let running = hosts.iter().filter(|host| host.running);
         let opened = running.map(|host| {
             HostLogin::open(host, &operator.runtime, operator.ssh_timeout)
@@ -38,7 +43,7 @@ impl Logins {
         });
         let outcomes = operator.interrupt.run_until_cancelled(join_all(opened)).await;
         let unfinished = vec!["the hosts".into()];
-        let mut logins = Logins::default();
+        let mut logins = HostSessions::default();
         for outcome in outcomes.ok_or(DeployError::Interrupted { unfinished })? {
             match outcome {
                 Ok(login) => logins.open.push(login),
@@ -56,7 +61,7 @@ impl Logins {
     }
 
     /// Fails if no host answers, and otherwise warns about those that do not.
-    pub fn require_one(mut self, operator: &Operator) -> Result<Logins, DeployError> {
+    pub fn require_one(mut self, operator: &Operator) -> Result<HostSessions, DeployError> {
         if self.open.is_empty() && !self.failed.is_empty() {
             return Err(DeployError::Cluster(self.failed.swap_remove(0)));
         }
@@ -130,7 +135,7 @@ pub(super) fn check(
             None => Ok(()),
         };
     };
-    // One host with a planted record must not stop the work with the others.
+    // One host with a forged record must not stop the work with the others.
     let checked: Vec<_> = members.iter().map(|host| host.check_owner(store, adopt)).collect();
     if checked.iter().all(Result::is_err) {
         checked.into_iter().collect::<Result<(), _>>()?;
@@ -144,7 +149,8 @@ pub(super) fn check(
     }
 }
 
-/// Signs further certificates for the operators if that is due, and warns about what else is due.
+/// Signs further certificates for the operators if they are due, and warns about other upcoming
+/// expiries.
 pub(super) async fn maintain(
     hosts: &[Host],
     nodes: &[ObservedNode],
@@ -154,33 +160,35 @@ pub(super) async fn maintain(
     let Some(trust) = store.trust().map_err(of_pool(store.pool()))? else {
         return Ok(());
     };
-    let tell = |message: String, command: &str| {
+    let report_progress = |message: String, command: &str| {
         let hint = Some(format!("run `{command}` on a machine that has the CA key"));
         operator.events.emit(Event::Warning { message, hint });
     };
     let (record, soon) = (trust.record(), pki::now() + WARN_BEFORE);
     if record.is_rotating_ca() {
         let message = "the rotation of the CA is unfinished: hosts may still accept revoked operators";
-        tell(message.to_owned(), "hoist pki rotate --ca");
+        report_progress(message.to_owned(), "hoist pki rotate --ca");
     } else if record.ca.certificate.expires < soon {
         let date = pki::date(record.ca.certificate.expires);
-        tell(format!("the CA of the pool expires on {date}"), "hoist pki rotate --ca");
+        report_progress(format!("the CA of the pool expires on {date}"), "hoist pki rotate --ca");
     }
     let first = nodes.iter().filter_map(|node| NodeTrust::of(node)?.expires).min();
     if let Some(expires) = first.filter(|expires| trust.ca_key.is_none() && *expires < soon) {
-        tell(
+        report_progress(
             format!("the certificate of a host expires on {}", pki::date(expires)),
             "hoist up",
         );
     }
     if trust.must_sign_ahead() {
         let signed = async {
-            let logins = Logins::refresh(hosts, store, operator).await?.require_one(operator)?;
+            let logins = HostSessions::refresh(hosts, store, operator)
+                .await?
+                .require_one(operator)?;
             store.update(|_| ()).map_err(of_pool(store.pool()))?;
             logins.publish(store, operator).await
         };
         if let Err(error) = signed.await {
-            tell(
+            report_progress(
                 format!("the certificates of the operators were not renewed: {error}"),
                 "hoist up",
             );

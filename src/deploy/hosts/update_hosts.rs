@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 
 use baseline::Baseline;
 
-use super::connect::{HostContext, REJOIN_TIMEOUT};
+use super::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use super::drain_host::{self, Purpose};
 use super::pool::Pool;
 use super::serving;
@@ -39,7 +39,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 ///
 /// A call to a manager failed, or the operator interrupted.
 pub(in crate::deploy) async fn update(
-    work: &HostContext<'_>,
+    work: &HostChangeContext<'_>,
     hosts: Vec<Host>,
     pool: &mut Pool,
 ) -> Result<(), DeployError> {
@@ -73,7 +73,7 @@ pub(in crate::deploy) async fn update(
             done.extend(turn);
             continue;
         }
-        tell_where_it_ends(work.operator, &done, &turns[number + 1..].concat());
+        report_remaining_hosts(work.operator, &done, &turns[number + 1..].concat());
         leave_out(&failed, pool).await;
         pool.failed.extend(failed);
         break;
@@ -88,7 +88,7 @@ fn interrupted(left: &[Vec<&str>]) -> DeployError {
     }
 }
 
-fn tell_where_it_ends(operator: &Operator, done: &[&str], left: &[&str]) {
+fn report_remaining_hosts(operator: &Operator, done: &[&str], left: &[&str]) {
     let list = |names: &[&str]| match names {
         [] => "none".to_owned(),
         names => names.join(", "),
@@ -133,27 +133,31 @@ async fn reopen(operator: &Operator, to_update: &[Host], pool: &mut Pool) -> Res
             served?;
             node.active = true;
             pool.changed += 1;
-            operator.tell_host(&name, HostProgress::Activated);
+            operator.report_host(&name, HostProgress::Activated);
         }
     }
     Ok(())
 }
 
 /// Updates the hosts of one turn and waits until the cluster is as before.
-async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> Result<Vec<HostFailure>, DeployError> {
+async fn one_turn(
+    work: &HostChangeContext<'_>,
+    hosts: &[&Host],
+    pool: &mut Pool,
+) -> Result<Vec<HostFailure>, DeployError> {
     let operator = work.operator;
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let manager = manager_for(&names, pool)?;
     let nodes = manager.nodes().await?;
     let fail = |host: &Host, error| {
         let reason = hoist_engine::error::cause_chain(&error);
-        operator.tell_host(&host.name, HostProgress::Failed { reason });
+        operator.report_host(&host.name, HostProgress::Failed { reason });
         HostFailure {
             host: host.name.clone(),
             error,
         }
     };
-    if let Some(reason) = host_updates::objection(&names, &nodes, &work.project.pool.host_updates) {
+    if let Some(reason) = host_updates::blocker(&names, &nodes, &work.project.pool.host_updates) {
         let not_updated = |host: &&Host| HostFailureCause::NotUpdated {
             host: host.name.clone(),
             reason: reason.clone(),
@@ -202,7 +206,7 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
         take_over(pool, &host);
         signing::attach(&work.project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         let manager = manager_for(&[&host.host.name], pool)?;
-        if let Err(error) = back(&manager, &host).await {
+        if let Err(error) = reactivate(&manager, &host).await {
             failed.push(fail(&host.host, error));
             continue;
         }
@@ -210,7 +214,7 @@ async fn one_turn(work: &HostContext<'_>, hosts: &[&Host], pool: &mut Pool) -> R
     }
     if failed.is_empty() {
         match before.wait_until_back(hosts, pool, operator).await {
-            Ok(()) => (hosts.iter()).for_each(|host| operator.tell_host(&host.name, HostProgress::Activated)),
+            Ok(()) => (hosts.iter()).for_each(|host| operator.report_host(&host.name, HostProgress::Activated)),
             Err(error) => failed.push(fail(hosts[0], error)),
         }
     }
@@ -292,7 +296,7 @@ fn take_over(pool: &mut Pool, host: &ReadyHost) {
 
 /// Waits until the host is back in the cluster, then activates it and stores the bootstrap digest.
 /// Both happen in one change, so that no interruption can separate them.
-async fn back(manager: &Engine, host: &ReadyHost) -> Result<(), HostFailureCause> {
+async fn reactivate(manager: &Engine, host: &ReadyHost) -> Result<(), HostFailureCause> {
     let name = &host.host.name;
     let waited = wait_until(REJOIN_TIMEOUT, INTERVAL, || async {
         // If the leader restarted, the cluster has no leader for some seconds.

@@ -1,4 +1,4 @@
-//! Compares what engines report after a change with what was asked for.
+//! Compares the state that engines report after a change with the requested state.
 
 use super::DeploymentSession;
 use crate::deploy::error::DeployError;
@@ -8,8 +8,8 @@ use crate::plan::{Intent, UpOptions};
 use hoist_engine::Observation;
 
 impl DeploymentSession<'_> {
-    /// Warns about attributes that an engine dropped or altered: those that differ from the file right
-    /// after the change. `observed` is the state after it.
+    /// Warns about attributes that an engine dropped or altered: those that differ from the file
+    /// right after the change. `observed` is the state after it.
     ///
     /// # Errors
     ///
@@ -28,7 +28,8 @@ impl DeploymentSession<'_> {
 
     /// Returns a message for each attribute that differs from the file.
     fn altered_attributes(&self, observed: &Observation, intent: &Intent) -> Vec<String> {
-        // Only `up` applies the whole definition, and an unconfirmed upgrade has settings of its own.
+        // Only `up` applies the whole definition, and an unconfirmed upgrade has settings of its
+        // own.
         let applies = |options: &&UpOptions| options.in_service.is_none() && !options.no_recreate && !options.no_start;
         let Some(options) = intent.up().filter(applies) else {
             return Vec::new();
@@ -47,8 +48,7 @@ impl DeploymentSession<'_> {
         let messages = left.steps.iter().flat_map(|step| {
             let subject = subject(&step.action);
             let differences = step.reason.differences.iter();
-            differences
-                .map(move |difference| format!("{subject}: its engine did not take over an attribute: {difference}"))
+            differences.map(move |difference| format!("{subject}: its engine did not apply an attribute: {difference}"))
         });
         messages.collect()
     }

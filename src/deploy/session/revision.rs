@@ -21,11 +21,12 @@ impl DeploymentSession<'_> {
         observed: &Observation,
         taken: &dyn Fn(&Service) -> bool,
     ) {
-        self.say_if_not_kept(self.try_to_keep(command, observed, taken).await);
+        self.warn_if_not_stored(self.try_to_keep(command, observed, taken).await);
     }
 
-    /// Does the same as [`Self::keep_revision`] after a command that found nothing to do. An earlier
-    /// command may have deployed the running state and stopped before it could store a revision.
+    /// Does the same as [`Self::keep_revision`] after a command that found nothing to do. An
+    /// earlier command may have deployed the running state and stopped before it could store a
+    /// revision.
     pub(in crate::deploy) async fn keep_missed_revision(
         &self,
         command: &str,
@@ -37,14 +38,14 @@ impl DeploymentSession<'_> {
             Ok(_) => self.try_to_keep(command, observed, taken).await,
             Err(error) => Err(error),
         };
-        self.say_if_not_kept(kept);
+        self.warn_if_not_stored(kept);
     }
 
     fn revisions(&self) -> Revisions {
         Revisions::of(&self.project.name, self.operator, &self.pool.engines)
     }
 
-    fn say_if_not_kept(&self, kept: Result<(), DeployError>) {
+    fn warn_if_not_stored(&self, kept: Result<(), DeployError>) {
         if let Err(error) = kept {
             self.operator.events.emit(Event::Warning {
                 message: format!(

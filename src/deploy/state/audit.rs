@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use tokio::sync::Mutex;
 
-use self::chain::Chain;
+use self::chain::AuditChain;
 use super::digest_key;
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
@@ -30,7 +30,7 @@ const INTERRUPTED_LIMIT: Duration = Duration::from_secs(3);
 
 /// One audit record. It has no error message, because those can quote values of the project.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
+pub struct AuditRecord {
     /// Position in the chain, from 1.
     pub number: u64,
     /// RFC 3339, by the clock of the operator's machine.
@@ -49,7 +49,7 @@ pub struct Record {
     pub previous: String,
 }
 
-impl Record {
+impl AuditRecord {
     /// Returns the SHA-256 of the record's compact JSON.
     pub fn hash(&self) -> String {
         digest::hexadecimal(&Sha256::digest(self.json()))
@@ -62,21 +62,21 @@ impl Record {
 
 /// The audit state of the running command. The default records nothing.
 #[derive(Clone, Default)]
-pub struct Audit(Arc<Mutex<Option<Command>>>);
+pub struct Audit(Arc<Mutex<Option<AuditedCommand>>>);
 
-struct Command {
+struct AuditedCommand {
     project: String,
     text: String,
     /// Whether the command is known to change something.
     changes: bool,
     started: bool,
-    chain: Option<Chain>,
+    chain: Option<AuditChain>,
     /// Connections to the engines, kept open for the last record.
     tunnels: Vec<Arc<Tunnel>>,
 }
 
-/// Runs `work`, a changing command that uses `operator`, and records its start and its result in the
-/// cluster that it connects to. `command` must contain no value that may be secret.
+/// Runs `work`, a changing command that uses `operator`, and records its start and its result in
+/// the cluster that it connects to. `command` must contain no value that may be secret.
 ///
 /// # Errors
 ///
@@ -105,7 +105,7 @@ pub(super) async fn recorded_if_changing<T>(
 ) -> Result<T, DeployError> {
     let mut running = operator.audit.0.lock().await;
     let is_part_of_another = running.is_some();
-    running.get_or_insert_with(|| Command {
+    running.get_or_insert_with(|| AuditedCommand {
         project: project.to_owned(),
         text: command.to_owned(),
         changes: false,
@@ -127,18 +127,18 @@ pub(super) async fn recorded_if_changing<T>(
     outcome
 }
 
-/// Writes the only record of a command that accesses containers, such as `exec`. A second record with
-/// its result would delay its end.
+/// Writes the only record of a command that accesses containers, such as `exec`. A second record
+/// with its result would delay its end.
 pub(in crate::deploy) async fn record_access(project: &Project, operator: &Operator, engines: &Engines, text: String) {
     let pool = project.pool.name.as_str();
     let can_sign = || digest_key::of(&operator.state, Some(pool)).is_ok_and(|key| !key.is_empty());
     let manager = engines.manager.clone().filter(|_| can_sign());
-    let mut command = Command {
+    let mut command = AuditedCommand {
         project: project.name.clone(),
         text,
         changes: true,
         started: false,
-        chain: manager.map(|manager| Chain::new(manager, &operator.state, pool)),
+        chain: manager.map(|manager| AuditChain::new(manager, &operator.state, pool)),
         tunnels: Vec::new(),
     };
     command.write_start(operator).await;
@@ -156,7 +156,7 @@ pub(in crate::deploy) async fn begin(operator: &Operator) {
 pub(super) async fn connected(pool: &str, operator: &Operator, engines: &Engines, tunnels: &[Arc<Tunnel>]) {
     if let (Some(command), Some(manager)) = (&mut *operator.audit.0.lock().await, &engines.manager) {
         // The command may remove this manager and promote any other host.
-        command.chain = Some(Chain::new(
+        command.chain = Some(AuditChain::new(
             manager.backed_by(engines.hosts.values()),
             &operator.state,
             pool,
@@ -171,7 +171,7 @@ pub(in crate::deploy) async fn end_with_cluster(operator: &Operator) {
     operator.audit.0.lock().await.take();
 }
 
-impl Command {
+impl AuditedCommand {
     async fn write_start(&mut self, operator: &Operator) {
         if self.changes && self.chain.is_some() && !self.started {
             self.started = true;
@@ -182,7 +182,7 @@ impl Command {
     async fn write(&self, operator: &Operator, result: &str) {
         let Some(chain) = &self.chain else { return };
         let (name, fingerprint) = chain.manager.client_certificate().and_then(identity).unzip();
-        let record = Record {
+        let record = AuditRecord {
             at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
             identity: name.unwrap_or_else(|| format!("{}@{}", operator.user, operator.machine)),
             fingerprint,
@@ -191,7 +191,7 @@ impl Command {
             project: self.project.clone(),
             command: self.text.clone(),
             result: result.to_owned(),
-            ..Record::default()
+            ..AuditRecord::default()
         };
         let limit = if operator.interrupt.is_cancelled() {
             INTERRUPTED_LIMIT

@@ -26,7 +26,7 @@ pub struct Contents {
     pub config_digests: BTreeMap<String, String>,
     pub secret_digests: BTreeMap<String, String>,
     /// The sources of bind mounts, by their path in the project folder.
-    pub(in crate::deploy) sources: BTreeMap<PathBuf, bind_sources::Source>,
+    pub(in crate::deploy) sources: BTreeMap<PathBuf, bind_sources::BindSource>,
 }
 
 impl std::fmt::Debug for Contents {

@@ -1,7 +1,7 @@
 //! Provides the key for the digests that detect changed configs and secrets.
 //!
-//! For a pool, it is the pool key, which all its operators have. For a single engine, it is a file in
-//! the state directory.
+//! For a pool, it is the pool key, which all its operators have. For a single engine, it is a file
+//! in the state directory.
 
 use std::io::Write;
 use std::os::unix::fs::OpenOptionsExt;

@@ -26,7 +26,7 @@ use super::revisions::{self, Revisions};
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
-use crate::deploy::hosts::pool::{self, Pool, Survey};
+use crate::deploy::hosts::pool::{self, Pool, PoolSurvey};
 use crate::deploy::operator::Operator;
 use crate::plan::operations::revision::{FailedChange, FailedResult};
 use hoist_compose::Project;
@@ -34,17 +34,17 @@ use hoist_engine::Engines;
 use hoist_engine::error::cause_chain;
 
 /// Interval at which the holder checks its lock and others check whether it is free.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Time limit for recording a failed change.
 const KEEP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Runs `work`, a command that changes a project, with the project's lock.
 ///
-/// `work` takes the lock with [`Lock::reach`], [`Lock::take_if_reachable`] or [`Lock::take`]. It does so as
-/// soon as it knows the engines and before it changes the project. The [`Operator`] that it
-/// receives is interrupted if the lock is lost. The lock is released in any case. The command gets
-/// audit records if it takes the lock or fails.
+/// `work` takes the lock with [`Lock::reach`], [`Lock::take_if_reachable`] or [`Lock::take`]. It
+/// does so as soon as it knows the engines and before it changes the project. The [`Operator`] that
+/// it receives is interrupted if the lock is lost. The lock is released in any case. The command
+/// gets audit records if it takes the lock or fails.
 ///
 /// # Errors
 ///
@@ -65,7 +65,7 @@ pub(in crate::deploy) async fn while_holding<T>(
     if let Err(error) = &outcome {
         lock.keep_failure(error).await;
     }
-    lock.let_go().await;
+    lock.release_if_held().await;
     match (outcome, lock.loss.get()) {
         (Err(DeployError::Interrupted { unfinished }), Some(loss)) => Err(DeployError::LockLost {
             project: project.to_owned(),
@@ -76,7 +76,7 @@ pub(in crate::deploy) async fn while_holding<T>(
     }
 }
 
-/// What [`unlock`] has removed.
+/// The lock and objects that [`unlock`] has removed.
 #[derive(Debug)]
 pub struct Unlocked {
     /// The holder of the lock, if any.
@@ -107,7 +107,7 @@ pub async fn unlock(project: &Project, operator: &Operator) -> Result<Unlocked, 
 
 /// How the lock was taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::deploy) enum Taken {
+pub(in crate::deploy) enum Acquisition {
     AtOnce,
     /// Another command held the lock first, so earlier observations may be outdated.
     AfterWaiting,
@@ -137,12 +137,12 @@ pub(in crate::deploy) struct Lock {
     /// Cancelled when the operator interrupts or the lock is lost.
     stop: CancellationToken,
     loss: Arc<OnceLock<Option<Holder>>>,
-    held: tokio::sync::Mutex<Option<Held>>,
+    held: tokio::sync::Mutex<Option<HeldLock>>,
     /// Set if the hosts of the cluster are being removed, and the lock with them.
     goes_with_cluster: AtomicBool,
 }
 
-struct Held {
+struct HeldLock {
     store: LockStore,
     engines: Engines,
     watch: JoinHandle<()>,
@@ -178,7 +178,7 @@ impl Lock {
         loop {
             let pool = pool::reached(project, operator).await?;
             // The previous holder may have changed the hosts.
-            if self.take(&pool).await? == Taken::AtOnce {
+            if self.take(&pool).await? == Acquisition::AtOnce {
                 return Ok(pool);
             }
         }
@@ -194,16 +194,16 @@ impl Lock {
     /// The same as [`pool::survey`] and [`Lock::take`].
     pub(in crate::deploy) async fn take_if_reachable(
         &self,
-        survey: Option<Survey>,
+        survey: Option<PoolSurvey>,
         project: &Project,
         operator: &Operator,
-    ) -> Result<Option<Survey>, DeployError> {
+    ) -> Result<Option<PoolSurvey>, DeployError> {
         let Some(mut survey) = survey else {
             self.take(&pool::without_hosts(operator.local_engine()?)).await?;
             return Ok(None);
         };
         while survey.engines.manager.is_some()
-            && self.take_through(&survey.engines, &survey.tunnels).await? == Taken::AfterWaiting
+            && self.take_with_engines(&survey.engines, &survey.tunnels).await? == Acquisition::AfterWaiting
         {
             survey = pool::survey(project, operator).await?;
         }
@@ -211,9 +211,9 @@ impl Lock {
     }
 
     /// Takes the lock like [`Lock::take`], if a manager of the surveyed pool answers.
-    pub(in crate::deploy) async fn take_if_led(&self, survey: &Survey) -> Result<(), DeployError> {
+    pub(in crate::deploy) async fn take_if_led(&self, survey: &PoolSurvey) -> Result<(), DeployError> {
         if survey.engines.manager.is_some() {
-            self.take_through(&survey.engines, &survey.tunnels).await?;
+            self.take_with_engines(&survey.engines, &survey.tunnels).await?;
         }
         Ok(())
     }
@@ -223,19 +223,19 @@ impl Lock {
     /// # Errors
     ///
     /// [`DeployError::Locked`] if another command holds the lock and the operator does not wait.
-    pub(in crate::deploy) async fn take(&self, pool: &Pool) -> Result<Taken, DeployError> {
-        self.take_through(&pool.engines, &pool.tunnels).await
+    pub(in crate::deploy) async fn take(&self, pool: &Pool) -> Result<Acquisition, DeployError> {
+        self.take_with_engines(&pool.engines, &pool.tunnels).await
     }
 
-    async fn take_through(&self, engines: &Engines, tunnels: &[Arc<Tunnel>]) -> Result<Taken, DeployError> {
+    async fn take_with_engines(&self, engines: &Engines, tunnels: &[Arc<Tunnel>]) -> Result<Acquisition, DeployError> {
         let mut held = self.held.lock().await;
         if let Some(held) = &mut *held {
             held._tunnels.extend(tunnels.iter().cloned());
             held.engines = engines.clone();
             if let LockStore::Cluster(lock) = &held.store {
-                lock.go_through(engines);
+                lock.use_engines(engines);
             }
-            return Ok(Taken::AtOnce);
+            return Ok(Acquisition::AtOnce);
         }
         let store = match engines.manager {
             Some(_) => {
@@ -282,7 +282,7 @@ impl Lock {
             }
         }
         let watch = tokio::spawn(watch(store.clone(), self.stop.clone(), Arc::clone(&self.loss)).in_current_span());
-        *held = Some(Held {
+        *held = Some(HeldLock {
             store,
             engines: engines.clone(),
             watch,
@@ -290,8 +290,8 @@ impl Lock {
         });
         audit::begin(&self.operator).await;
         Ok(match waited_for {
-            None => Taken::AtOnce,
-            Some(_) => Taken::AfterWaiting,
+            None => Acquisition::AtOnce,
+            Some(_) => Acquisition::AfterWaiting,
         })
     }
 
@@ -325,20 +325,20 @@ impl Lock {
             reason,
         };
         let revisions = Revisions::of(&self.project, &self.operator, engines);
-        // If the cluster does not answer, the command's own error says so.
+        // If the cluster does not answer, the command's own error reports it.
         let _ = tokio::time::timeout(KEEP_LIMIT, revisions.add_failed(&change)).await;
     }
 
-    async fn let_go(&self) {
+    async fn release_if_held(&self) {
         let Some(held) = self.held.lock().await.take() else {
             return;
         };
         held.watch.abort();
-        let let_go = match &held.store {
-            LockStore::Cluster(lock) => lock.let_go().await.map_err(|error| cause_chain(&error)),
-            LockStore::File(lock) => lock.let_go().map_err(|error| cause_chain(&error)),
+        let release_if_held = match &held.store {
+            LockStore::Cluster(lock) => lock.release_if_held().await.map_err(|error| cause_chain(&error)),
+            LockStore::File(lock) => lock.release_if_held().map_err(|error| cause_chain(&error)),
         };
-        if let (Err(reason), false) = (let_go, self.goes_with_cluster.load(Ordering::Relaxed)) {
+        if let (Err(reason), false) = (release_if_held, self.goes_with_cluster.load(Ordering::Relaxed)) {
             self.operator.events.emit(Event::Warning {
                 message: format!("the lock of project `{}` could not be removed: {reason}", self.project),
                 hint: Some("run `hoist unlock` to remove it, or wait until it expires".to_owned()),
@@ -351,7 +351,7 @@ impl Lock {
             () = self.stop.cancelled() => Err(DeployError::Interrupted {
                 unfinished: vec![format!("waiting for the lock of project `{}`", self.project)],
             }),
-            () = tokio::time::sleep(LOOK) => Ok(()),
+            () = tokio::time::sleep(POLL_INTERVAL) => Ok(()),
         }
     }
 
@@ -365,13 +365,13 @@ impl Lock {
 /// A cluster that does not answer does not count as a lost lock. The steps themselves fail then.
 async fn watch(store: LockStore, stop: CancellationToken, loss: Arc<OnceLock<Option<Holder>>>) {
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let check = match &store {
             LockStore::Cluster(lock) => lock.keep().await,
             LockStore::File(lock) => lock.check(),
         };
         if let LockCheck::Lost(to) = check {
-            // This is the only place that sets it.
+            // No other code sets it.
             let _ = loss.set(to);
             stop.cancel();
             return;

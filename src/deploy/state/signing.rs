@@ -9,7 +9,8 @@ use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
 use hoist_engine::{Engines, Signer};
 
-/// Makes newly connected engines sign and verify, and sends the command's audit records through them.
+/// Makes newly connected engines sign and verify, and sends the command's audit records through
+/// them.
 ///
 /// This may write a record, so the engines must be known to belong to the pool.
 ///

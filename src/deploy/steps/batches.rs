@@ -16,10 +16,10 @@ use crate::plan::UpdatePace;
 use crate::plan::swarm::update_pace::OnFailure;
 
 /// Interval between two checks of monitored containers.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A change of one replica that has not started yet.
-pub(in crate::deploy) type Change<'a> = BoxFuture<'a, Result<StartedContainer, StepError>>;
+pub(in crate::deploy) type PendingChange<'a> = BoxFuture<'a, Result<StartedContainer, StepError>>;
 
 /// Executes the changes of a service's replicas at its pace. Reports tolerated failures as
 /// warnings.
@@ -32,9 +32,9 @@ pub(in crate::deploy) async fn carry_out(
     deployment: &Deployment,
     service: &str,
     pace: &UpdatePace,
-    changes: Vec<Change<'_>>,
+    changes: Vec<PendingChange<'_>>,
 ) -> Result<(), StepError> {
-    let mut update = Update {
+    let mut update = BatchUpdate {
         deployment,
         service,
         pace,
@@ -45,7 +45,7 @@ pub(in crate::deploy) async fn carry_out(
     let size = pace.batch(changes.len());
     let mut changes = changes.into_iter();
     while !update.is_over() {
-        let batch: Vec<Change<'_>> = changes.by_ref().take(size).collect();
+        let batch: Vec<PendingChange<'_>> = changes.by_ref().take(size).collect();
         if batch.is_empty() {
             break;
         }
@@ -68,7 +68,7 @@ pub(in crate::deploy) async fn carry_out(
     update.outcome()
 }
 
-struct Update<'a> {
+struct BatchUpdate<'a> {
     deployment: &'a Deployment,
     service: &'a str,
     pace: &'a UpdatePace,
@@ -78,7 +78,7 @@ struct Update<'a> {
     failures: Vec<StepError>,
 }
 
-impl Update<'_> {
+impl BatchUpdate<'_> {
     fn exceeds_failure_limit(&self) -> bool {
         !self.failures.is_empty() && self.pace.exceeds_failure_limit(self.failures.len(), self.replicas)
     }
@@ -105,7 +105,7 @@ impl Update<'_> {
             if left.is_zero() || self.is_over() {
                 return Ok(());
             }
-            self.deployment.pause(left.min(LOOK)).await?;
+            self.deployment.pause(left.min(POLL_INTERVAL)).await?;
         }
     }
 

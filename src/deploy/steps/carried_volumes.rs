@@ -62,7 +62,7 @@ struct Paths {
 
 /// Reports the volumes that the new container does not mount. They keep their data, because nothing
 /// removes them.
-pub(in crate::deploy) fn tell_left_volumes(deployment: &Deployment, planned: &ContainerPlan, left: &[MountedVolume]) {
+pub(in crate::deploy) fn report_left_volumes(deployment: &Deployment, planned: &ContainerPlan, left: &[MountedVolume]) {
     for volume in left {
         deployment.events.emit(Event::Note {
             message: format!(

@@ -101,7 +101,7 @@ pub(in crate::deploy) async fn remove_with_secrets(
 ) -> Result<(), EngineError> {
     let found = engine.inspect_container(container).await?;
     let mounts = found.host_config.and_then(|host| host.mounts).unwrap_or_default();
-    // Otherwise, two versions that are removed at the same time would leave them to each other.
+    // Otherwise, if two versions are removed at the same time, neither would remove the secrets.
     let _lock = match mounts.iter().find_map(secret_folder::of_mount) {
         Some((_, name)) => Some(deployment.secret_folders.lock(name).await),
         None => None,

@@ -1,5 +1,5 @@
-//! Completes the request for a container with what only its engine knows, and with the labels and
-//! aliases that Docker Compose expects.
+//! Completes the request for a container with values that depend on its engine, and with the labels
+//! and aliases that Docker Compose expects.
 
 use std::collections::BTreeMap;
 

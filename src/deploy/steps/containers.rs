@@ -13,7 +13,7 @@ use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
 
 /// Interval between two checks while a container starts.
-pub(super) const LOOK: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a container without a healthcheck must run before it counts as up.
 const SETTLE: Duration = Duration::from_millis(300);
 /// Number of restarts after which a service that was never up counts as failed.
@@ -47,12 +47,12 @@ pub(in crate::deploy) struct ExistingContainer {
 
 /// Creates a container, starts it and waits until it is up.
 pub(in crate::deploy) async fn create(deployment: &Deployment, planned: &ContainerPlan) -> Result<(), StepError> {
-    deployment.tell(&planned.service, ServiceProgress::Creating);
+    deployment.report_progress(&planned.service, ServiceProgress::Creating);
     let engine = deployment.engine(&planned.host)?;
-    let tell = |progress| deployment.events.container(&planned.name, &planned.host, progress);
-    tell(ContainerProgress::Creating);
-    let id = make(deployment, engine, planned, &planned.name, None).await?;
-    tell(ContainerProgress::Created);
+    let report_progress = |progress| deployment.events.container(&planned.name, &planned.host, progress);
+    report_progress(ContainerProgress::Creating);
+    let id = create_unstarted(deployment, engine, planned, &planned.name, None).await?;
+    report_progress(ContainerProgress::Created);
     start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await
 }
 
@@ -76,8 +76,8 @@ pub(in crate::deploy) async fn replace(
         ..
     } = replacement;
     let planned = &container_request::as_replacement(&deployment.project.name, planned);
-    let tell = |progress| deployment.events.container(&planned.name, &planned.host, progress);
-    tell(ContainerProgress::Recreate);
+    let report_progress = |progress| deployment.events.container(&planned.name, &planned.host, progress);
+    report_progress(ContainerProgress::Recreate);
     let engine = deployment.engine(&planned.host)?;
     let old_engine = deployment.engine(old_host)?;
     // Names are unique per engine only. An engine cannot rename a running container that is
@@ -91,7 +91,7 @@ pub(in crate::deploy) async fn replace(
         stop_and_remove(deployment, engine, &interim, None, |_| {}).await?;
     }
     let takes_over = planned.host == *old_host && !renew_volumes;
-    let id = make(deployment, engine, planned, &interim, takes_over.then_some(old)).await?;
+    let id = create_unstarted(deployment, engine, planned, &interim, takes_over.then_some(old)).await?;
     if planned.starts_first {
         let up = start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await;
         if let Err(error) = up {
@@ -108,7 +108,7 @@ pub(in crate::deploy) async fn replace(
     if !keeps_name {
         engine.rename_container(&id, &planned.name).await?;
     }
-    tell(ContainerProgress::Recreated);
+    report_progress(ContainerProgress::Recreated);
     start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await?;
     Ok(StartedContainer {
         host: planned.host.clone(),
@@ -195,12 +195,12 @@ pub(in crate::deploy) async fn remove(
         Err(error) if error.is_not_found() => return Ok(()),
         other => other?.name.unwrap_or_default(),
     };
-    let tell = |progress| {
+    let report_progress = |progress| {
         deployment
             .events
             .container(name.trim_start_matches('/'), &engine.name, progress)
     };
-    stop_and_remove(deployment, engine, id, grace, tell).await
+    stop_and_remove(deployment, engine, id, grace, report_progress).await
 }
 
 /// Runs the `pre_stop` hooks and stops a container, if it still exists.
@@ -209,15 +209,15 @@ pub(in crate::deploy) async fn stop(
     engine: &Engine,
     id: &str,
     grace: Option<Duration>,
-    tell: impl Fn(ContainerProgress),
+    report_progress: impl Fn(ContainerProgress),
 ) -> Result<(), StepError> {
-    tell(ContainerProgress::Stopping);
+    report_progress(ContainerProgress::Stopping);
     hooks::pre_stop(deployment, engine, id).await?;
     match engine.stop_container(id, grace).await {
         Err(error) if error.is_not_found() => {}
         other => other?,
     }
-    tell(ContainerProgress::Stopped);
+    report_progress(ContainerProgress::Stopped);
     Ok(())
 }
 
@@ -226,21 +226,21 @@ async fn stop_and_remove(
     engine: &Engine,
     id: &str,
     grace: Option<Duration>,
-    tell: impl Fn(ContainerProgress),
+    report_progress: impl Fn(ContainerProgress),
 ) -> Result<(), StepError> {
-    stop(deployment, engine, id, grace, &tell).await?;
-    tell(ContainerProgress::Removing);
+    stop(deployment, engine, id, grace, &report_progress).await?;
+    report_progress(ContainerProgress::Removing);
     match container_files::remove_with_secrets(deployment, engine, id).await {
         Err(error) if error.is_not_found() || error.is_conflict() => {}
         other => other?,
     }
-    tell(ContainerProgress::Removed);
+    report_progress(ContainerProgress::Removed);
     Ok(())
 }
 
 /// Creates a container and returns its id. `old` is a container on the same engine whose anonymous
 /// volumes the new one takes over.
-pub(in crate::deploy) async fn make(
+pub(in crate::deploy) async fn create_unstarted(
     deployment: &Deployment,
     engine: &Engine,
     planned: &ContainerPlan,
@@ -250,17 +250,17 @@ pub(in crate::deploy) async fn make(
     let (mut body, networks) = container_request::complete(deployment, engine, planned).await?;
     if let Some(old) = old {
         let left = carried_volumes::take_over(engine, &mut body, old).await?;
-        carried_volumes::tell_left_volumes(deployment, planned, &left);
+        carried_volumes::report_left_volumes(deployment, planned, &left);
     }
     let networks = endpoints::join_at_creation(&mut body, &networks);
     let secrets = container_files::provide_secrets(deployment, engine, planned).await?;
     let mounts = &mut body.host_config.get_or_insert_default().mounts;
     mounts.get_or_insert_default().extend(secrets.clone());
-    let made = engine.create_container(name, planned.platform.as_deref(), body).await;
-    if let Err(EngineError::Call { .. }) = made {
+    let created = engine.create_container(name, planned.platform.as_deref(), body).await;
+    if let Err(EngineError::Call { .. }) = created {
         container_files::delete_unused_secrets(engine, &secrets, None).await?;
     }
-    let made = made.map_err(|error| match &error {
+    let created = created.map_err(|error| match &error {
         EngineError::Call {
             status: Some(404),
             message,
@@ -274,17 +274,17 @@ pub(in crate::deploy) async fn make(
     })?;
     // The engine ignores limits for which the kernel has no cgroup controller, and returns a
     // warning.
-    for warning in &made.warnings {
+    for warning in &created.warnings {
         deployment.events.emit(Event::Warning {
             message: format!("container `{}`: {warning}", planned.name),
             hint: None,
         });
     }
     for (network, settings) in networks {
-        engine.connect_network(&network, &made.id, settings).await?;
+        engine.connect_network(&network, &created.id, settings).await?;
     }
-    container_files::copy_configs(deployment, engine, planned, &made.id).await?;
-    Ok(made.id)
+    container_files::copy_configs(deployment, engine, planned, &created.id).await?;
+    Ok(created.id)
 }
 
 /// Classifies an engine's refusal to start a container.
@@ -369,30 +369,30 @@ async fn start_and_wait(
     must_be: Readiness,
 ) -> Result<(), StepError> {
     if must_be == Readiness::Created {
-        deployment.tell(service, ServiceProgress::Created);
+        deployment.report_progress(service, ServiceProgress::Created);
         return Ok(());
     }
     let before = engine.inspect_container(id).await?;
     let name = final_name(before.name.as_deref().unwrap_or(id).trim_start_matches('/'));
-    let tell = |progress| deployment.events.container(name, &engine.name, progress);
+    let report_progress = |progress| deployment.events.container(name, &engine.name, progress);
     let was_stopped = before.state.as_ref().and_then(|state| state.running) != Some(true);
     if was_stopped {
-        tell(ContainerProgress::Starting);
+        report_progress(ContainerProgress::Starting);
     }
     networks::start_container(deployment, engine, id)
         .await
-        .inspect_err(|_| tell(ContainerProgress::Error))
+        .inspect_err(|_| report_progress(ContainerProgress::Error))
         .map_err(|error| start_failure(deployment, engine, service, error))?;
     if was_stopped {
         let hooks = hooks::post_start(deployment, engine, service, &before).await;
-        hooks.inspect_err(|_| tell(ContainerProgress::Error))?;
-        tell(ContainerProgress::Started);
+        hooks.inspect_err(|_| report_progress(ContainerProgress::Error))?;
+        report_progress(ContainerProgress::Started);
     }
     if must_be == Readiness::Started {
-        deployment.tell(service, ServiceProgress::Started);
+        deployment.report_progress(service, ServiceProgress::Started);
         return Ok(());
     }
-    tell(ContainerProgress::Waiting);
+    report_progress(ContainerProgress::Waiting);
     let policy = before
         .host_config
         .as_ref()
@@ -413,12 +413,12 @@ async fn start_and_wait(
             .map(|status| status.to_string());
         let health = health.filter(|status| !status.is_empty() && status != "none");
         if has_ended(&state) && state.exit_code.unwrap_or(0) == 0 {
-            deployment.tell(service, ServiceProgress::Completed);
-            tell(ContainerProgress::Exited);
+            deployment.report_progress(service, ServiceProgress::Completed);
+            report_progress(ContainerProgress::Exited);
             return Ok(());
         }
         if let Some(failure) = failure(engine, service, id, &state, restarts >= RESTARTS && !limited).await {
-            tell(ContainerProgress::Error);
+            report_progress(ContainerProgress::Error);
             return Err(match (must_be, failure) {
                 (Readiness::Completed, StepError::ServiceFailed { service, reason, log }) => {
                     StepError::NotCompleted { service, reason, log }
@@ -430,8 +430,8 @@ async fn start_and_wait(
         let healthy = health.as_deref() == Some("healthy");
         let settled = health.is_none() && started.elapsed() >= SETTLE && restarts == 0;
         if must_be == Readiness::Running && running && (healthy || settled) {
-            deployment.tell(service, ServiceProgress::Running { replicas: 1, healthy });
-            tell(ContainerProgress::Healthy);
+            deployment.report_progress(service, ServiceProgress::Running { replicas: 1, healthy });
+            report_progress(ContainerProgress::Healthy);
             return Ok(());
         }
         let message = health.as_ref().map(|status| format!("health: {status}"));
@@ -447,7 +447,7 @@ async fn start_and_wait(
         }
         if told.as_ref() != Some(&message) {
             let running = u64::from(running);
-            deployment.tell(
+            deployment.report_progress(
                 service,
                 ServiceProgress::Converging {
                     running,
@@ -457,6 +457,6 @@ async fn start_and_wait(
             );
             told = Some(message);
         }
-        deployment.pause(LOOK).await?;
+        deployment.pause(POLL_INTERVAL).await?;
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::container_request;
-use super::containers::{LOOK, has_ended};
+use super::containers::{POLL_INTERVAL, has_ended};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{ContainerProgress, Event};
@@ -32,16 +32,16 @@ pub(in crate::deploy) async fn wait_for_containers(
 ) -> Result<(), StepError> {
     for found in containers {
         let engine = deployment.engine(&found.host)?;
-        let tell = |progress| deployment.events.container(&found.name, &found.host, progress);
-        tell(ContainerProgress::Waiting);
+        let report_progress = |progress| deployment.events.container(&found.name, &found.host, progress);
+        report_progress(ContainerProgress::Waiting);
         let problem = match outcome(deployment, engine, &found, dependency.condition).await? {
             Ok(progress) => {
-                tell(progress);
+                report_progress(progress);
                 continue;
             }
             Err(problem) => problem,
         };
-        tell(ContainerProgress::Error);
+        report_progress(ContainerProgress::Error);
         let reason = format!("container {} {problem}", found.name);
         if dependency.required {
             let log = failure_log::of_container(engine, &found.id).await;
@@ -71,7 +71,7 @@ async fn outcome(
     use models::HealthStatusEnum as Health;
     let started = Instant::now();
     while started.elapsed() <= deployment.timeout {
-        deployment.pause(LOOK).await?;
+        deployment.pause(POLL_INTERVAL).await?;
         let state = engine.inspect_container(&found.id).await?.state.unwrap_or_default();
         let code = state.exit_code.unwrap_or(0);
         let health = state.health.as_ref().and_then(|health| health.status);
@@ -85,8 +85,8 @@ async fn outcome(
             (DependencyCondition::CompletedSuccessfully, _) | (_, Some(Health::STARTING)) => continue,
             (_, Some(Health::HEALTHY)) => Ok(ContainerProgress::Healthy),
             (_, Some(Health::UNHEALTHY)) => Err("is unhealthy".to_owned()),
-            // If the container is about to fail, its exit code says more.
-            _ if started.elapsed() < LOOK * 5 => continue,
+            // If the container is about to fail, its exit code is more informative.
+            _ if started.elapsed() < POLL_INTERVAL * 5 => continue,
             _ => Err("has no healthcheck configured".to_owned()),
         });
     }

@@ -19,7 +19,7 @@ use hoist_engine::{Engine, EngineError, labels, models};
 const LINES: usize = 10;
 
 /// The reason why a hook failed.
-enum Failure {
+enum HookFailure {
     Engine(EngineError),
     /// The hook exited with an error code or did not exit in time.
     Ended {
@@ -50,14 +50,14 @@ pub(in crate::deploy) async fn post_start(
         // Report the failure of the hook, not that of the stop.
         let _ = engine.stop_container(id, None).await;
         return Err(match failure {
-            Failure::Interrupted => StepError::Interrupted,
-            Failure::Engine(error) if error.is_conflict() => StepError::ServiceFailed {
+            HookFailure::Interrupted => StepError::Interrupted,
+            HookFailure::Engine(error) if error.is_conflict() => StepError::ServiceFailed {
                 service: service.to_owned(),
                 reason: "its container exited before `post_start` could run".to_owned(),
                 log: crate::deploy::wait::failure_log::of_container(engine, id).await,
             },
-            Failure::Engine(error) => StepError::Engine(error),
-            Failure::Ended { reason, output } => StepError::ServiceFailed {
+            HookFailure::Engine(error) => StepError::Engine(error),
+            HookFailure::Ended { reason, output } => StepError::ServiceFailed {
                 service: service.to_owned(),
                 reason: format!("`post_start` failed: {service} {reason}"),
                 log: output,
@@ -67,8 +67,8 @@ pub(in crate::deploy) async fn post_start(
     Ok(())
 }
 
-/// Runs the `post_start` hooks of the current file in a one-off container. Its command may end first,
-/// which is no failure.
+/// Runs the `post_start` hooks of the current file in a one-off container. Its command may end
+/// first, which is no failure.
 pub(in crate::deploy) async fn post_start_one_off(
     deployment: &Deployment,
     engine: &Engine,
@@ -86,10 +86,10 @@ pub(in crate::deploy) async fn post_start_one_off(
             .await
             .is_ok();
         return match failure {
-            Failure::Interrupted => Err(StepError::Interrupted),
+            HookFailure::Interrupted => Err(StepError::Interrupted),
             _ if has_ended => Ok(()),
-            Failure::Engine(error) => Err(error.into()),
-            Failure::Ended { reason, output } => Err(StepError::ServiceFailed {
+            HookFailure::Engine(error) => Err(error.into()),
+            HookFailure::Ended { reason, output } => Err(StepError::ServiceFailed {
                 service: service.to_owned(),
                 reason: format!("`post_start` failed: {service} {reason}"),
                 log: output,
@@ -116,11 +116,11 @@ pub(in crate::deploy) async fn pre_stop(deployment: &Deployment, engine: &Engine
     for command in commands(deployment, &container, |service| &service.pre_stop).await {
         match run(deployment, engine, id, &command).await {
             Ok(()) => {}
-            Err(Failure::Interrupted) => return Err(StepError::Interrupted),
+            Err(HookFailure::Interrupted) => return Err(StepError::Interrupted),
             // The container has stopped in the meantime.
-            Err(Failure::Engine(error)) if error.is_not_found() || error.is_conflict() => return Ok(()),
-            Err(Failure::Engine(error)) => return Err(error.into()),
-            Err(Failure::Ended { reason, output }) => {
+            Err(HookFailure::Engine(error)) if error.is_not_found() || error.is_conflict() => return Ok(()),
+            Err(HookFailure::Engine(error)) => return Err(error.into()),
+            Err(HookFailure::Ended { reason, output }) => {
                 let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
                 let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
                 let mut failed = deployment.failed_hooks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -136,7 +136,8 @@ pub(in crate::deploy) async fn pre_stop(deployment: &Deployment, engine: &Engine
     Ok(())
 }
 
-/// Fails if a `pre_stop` hook has failed. Commands whose purpose is the stop call this at their end.
+/// Fails if a `pre_stop` hook has failed. Commands whose purpose is the stop call this at their
+/// end.
 pub(in crate::deploy) fn check_pre_stop(deployment: &Deployment) -> Result<(), DeployError> {
     let hooks = deployment
         .failed_hooks
@@ -167,7 +168,7 @@ async fn run(
     engine: &Engine,
     container: &str,
     command: &models::ExecConfig,
-) -> Result<(), Failure> {
+) -> Result<(), HookFailure> {
     let shown = command.cmd.clone().unwrap_or_default().join(" ");
     let mut output = Vec::new();
     let running = engine.exec(container, command.clone(), |written| {
@@ -175,19 +176,19 @@ async fn run(
         output.extend_from_slice(&written.bytes)
     });
     let ended = tokio::select! {
-        () = deployment.interrupt.cancelled() => return Err(Failure::Interrupted),
+        () = deployment.interrupt.cancelled() => return Err(HookFailure::Interrupted),
         ended = tokio::time::timeout(deployment.timeout, running) => ended,
     };
     let reason = match ended {
         Ok(Ok(0)) => return Ok(()),
         Ok(Ok(code)) => format!("hook exited with status {code}: `{shown}`"),
-        Ok(Err(error)) => return Err(Failure::Engine(error)),
+        Ok(Err(error)) => return Err(HookFailure::Engine(error)),
         Err(_) => format!(
             "hook did not finish within {} s: `{shown}`",
             deployment.timeout.as_secs()
         ),
     };
-    Err(Failure::Ended {
+    Err(HookFailure::Ended {
         reason,
         output: last_lines(&output),
     })

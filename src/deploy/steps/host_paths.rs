@@ -20,8 +20,8 @@ use hoist_engine::EngineError;
 /// [`PlanError::PathMissing`] for each missing path that must not be created. Nothing is created
 /// then.
 pub(in crate::deploy) async fn prepare(plan: &Plan, deployment: &Deployment) -> Result<(), DeployError> {
-    let looks = plan.host_paths.iter().map(|path| missing_on(path, deployment));
-    let missing: Vec<(&HostPath, Vec<&str>)> = try_join_all(looks).await?;
+    let queries = plan.host_paths.iter().map(|path| missing_on(path, deployment));
+    let missing: Vec<(&HostPath, Vec<&str>)> = try_join_all(queries).await?;
     let missing: Vec<_> = missing.into_iter().filter(|(_, hosts)| !hosts.is_empty()).collect();
     let refused: Vec<PlanError> = missing
         .iter()
@@ -43,10 +43,10 @@ pub(in crate::deploy) async fn prepare(plan: &Plan, deployment: &Deployment) -> 
         all.dedup();
     }
     for (folder, hosts) in folders {
-        let make = hosts
+        let creations = hosts
             .iter()
             .map(|host| async { deployment.engine(host)?.make_folder(folder).await });
-        try_join_all(make).await?;
+        try_join_all(creations).await?;
         deployment.events.emit(Event::Note {
             message: format!(
                 "created the empty folder `{folder}` on {} for a bind mount",
@@ -63,12 +63,12 @@ async fn missing_on<'a>(
     path: &'a HostPath,
     deployment: &Deployment,
 ) -> Result<(&'a HostPath, Vec<&'a str>), EngineError> {
-    let looks = path.hosts.iter().map(|host| async move {
+    let queries = path.hosts.iter().map(|host| async move {
         Ok::<_, EngineError>(match deployment.engines.hosts.get(host) {
             Some(engine) if !engine.has_path(&path.path).await? => Some(host.as_str()),
             _ => None,
         })
     });
-    let missing = try_join_all(looks).await?;
+    let missing = try_join_all(queries).await?;
     Ok((path, missing.into_iter().flatten().collect()))
 }

@@ -28,7 +28,7 @@ pub(in crate::deploy) async fn build(
     let Some(builder) = &deployment.builder else {
         return Err(no_builder(image).into());
     };
-    let tell = |progress| {
+    let report_progress = |progress| {
         deployment.events.emit(Event::Image {
             image: image.to_string(),
             progress,
@@ -55,8 +55,8 @@ pub(in crate::deploy) async fn build(
         build.labels.insert(labels::PROJECT.to_owned(), project.name.clone());
         build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
     }
-    let tell_line = |line: &str| tell(ImageProgress::Output { line: line.to_owned() });
-    tell(ImageProgress::Building { line: String::new() });
+    let tell_line = |line: &str| report_progress(ImageProgress::Output { line: line.to_owned() });
+    report_progress(ImageProgress::Building { line: String::new() });
     let building = async {
         let credentials = deployment.credentials.for_build().await;
         builder.build(image.as_str(), &build, &credentials, tell_line).await
@@ -65,7 +65,7 @@ pub(in crate::deploy) async fn build(
         () = deployment.interrupt.cancelled() => return Err(StepError::Interrupted),
         built = building => drop(built?),
     }
-    tell(ImageProgress::Built);
+    report_progress(ImageProgress::Built);
     Ok(())
 }
 
@@ -157,7 +157,7 @@ async fn send(
             targets.push(engine.clone());
         }
     }
-    let tell = |host: &str, bytes| {
+    let report_progress = |host: &str, bytes| {
         let progress = ImageProgress::Sending {
             host: host.to_owned(),
             bytes,
@@ -167,7 +167,7 @@ async fn send(
             progress,
         });
     };
-    let arrived = transfer(builder, &targets, image, tell).await?;
+    let arrived = transfer(builder, &targets, image, report_progress).await?;
     let mut same = true;
     for outcome in arrived.into_values() {
         same &= outcome? == id;
@@ -221,20 +221,20 @@ pub(in crate::deploy) async fn pull(
     engine: &Engine,
 ) -> Result<(), EngineError> {
     let credentials = deployment.credentials.for_image(image).await;
-    let tell = |progress| {
+    let report_progress = |progress| {
         deployment.events.emit(Event::Image {
             image: image.to_string(),
             progress,
         })
     };
     let tell_status = |message: hoist_engine::images::PullProgress| {
-        tell(ImageProgress::Pulling {
+        report_progress(ImageProgress::Pulling {
             host: engine.name.clone(),
             status: message.status,
         })
     };
     engine.pull(image, platform, &credentials, tell_status).await?;
-    tell(ImageProgress::Provided {
+    report_progress(ImageProgress::Provided {
         host: engine.name.clone(),
     });
     Ok(())

@@ -15,14 +15,14 @@ use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::Event;
 use crate::deploy::state::contents::Contents;
-use crate::deploy::state::contents::bind_sources::{Entry, Source};
+use crate::deploy::state::contents::bind_sources::{BindSource, FileEntry};
 use crate::deploy::steps::container_files::empty;
 use crate::plan::resources::project_files::{TREE, host_folder, on_host, shown};
 use hoist_engine::local_files::{FileKind, FileState, below};
 use hoist_engine::observation::ObservedSource;
 use hoist_engine::{Engine, EngineError, Engines, HostFolder, Observation};
 
-type Changes = BTreeMap<PathBuf, Option<Entry>>;
+type Changes = BTreeMap<PathBuf, Option<FileEntry>>;
 
 fn answering<'a>(engines: &'a Engines, observed: &Observation) -> Vec<&'a Engine> {
     let answers = |engine: &&Engine| observed.unreachable.iter().all(|(host, _)| *host != engine.name);
@@ -90,9 +90,14 @@ pub(in crate::deploy) async fn update(deployment: &Deployment, name: &Path, host
     join_all(updates).await.into_iter().collect()
 }
 
-async fn update_host(deployment: &Deployment, engine: &Engine, name: &Path, source: &Source) -> Result<(), StepError> {
+async fn update_host(
+    deployment: &Deployment,
+    engine: &Engine,
+    name: &Path,
+    source: &BindSource,
+) -> Result<(), StepError> {
     let folder = engine.open_folder(&host_folder(&deployment.project.name), true).await?;
-    let update = Update {
+    let update = MirrorUpdate {
         deployment,
         engine,
         folder: &folder,
@@ -106,15 +111,15 @@ async fn update_host(deployment: &Deployment, engine: &Engine, name: &Path, sour
 }
 
 /// The update of one source on one host.
-struct Update<'a> {
+struct MirrorUpdate<'a> {
     deployment: &'a Deployment,
     engine: &'a Engine,
     folder: &'a HostFolder,
     name: &'a Path,
-    source: &'a Source,
+    source: &'a BindSource,
 }
 
-impl Update<'_> {
+impl MirrorUpdate<'_> {
     async fn run(&self) -> Result<(), StepError> {
         let mut manifest = Manifest::read(self.folder).await?;
         if self.source.writable {
@@ -141,8 +146,9 @@ impl Update<'_> {
         Ok(manifest.write(self.folder).await?)
     }
 
-    /// Keeps using data that the host has at the path of this machine. Former versions of Hoist
-    /// mounted that path, and a copy would hide what containers wrote there.
+    /// Keeps using existing data that the host has at the same absolute path as this machine.
+    /// Former versions of Hoist mounted that path, and a copy would hide what containers wrote
+    /// there.
     async fn link_existing_data(&self, manifest: &mut Manifest) -> Result<(), EngineError> {
         let original = below(&self.deployment.project.directory, self.name);
         let (text, copy) = (original.display().to_string(), below(TREE, self.name));
@@ -226,8 +232,8 @@ impl Update<'_> {
         Ok(self.folder.send(files).await?)
     }
 
-    /// Fails if a container has written one of the files. Then nothing changes, because a mix of two
-    /// versions would ruin a database. Returns the existing folders that may hold data.
+    /// Fails if a container has written one of the files. Then nothing changes, because a mix of
+    /// two versions would ruin a database. Returns the existing folders that may hold data.
     async fn check(&self, manifest: &Manifest, changes: &Changes) -> Result<BTreeSet<PathBuf>, StepError> {
         let names: BTreeSet<&Path> = changes.keys().flat_map(|name| name.ancestors()).collect();
         let mut folders: BTreeSet<PathBuf> = BTreeSet::new();
@@ -239,7 +245,7 @@ impl Update<'_> {
                 Some(found) if found.kind == FileKind::Folder => {
                     folders.insert(name.to_owned());
                 }
-                // This includes a link in the place of a folder, which would redirect the files.
+                // This includes a link instead of a folder, which would redirect the files.
                 Some(found) if !is_replaceable(&found, name, manifest, changes) => return Err(self.conflict(name)),
                 _ => {}
             }

@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for a host, which may be down.
 const ANSWER: Duration = Duration::from_secs(5);
-/// For the start of a container while its host removes the copy of a network.
+/// Retries for a container that starts while its host removes the copy of a network.
 const COPY_REMOVED: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(500),
     longest: Duration::from_secs(2),
@@ -92,9 +92,9 @@ pub(in crate::deploy) async fn start_container(
 ) -> Result<(), EngineError> {
     let in_cluster = deployment.engines.manager.is_some();
     let lacks_network = |error: &EngineError| {
-        let is_gone = says(error, "network ") && says(error, " not found");
-        // Docker 20.10 says this instead, after 20 seconds.
-        in_cluster && (is_gone || says(error, "attaching to network failed"))
+        let is_gone = message_contains(error, "network ") && message_contains(error, " not found");
+        // Docker 20.10 reports this instead, after 20 seconds.
+        in_cluster && (is_gone || message_contains(error, "attaching to network failed"))
     };
     retry(COPY_REMOVED, lacks_network, || engine.start_container(id)).await
 }
@@ -102,11 +102,11 @@ pub(in crate::deploy) async fn start_container(
 /// Disconnects a container. A stopped one is not connected to the networks of a cluster.
 pub(in crate::deploy) async fn disconnect(engine: &Engine, network: &str, container: &str) -> Result<(), EngineError> {
     match engine.disconnect_network(network, container, true).await {
-        Err(error) if error.is_not_found() || says(&error, "is not connected") => Ok(()),
+        Err(error) if error.is_not_found() || message_contains(&error, "is not connected") => Ok(()),
         other => other,
     }
 }
 
-fn says(error: &EngineError, words: &str) -> bool {
+fn message_contains(error: &EngineError, words: &str) -> bool {
     matches!(error, EngineError::Call { message, .. } if message.contains(words))
 }

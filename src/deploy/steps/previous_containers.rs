@@ -21,7 +21,7 @@ pub(in crate::deploy) async fn confirm(
     service: &str,
 ) -> Result<(), StepError> {
     if remove_set_aside(deployment, observed, service).await? > 0 {
-        deployment.tell(service, ServiceProgress::Confirmed);
+        deployment.report_progress(service, ServiceProgress::Confirmed);
     }
     Ok(())
 }
@@ -48,10 +48,10 @@ pub(in crate::deploy) async fn roll_back_failed(
     service: &str,
     failure: StepError,
 ) -> StepError {
-    let look = || observe::observe(&deployment.engines, &deployment.project.name, &[], None);
+    let observe_now = || observe::observe(&deployment.engines, &deployment.project.name, &[], None);
     let back = async {
-        roll_back(deployment, &look().await?, service).await?;
-        Ok(restored_replicas(&look().await?, service))
+        roll_back(deployment, &observe_now().await?, service).await?;
+        Ok(restored_replicas(&observe_now().await?, service))
     };
     let (service, reason, log) = (service.to_owned(), failure.reason(), failure.log().to_vec());
     match back.await {
@@ -102,27 +102,27 @@ pub(in crate::deploy) async fn roll_back(
         return Ok(());
     }
     kept.sort_by_key(|found| number(found));
-    deployment.tell(service, ServiceProgress::RollingBack);
+    deployment.report_progress(service, ServiceProgress::RollingBack);
     let now = || {
         let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
         observed.replica_containers().filter(own)
     };
     let changes = kept.iter().map(|before| {
         let after = now().filter(|found| number(found) == number(before)).collect();
-        put_back(deployment, service, before, after).boxed()
+        restore_previous(deployment, service, before, after).boxed()
     });
     batches::carry_out(deployment, service, &pace(deployment, &kept), changes.collect()).await?;
-    let had_one = |found: &ObservedContainer| kept.iter().any(|before| number(before) == number(found));
+    let existed_before = |found: &ObservedContainer| kept.iter().any(|before| number(before) == number(found));
     // The upgrade has not replaced containers that still have the old definition.
-    for more in now().filter(|found| !had_one(found) && is_new(found, &kept)) {
+    for more in now().filter(|found| !existed_before(found) && is_new(found, &kept)) {
         containers::remove(deployment, deployment.engine(&more.host)?, &more.id, None).await?;
     }
-    deployment.tell(service, ServiceProgress::RolledBack);
+    deployment.report_progress(service, ServiceProgress::RolledBack);
     Ok(())
 }
 
 /// Removes the new containers of a replica and starts the previous one again.
-async fn put_back(
+async fn restore_previous(
     deployment: &Deployment,
     service: &str,
     before: &ObservedContainer,
@@ -143,10 +143,10 @@ async fn put_back(
 /// Returns the rollback pace from the labels of the previous containers. If it cannot be read, uses
 /// the default, because a rollback must not fail for this reason.
 fn pace(deployment: &Deployment, kept: &[&ObservedContainer]) -> UpdatePace {
-    let mut said = kept
+    let mut texts = kept
         .iter()
         .filter_map(|before| before.labels.get(labels::ROLLBACK_PACE));
-    let Some(text) = said.next() else {
+    let Some(text) = texts.next() else {
         return UpdatePace::default();
     };
     serde_json::from_str(text).unwrap_or_else(|error| {

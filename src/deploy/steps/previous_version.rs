@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::plan::ServicePlan;
-use crate::plan::operations::in_service::Before;
+use crate::plan::operations::in_service::PreUpgradeState;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, labels};
@@ -29,7 +29,7 @@ pub(in crate::deploy) async fn keep(
         },
         None => now.spec.clone(),
     };
-    let before = Before {
+    let before = PreUpgradeState {
         spec: before,
         update_config: planned.spec.update_config.clone(),
     };
@@ -54,12 +54,12 @@ pub(in crate::deploy) async fn keep(
 }
 
 /// Reads a stored version of a service. `None` if the config no longer exists.
-async fn read(manager: &Engine, service: &str, config: &str) -> Result<Option<Before>, StepError> {
+async fn read(manager: &Engine, service: &str, config: &str) -> Result<Option<PreUpgradeState>, StepError> {
     let Some(content) = manager.config_content(config).await? else {
         return Ok(None);
     };
     let before = serde_json::from_slice(&content);
-    before.map(Some).map_err(|error| StepError::BeforeLost {
+    before.map(Some).map_err(|error| StepError::PreviousVersionLost {
         service: service.to_owned(),
         unreadable: Some(error),
     })
@@ -70,12 +70,12 @@ pub(in crate::deploy) async fn of_service(
     manager: &Engine,
     service: &str,
     found: &ObservedService,
-) -> Result<Before, StepError> {
+) -> Result<PreUpgradeState, StepError> {
     let kept = match found.labels.get(labels::UPGRADED) {
         Some(kept) => read(manager, service, kept).await?,
         None => None,
     };
-    kept.ok_or_else(|| StepError::BeforeLost {
+    kept.ok_or_else(|| StepError::PreviousVersionLost {
         service: service.to_owned(),
         unreadable: None,
     })

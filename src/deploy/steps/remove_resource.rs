@@ -30,15 +30,21 @@ pub(in crate::deploy) async fn network(
     id: &str,
 ) -> Result<(), StepError> {
     let (engine, what) = match host {
-        Some(host) => (deployment.engine(host)?, Resource::Network { id }),
-        None => (deployment.manager()?, Resource::ClusterNetwork { id }),
+        Some(host) => (deployment.engine(host)?, RemovableResource::Network { id }),
+        None => (deployment.manager()?, RemovableResource::ClusterNetwork { id }),
     };
     remove(deployment, engine, what, name).await
 }
 
 /// Removes a volume and its data.
 pub(in crate::deploy) async fn volume(deployment: &Deployment, host: &str, name: &str) -> Result<(), StepError> {
-    remove(deployment, deployment.engine(host)?, Resource::Volume { name }, name).await
+    remove(
+        deployment,
+        deployment.engine(host)?,
+        RemovableResource::Volume { name },
+        name,
+    )
+    .await
 }
 
 /// Removes an anonymous volume, unless another container uses it (`volumes_from`). `mount` is its
@@ -62,28 +68,30 @@ pub(in crate::deploy) async fn anonymous_volume(
 }
 
 #[derive(Clone, Copy)]
-enum Resource<'a> {
+enum RemovableResource<'a> {
     Network { id: &'a str },
     ClusterNetwork { id: &'a str },
     Volume { name: &'a str },
 }
 
-impl Resource<'_> {
+impl RemovableResource<'_> {
     async fn remove(self, engine: &Engine) -> Result<(), EngineError> {
         match self {
-            Resource::Network { id } | Resource::ClusterNetwork { id } => engine.remove_network(id).await,
-            Resource::Volume { name } => engine.remove_volume(name, false).await,
+            RemovableResource::Network { id } | RemovableResource::ClusterNetwork { id } => {
+                engine.remove_network(id).await
+            }
+            RemovableResource::Volume { name } => engine.remove_volume(name, false).await,
         }
     }
 
-    /// Returns what uses the resource. All users that this plan removes are already gone.
+    /// Returns the users of the resource. All users that this plan removes are already gone.
     async fn users(self, engine: &Engine) -> Result<Users, EngineError> {
         let containers = match self {
-            Resource::Network { id } => engine.containers_on_network(id).await?,
-            Resource::Volume { name } => engine.containers_with_volume(name).await?,
+            RemovableResource::Network { id } => engine.containers_on_network(id).await?,
+            RemovableResource::Volume { name } => engine.containers_with_volume(name).await?,
             // An engine does not know the containers on other hosts, but a manager knows all
             // services.
-            Resource::ClusterNetwork { id } => {
+            RemovableResource::ClusterNetwork { id } => {
                 let services = engine.services(&[]).await?;
                 let user = services
                     .into_iter()
@@ -104,7 +112,7 @@ impl Resource<'_> {
     }
 }
 
-/// What uses a resource that cannot be removed.
+/// The users of a resource that cannot be removed.
 enum Users {
     /// A user that is not about to be removed.
     Staying(String),
@@ -114,27 +122,32 @@ enum Users {
     Unknown,
 }
 
-async fn remove(deployment: &Deployment, engine: &Engine, what: Resource<'_>, name: &str) -> Result<(), StepError> {
+async fn remove(
+    deployment: &Deployment,
+    engine: &Engine,
+    what: RemovableResource<'_>,
+    name: &str,
+) -> Result<(), StepError> {
     let kind = match what {
-        Resource::Volume { .. } => ResourceKind::Volume,
-        Resource::Network { .. } | Resource::ClusterNetwork { .. } => ResourceKind::Network,
+        RemovableResource::Volume { .. } => ResourceKind::Volume,
+        RemovableResource::Network { .. } | RemovableResource::ClusterNetwork { .. } => ResourceKind::Network,
     };
-    let tell = |progress| {
+    let report_progress = |progress| {
         deployment.events.emit(Event::Resource {
             kind,
             name: name.to_owned(),
             progress,
         });
     };
-    tell(ResourceProgress::Removing);
-    let wait = |user: &str| tell(ResourceProgress::InUse { by: user.to_owned() });
+    report_progress(ResourceProgress::Removing);
+    let wait = |user: &str| report_progress(ResourceProgress::InUse { by: user.to_owned() });
     match remove_once_unused(deployment, || what.remove(engine), || what.users(engine), wait).await? {
-        Removal::Removed => tell(ResourceProgress::Removed),
-        Removal::Used(user) => tell(ResourceProgress::Kept {
+        RemovalOutcome::Removed => report_progress(ResourceProgress::Removed),
+        RemovalOutcome::Used(user) => report_progress(ResourceProgress::Kept {
             reason: format!("{user} uses it"),
         }),
-        Removal::Held => {
-            tell(ResourceProgress::Kept {
+        RemovalOutcome::Held => {
+            report_progress(ResourceProgress::Kept {
                 reason: "its engine does not release it".to_owned(),
             });
             deployment.events.emit(Event::Warning {
@@ -167,7 +180,7 @@ where
 }
 
 /// The outcome of a removal.
-enum Removal {
+enum RemovalOutcome {
     Removed,
     /// The object stays, because this uses it.
     Used(String),
@@ -182,7 +195,7 @@ async fn remove_once_unused<Removing, Search>(
     mut remove: impl FnMut() -> Removing,
     users: impl Fn() -> Search,
     wait: impl Fn(&str),
-) -> Result<Removal, StepError>
+) -> Result<RemovalOutcome, StepError>
 where
     Removing: Future<Output = Result<(), EngineError>>,
     Search: Future<Output = Result<Users, EngineError>>,
@@ -191,8 +204,8 @@ where
     let mut awaited = String::new();
     loop {
         match remove().await {
-            Ok(()) => return Ok(Removal::Removed),
-            Err(error) if error.is_not_found() => return Ok(Removal::Removed),
+            Ok(()) => return Ok(RemovalOutcome::Removed),
+            Err(error) if error.is_not_found() => return Ok(RemovalOutcome::Removed),
             Err(error) if error.is_in_use() && started.elapsed() < deployment.timeout => {}
             Err(error) => return Err(error.into()),
         }
@@ -201,8 +214,8 @@ where
             continue;
         }
         match users().await? {
-            Users::Staying(user) => return Ok(Removal::Used(user)),
-            Users::None if started.elapsed() > UNUSED.min(deployment.timeout / 2) => return Ok(Removal::Held),
+            Users::Staying(user) => return Ok(RemovalOutcome::Used(user)),
+            Users::None if started.elapsed() > UNUSED.min(deployment.timeout / 2) => return Ok(RemovalOutcome::Held),
             Users::Leaving(user) if user != awaited => {
                 wait(&user);
                 awaited = user;

@@ -18,7 +18,7 @@ pub(in crate::deploy) async fn replace_containers(
     in_place: bool,
     replacements: &[ContainerReplacement],
 ) -> Result<(), StepError> {
-    deployment.tell(service, ServiceProgress::Updating);
+    deployment.report_progress(service, ServiceProgress::Updating);
     let rolls_back = pace.on_failure == OnFailure::RollBack;
     let keep = in_place || rolls_back;
     let changes = replacements

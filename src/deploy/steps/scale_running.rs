@@ -20,7 +20,7 @@ pub(in crate::deploy) async fn down(
     replicas: u64,
 ) -> Result<(), StepError> {
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
-    deployment.tell(service, ServiceProgress::Updating);
+    deployment.report_progress(service, ServiceProgress::Updating);
     for found in observed
         .services
         .iter()
@@ -44,7 +44,7 @@ pub(in crate::deploy) async fn down(
     {
         containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;
     }
-    deployment.tell(
+    deployment.report_progress(
         service,
         ServiceProgress::Running {
             replicas,

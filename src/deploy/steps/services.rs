@@ -25,7 +25,7 @@ const UPDATE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Creates a service and waits until it is up.
 pub(in crate::deploy) async fn create(deployment: &Deployment, planned: &ServicePlan) -> Result<(), StepError> {
-    deployment.tell(&planned.service, ServiceProgress::Creating);
+    deployment.report_progress(&planned.service, ServiceProgress::Creating);
     let manager = deployment.manager()?;
     let mut spec = with_image(deployment, planned);
     object_ids::fill_in(manager, &planned.service, &mut spec).await?;
@@ -65,7 +65,7 @@ pub(in crate::deploy) async fn update(
     planned: &ServicePlan,
     id: &str,
 ) -> Result<(), StepError> {
-    deployment.tell(&planned.service, ServiceProgress::Updating);
+    deployment.report_progress(&planned.service, ServiceProgress::Updating);
     let manager = deployment.manager()?;
     let mut spec = with_image(deployment, planned);
     object_ids::fill_in(manager, &planned.service, &mut spec).await?;
@@ -226,7 +226,7 @@ pub(in crate::deploy) async fn wait_for(
     converge(deployment, planned, id, &left_over(deployment, id).await?).await
 }
 
-/// Returns the specification with the exact image that an earlier step made available.
+/// Returns the specification with the exact image that an earlier step provided.
 fn with_image(deployment: &Deployment, planned: &ServicePlan) -> models::ServiceSpec {
     let mut spec = planned.spec.clone();
     let references = deployment
@@ -248,11 +248,11 @@ fn with_image(deployment: &Deployment, planned: &ServicePlan) -> models::Service
 /// Removes a service and waits until its replicas have stopped, which releases their ports,
 /// networks and volumes.
 pub(in crate::deploy) async fn remove(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
-    deployment.tell(service, ServiceProgress::Removing);
+    deployment.report_progress(service, ServiceProgress::Removing);
     let manager = deployment.manager()?;
     unless_missing(manager.remove_service(id).await)?;
     // Tasks exist longer than their service, until their containers have stopped.
     deployment.wait_for_tasks(service, at_most(id, 0)).await?;
-    deployment.tell(service, ServiceProgress::Removed);
+    deployment.report_progress(service, ServiceProgress::Removed);
     Ok(())
 }

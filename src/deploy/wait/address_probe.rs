@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
-use super::published::{Address, Probe, Request, shown};
+use super::published::{Probe, ProbeRequest, PublishedAddress, shown};
 
 /// Time limit for all probes. A service that has just started may need a part of it.
 const LIMIT: Duration = Duration::from_millis(1500);
@@ -25,26 +25,26 @@ const LIMIT: Duration = Duration::from_millis(1500);
 const PAUSE: Duration = Duration::from_millis(150);
 /// Status of HAProxy's answer if no replica serves a route (HAProxy Configuration Manual:
 /// *errorfile*).
-const NOBODY_SERVES: u16 = 503;
+const NO_REPLICA_STATUS: u16 = 503;
 
 /// The results for the addresses of one service.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(in crate::deploy) struct Outcome {
+pub(in crate::deploy) struct ProbeOutcome {
     pub answering: Vec<String>,
     /// Addresses that do not answer, by reason.
     pub silent: BTreeMap<String, Vec<String>>,
 }
 
 /// Probes all addresses of all services concurrently.
-pub(in crate::deploy) async fn run(services: Vec<(String, Vec<Address>)>) -> Vec<(String, Outcome)> {
+pub(in crate::deploy) async fn run(services: Vec<(String, Vec<PublishedAddress>)>) -> Vec<(String, ProbeOutcome)> {
     let deadline = Instant::now() + LIMIT;
     let services = services.into_iter().map(|(service, addresses)| async move {
         let outcomes = join_all(addresses.iter().map(|address| until_answered(address, deadline))).await;
-        let mut by_outcome: BTreeMap<Option<String>, Vec<&Address>> = BTreeMap::new();
+        let mut by_outcome: BTreeMap<Option<String>, Vec<&PublishedAddress>> = BTreeMap::new();
         for (address, outcome) in addresses.iter().zip(outcomes) {
             by_outcome.entry(outcome.err()).or_default().push(address);
         }
-        let mut outcome = Outcome::default();
+        let mut outcome = ProbeOutcome::default();
         for (reason, addresses) in by_outcome {
             match reason {
                 None => outcome.answering = shown(&addresses),
@@ -58,7 +58,7 @@ pub(in crate::deploy) async fn run(services: Vec<(String, Vec<Address>)>) -> Vec
 
 /// Probes an address until it answers or the deadline passes. The error is the reason of the last
 /// attempt.
-async fn until_answered(address: &Address, deadline: Instant) -> Result<(), String> {
+async fn until_answered(address: &PublishedAddress, deadline: Instant) -> Result<(), String> {
     let Some(probe) = &address.probe else {
         return Ok(());
     };
@@ -77,13 +77,13 @@ async fn until_answered(address: &Address, deadline: Instant) -> Result<(), Stri
 }
 
 async fn probe_once(probe: &Probe) -> Result<(), String> {
-    let said = |error: io::Error| match error.kind() {
+    let describe_error = |error: io::Error| match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         _ => error.to_string(),
     };
     let stream = TcpStream::connect((probe.host.as_str(), probe.port))
         .await
-        .map_err(said)?;
+        .map_err(describe_error)?;
     let Some(request) = &probe.request else {
         return Ok(());
     };
@@ -91,19 +91,19 @@ async fn probe_once(probe: &Probe) -> Result<(), String> {
         false => status_of(stream, request).await,
         true => {
             let name = ServerName::try_from(request.host.clone()).map_err(|error| error.to_string())?;
-            let stream = connector().connect(name, stream).await.map_err(said)?;
+            let stream = connector().connect(name, stream).await.map_err(describe_error)?;
             status_of(stream, request).await
         }
     };
-    match status.map_err(said)? {
-        NOBODY_SERVES => Err(format!("HTTP {NOBODY_SERVES}, no replica serves it")),
+    match status.map_err(describe_error)? {
+        NO_REPLICA_STATUS => Err(format!("HTTP {NO_REPLICA_STATUS}, no replica serves it")),
         _ => Ok(()),
     }
 }
 
 /// Sends one request and returns the status code of the answer.
-async fn status_of(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &Request) -> io::Result<u16> {
-    let Request { host, path, .. } = request;
+async fn status_of(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &ProbeRequest) -> io::Result<u16> {
+    let ProbeRequest { host, path, .. } = request;
     let text = format!("HEAD {path} HTTP/1.1\r\nHost: {host}\r\nUser-Agent: hoist\r\nConnection: close\r\n\r\n");
     stream.write_all(text.as_bytes()).await?;
     // `HTTP/1.1 200`
@@ -185,13 +185,13 @@ mod tests {
         port
     }
 
-    fn address(port: u16, route: bool) -> Address {
-        let request = Request {
+    fn address(port: u16, route: bool) -> PublishedAddress {
+        let request = ProbeRequest {
             host: "shop.example.org".to_owned(),
             path: "/".to_owned(),
             tls: false,
         };
-        Address {
+        PublishedAddress {
             url: format!("http://127.0.0.1:{port}"),
             at: None,
             probe: Some(Probe {
@@ -214,7 +214,7 @@ mod tests {
         let started = Instant::now();
         let probed = run(vec![("web".to_owned(), addresses)]).await;
         assert!(started.elapsed() < 2 * LIMIT);
-        let expected = Outcome {
+        let expected = ProbeOutcome {
             answering: url(served),
             silent: BTreeMap::from([
                 ("HTTP 503, no replica serves it".to_owned(), url(unserved)),

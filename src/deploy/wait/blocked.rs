@@ -20,12 +20,12 @@ const NO_ADDRESS: [&str; 2] = ["addresses may be exhausted", "could not find an 
 /// The kernel's error for a program of another platform. It is only in the container's log.
 pub(super) const WRONG_PLATFORM: &str = "exec format error";
 
-/// Returns whether an engine's message says that it cannot pull the image.
+/// Returns whether an engine's message reports that it cannot pull the image.
 pub(super) fn lacks_image(message: &str) -> bool {
     UNUSABLE_IMAGE.iter().any(|part| message.to_lowercase().contains(part))
 }
 
-/// Returns whether an engine's message says that a subnet is full.
+/// Returns whether an engine's message reports that a subnet is full.
 pub(super) fn lacks_address(message: &str) -> bool {
     NO_ADDRESS.iter().any(|part| message.to_lowercase().contains(part))
 }
@@ -40,14 +40,14 @@ pub(super) fn is_permanent(message: &str) -> bool {
 
 /// Measures how long the tasks of one service make no progress.
 #[derive(Default)]
-pub(super) struct Watch {
+pub(super) struct StallTimer {
     /// When each task without addresses was first seen, by id.
     unallocated: BTreeMap<String, Instant>,
     /// When each ended task was first seen, by id. `None` once it was returned.
     ended: BTreeMap<String, Option<Instant>>,
 }
 
-impl Watch {
+impl StallTimer {
     /// Returns whether a replica has had no addresses for too long. Swarm reports no error for it:
     /// the task stays `new` (*swarmkit, allocator*). `tasks` are those of the whole project.
     pub(super) fn gets_no_address(&mut self, tasks: &[ObservedTask], service: &str, now: Instant) -> bool {
@@ -102,7 +102,7 @@ mod tests {
             task("new", TaskState::New, TaskState::Running),
             task("old", TaskState::Running, TaskState::Shutdown),
         ];
-        let (mut watch, start) = (Watch::default(), Instant::now());
+        let (mut watch, start) = (StallTimer::default(), Instant::now());
         for (seconds, number, fails) in [(0, 2, false), (60, 2, false), (65, 1, false), (71, 1, true)] {
             let now = start + Duration::from_secs(seconds);
             assert_eq!(watch.gets_no_address(&tasks[..number], "web", now), fails, "{seconds}");
@@ -113,7 +113,7 @@ mod tests {
     fn failed_replica_is_returned_once_if_its_restart_is_delayed() {
         let ended = [task("first", TaskState::Failed, TaskState::Shutdown)];
         for (state, delayed) in [(TaskState::Ready, true), (TaskState::Running, false)] {
-            let (mut watch, start) = (Watch::default(), Instant::now());
+            let (mut watch, start) = (StallTimer::default(), Instant::now());
             let next = [task("next", state, state)];
             let found = [0, 8, 9].map(|seconds| {
                 watch

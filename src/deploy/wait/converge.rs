@@ -129,12 +129,12 @@ pub(in crate::deploy) async fn converge(
 ) -> Result<(), StepError> {
     let service = planned.service.as_str();
     if planned.must_be == Readiness::Created {
-        deployment.tell(service, ServiceProgress::Created);
+        deployment.report_progress(service, ServiceProgress::Created);
         return Ok(());
     }
     let started = Instant::now();
-    // Replicas that ended earlier say nothing about this change, also if they exited with code 0: an
-    // engine that restarts stops all replicas of its host.
+    // Replicas that ended earlier are irrelevant to this change, even if they exited with code 0:
+    // an engine that restarts stops all replicas of its host.
     let ended_before: BTreeSet<String> = if old.is_empty() {
         ended(&deployment.manager()?.tasks_of(&[id]).await?)
     } else {
@@ -143,7 +143,7 @@ pub(in crate::deploy) async fn converge(
     let checked = has_healthcheck(planned);
     let mut up_since: Option<Instant> = None;
     let mut no_host_since: Option<Instant> = None;
-    let mut watch = blocked::Watch::default();
+    let mut watch = blocked::StallTimer::default();
     let mut told = (u64::MAX, None);
     loop {
         let tasks = deployment
@@ -157,7 +157,7 @@ pub(in crate::deploy) async fn converge(
         };
         let completes = planned.must_be == Readiness::Completed;
         if now.completed >= desired && now.old == 0 && (completes || desired > 0) {
-            deployment.tell(service, ServiceProgress::Completed);
+            deployment.report_progress(service, ServiceProgress::Completed);
             return Ok(());
         }
         let up = now.running + now.completed >= desired && now.old == 0 && !completes;
@@ -179,7 +179,7 @@ pub(in crate::deploy) async fn converge(
             return Err(stopped);
         }
         if settled {
-            deployment.tell(
+            deployment.report_progress(
                 service,
                 ServiceProgress::Running {
                     replicas: desired.saturating_sub(now.completed),
@@ -194,8 +194,8 @@ pub(in crate::deploy) async fn converge(
         }
         check_blocked(deployment, planned, id, &tasks, &now.ended, &mut watch).await?;
         // Keep waiting while an old replica is stopping.
-        let all_go_on = now.old as u64 == now.kept && now.running + now.kept >= desired;
-        let enough = now.running == 0 || all_go_on;
+        let all_keep_running = now.old as u64 == now.kept && now.running + now.kept >= desired;
+        let enough = now.running == 0 || all_keep_running;
         if now.old > 0 && enough && started.elapsed() > UPDATE_BEGINS && !is_updating(deployment, id).await? {
             // The cluster does not replace the remaining old tasks, so they already match the
             // specification. Either nothing differed, or an incomplete earlier update had not
@@ -230,7 +230,7 @@ pub(in crate::deploy) async fn converge(
         }
         let state = (now.running, now.message.clone());
         if state != told {
-            deployment.tell(
+            deployment.report_progress(
                 service,
                 ServiceProgress::Converging {
                     running: now.running,
@@ -251,7 +251,7 @@ async fn check_blocked(
     id: &str,
     tasks: &[ObservedTask],
     ended: &[ObservedTask],
-    watch: &mut blocked::Watch,
+    watch: &mut blocked::StallTimer,
 ) -> Result<(), StepError> {
     if watch.gets_no_address(tasks, id, Instant::now()) {
         let service = planned.service.clone();

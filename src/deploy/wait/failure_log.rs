@@ -13,11 +13,11 @@ const LINES: usize = 10;
 /// Strips the prefixes of runtime layers from the message of a container that could not start.
 pub(in crate::deploy) fn start_failure(words: &str) -> &str {
     let words = words.trim_start_matches("starting container failed: ");
-    let said = ["unable to start container process: ", "OCI runtime create failed: "]
+    let message = ["unable to start container process: ", "OCI runtime create failed: "]
         .iter()
         .find_map(|layer| words.split_once(layer))
-        .map_or(words, |(_, said)| said);
-    said.trim().trim_end_matches(": unknown")
+        .map_or(words, |(_, message)| message);
+    message.trim().trim_end_matches(": unknown")
 }
 
 /// Returns the host that a task ran on, by its name in Hoist.
@@ -82,12 +82,12 @@ pub(in crate::deploy) async fn of_container(engine: &Engine, container: &str) ->
             .and_then(|health| health.log)
             .unwrap_or_default();
         // A probe that was cut off when its container stopped has no useful output.
-        let says_more = probes
+        let informative = probes
             .iter()
             .rev()
             .find(|probe| probe.exit_code.is_some_and(|code| code > 0));
         let last = probes.last().filter(|probe| probe.exit_code != Some(0));
-        if let Some(probe) = last.and(says_more).or(last) {
+        if let Some(probe) = last.and(informative).or(last) {
             let code = probe.exit_code.unwrap_or(-1);
             match probe.output.as_deref().unwrap_or_default().trim() {
                 "" => lines.push(format!("healthcheck: exit code {code}, without output")),

@@ -40,7 +40,7 @@ pub(in crate::deploy) fn replica_ended(replica: &str, reason: &str) -> String {
 
 /// Returns [`UNHEALTHY`], `exited with code 1` or the engine's own message.
 pub(in crate::deploy) async fn why_replica_failed(deployment: &Deployment, task: &ObservedTask) -> String {
-    let said = why_it_ended(task);
-    let unhealthy = said.to_lowercase().contains("unhealthy") || failure_log::was_unhealthy(deployment, task).await;
-    if unhealthy { UNHEALTHY.to_owned() } else { said }
+    let message = why_it_ended(task);
+    let unhealthy = message.to_lowercase().contains("unhealthy") || failure_log::was_unhealthy(deployment, task).await;
+    if unhealthy { UNHEALTHY.to_owned() } else { message }
 }

@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 
 use crate::hosts::Host;
-use crate::hosts::openstack::Published;
+use crate::hosts::openstack::PublishedHostPort;
 use crate::plan::ingress;
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::{ObservedContainer, ObservedService, ObservedTask, PublishedPort, TaskState};
@@ -29,19 +29,19 @@ pub(in crate::deploy) fn port_conflict(words: &str) -> Option<&str> {
 
 /// Returns the host ports that must be reachable from outside. These are the ports of ingress
 /// routes and published ports with a fixed number, except on loopback addresses.
-pub(in crate::deploy) fn ports(project: &Project) -> Vec<Published> {
+pub(in crate::deploy) fn ports(project: &Project) -> Vec<PublishedHostPort> {
     let mut all = Vec::new();
     for service in project.services.values() {
         let local = |ip: &String| ip.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
         for port in &service.ports {
             if let (Some(number), false) = (port.published, port.host_ip.as_ref().is_some_and(local)) {
-                all.push(Published {
+                all.push(PublishedHostPort {
                     protocol: port.protocol.as_str(),
                     port: number,
                 });
             }
         }
-        all.extend(service.ingress.iter().map(|route| Published {
+        all.extend(service.ingress.iter().map(|route| PublishedHostPort {
             protocol: "tcp",
             port: route.listen,
         }));
@@ -53,7 +53,7 @@ pub(in crate::deploy) fn ports(project: &Project) -> Vec<Published> {
 
 /// One address of a published service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::deploy) struct Address {
+pub(in crate::deploy) struct PublishedAddress {
     /// For example `http://10.0.0.1:8080`, `http://shop.example.org/cart` or `10.0.0.1:53/udp`.
     pub url: String,
     /// The host's own address if the URL contains a name instead.
@@ -68,11 +68,11 @@ pub(in crate::deploy) struct Probe {
     pub port: u16,
     /// The request for an HTTP route. A connection alone is not enough, because the ingress also
     /// accepts connections for routes without a replica.
-    pub request: Option<Request>,
+    pub request: Option<ProbeRequest>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::deploy) struct Request {
+pub(in crate::deploy) struct ProbeRequest {
     pub host: String,
     pub path: String,
     pub tls: bool,
@@ -87,7 +87,7 @@ pub(in crate::deploy) fn addresses(
     project: &Project,
     observed: &Observation,
     hosts: &[Host],
-) -> Vec<(String, Vec<Address>)> {
+) -> Vec<(String, Vec<PublishedAddress>)> {
     let mut all = Vec::new();
     // Drained hosts run no ingress router.
     let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
@@ -115,7 +115,7 @@ pub(in crate::deploy) fn reached_at<'a>(hosts: &'a [Host], name: &str, otherwise
     host.map_or(otherwise, |host| &host.login.address)
 }
 
-fn of_containers(observed: &Observation, service: &str, hosts: &[Host]) -> Vec<Address> {
+fn of_containers(observed: &Observation, service: &str, hosts: &[Host]) -> Vec<PublishedAddress> {
     let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
     let containers = observed
         .replica_containers()
@@ -136,7 +136,7 @@ fn of_containers(observed: &Observation, service: &str, hosts: &[Host]) -> Vec<A
 }
 
 /// Adds the ports of a Swarm service. Returns whether one of its replicas runs.
-fn of_tasks(observed: &Observation, service: &str, hosts: &[Host], found: &mut Vec<Address>) -> bool {
+fn of_tasks(observed: &Observation, service: &str, hosts: &[Host], found: &mut Vec<PublishedAddress>) -> bool {
     let own = |found: &&ObservedService| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
     let (Some(cluster), Some(running)) = (&observed.cluster, observed.services.iter().find(own)) else {
         return false;
@@ -188,14 +188,14 @@ fn of_tasks(observed: &Observation, service: &str, hosts: &[Host], found: &mut V
 }
 
 /// Returns the addresses of a service's ingress routes on each of these hosts.
-fn routes(project: &Project, service: &Service, hosts: &[&Host]) -> Vec<Address> {
+fn routes(project: &Project, service: &Service, hosts: &[&Host]) -> Vec<PublishedAddress> {
     let mut all = Vec::new();
     for route in ingress::routes(project, service) {
         for host in hosts.iter().map(|host| &host.login.address) {
             let probe = |name: &str| Probe {
                 host: host.clone(),
                 port: route.listen,
-                request: (route.protocol == ingress::Protocol::Http).then(|| Request {
+                request: (route.protocol == ingress::RouteProtocol::Http).then(|| ProbeRequest {
                     // A wildcard stands for one DNS label.
                     host: name.replace('*', "www"),
                     path: route.path.clone().unwrap_or_else(|| "/".to_owned()),
@@ -203,13 +203,13 @@ fn routes(project: &Project, service: &Service, hosts: &[&Host]) -> Vec<Address>
                 }),
             };
             if route.hosts.is_empty() {
-                all.push(Address {
+                all.push(PublishedAddress {
                     url: route.url(host),
                     at: None,
                     probe: Some(probe(host)),
                 });
             }
-            all.extend(route.hosts.iter().map(|name| Address {
+            all.extend(route.hosts.iter().map(|name| PublishedAddress {
                 url: route.url(name),
                 at: Some(host.clone()),
                 probe: Some(probe(name)),
@@ -219,13 +219,13 @@ fn routes(project: &Project, service: &Service, hosts: &[&Host]) -> Vec<Address>
     all
 }
 
-fn of_port(host: &str, port: u16, protocol: &str) -> Address {
+fn of_port(host: &str, port: u16, protocol: &str) -> PublishedAddress {
     let shown = match host.contains(':') && !host.starts_with('[') {
         true => format!("[{host}]"),
         false => host.to_owned(),
     };
     let tcp = protocol == "tcp";
-    Address {
+    PublishedAddress {
         url: match tcp {
             true => format!("http://{shown}:{port}"),
             false => format!("{shown}:{port}/{protocol}"),
@@ -240,7 +240,7 @@ fn of_port(host: &str, port: u16, protocol: &str) -> Address {
 }
 
 /// Formats addresses for output. A URL with a name appears once, with the addresses of its hosts.
-pub(in crate::deploy) fn shown(addresses: &[&Address]) -> Vec<String> {
+pub(in crate::deploy) fn shown(addresses: &[&PublishedAddress]) -> Vec<String> {
     let mut urls: Vec<&str> = addresses.iter().map(|address| address.url.as_str()).collect();
     urls.dedup();
     let line = |url: &str| {
@@ -326,7 +326,7 @@ mod tests {
             },
             private_address: Some("10.20.0.5".to_owned()),
             labels: [].into(),
-            shape: [].into(),
+            creation_settings: [].into(),
             running: true,
         };
         let hosts = [host];

@@ -12,7 +12,7 @@ use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{RestoredReplicas, StepError};
 use crate::deploy::event::ServiceProgress;
 use crate::plan::ServicePlan;
-use crate::plan::operations::in_service::{State, state};
+use crate::plan::operations::in_service::{UpgradeState, state};
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Progress, labels};
 
@@ -70,7 +70,7 @@ pub(in crate::deploy) async fn explain(
             };
             (reason, failure_log::of_task(deployment, task).await)
         }
-        None => (clusters_words(found), Vec::new()),
+        None => (update_failure_text(found), Vec::new()),
     };
     let service = service.to_owned();
     if is_rolled_back(found) {
@@ -96,19 +96,21 @@ pub(in crate::deploy) async fn explain(
 }
 
 /// Returns the cluster's message without the task id at its end.
-fn clusters_words(found: &ObservedService) -> String {
+fn update_failure_text(found: &ObservedService) -> String {
     let message = found.update_message.as_deref().unwrap_or("the cluster gives no reason");
-    let said = message.split_once(" of task ").map_or(message, |(said, _)| said);
-    said.to_owned()
+    let without_task = message
+        .split_once(" of task ")
+        .map_or(message, |(without_task, _)| without_task);
+    without_task.to_owned()
 }
 
 /// Waits until the cluster has finished or given up a rollback, and counts the running replicas.
 async fn until_rolled_back(deployment: &Deployment, service: &str, id: &str) -> Result<RestoredReplicas, StepError> {
-    deployment.tell(service, ServiceProgress::RollingBack);
+    deployment.report_progress(service, ServiceProgress::RollingBack);
     let finished = deployment.wait_for(service, || async {
         let found = deployment.manager()?.service(id).await?;
-        let under_way = found.is_some_and(|found| found.update_state.as_deref() == Some("rollback_started"));
-        Ok(match under_way {
+        let in_progress = found.is_some_and(|found| found.update_state.as_deref() == Some("rollback_started"));
+        Ok(match in_progress {
             true => Progress::Pending("the rollback is still in progress".to_owned()),
             false => Progress::Ready(()),
         })
@@ -139,7 +141,7 @@ pub(in crate::deploy) async fn finished(
             return Ok(Progress::Ready(None));
         };
         Ok(match state(&found) {
-            Some(State::Upgrading | State::RollingBack) => {
+            Some(UpgradeState::Upgrading | UpgradeState::RollingBack) => {
                 Progress::Pending("the update is still in progress".to_owned())
             }
             _ => Progress::Ready(Some(found)),
@@ -147,7 +149,7 @@ pub(in crate::deploy) async fn finished(
     });
     let Some(found) = ended.await? else { return Ok(None) };
     match state(&found) {
-        Some(State::Paused | State::RollbackPaused) => {
+        Some(UpgradeState::Paused | UpgradeState::RollbackPaused) => {
             let tasks = deployment.manager()?.tasks_of(&[id]).await?;
             let failed = |task: &&ObservedTask| match task.state {
                 TaskState::Failed | TaskState::Rejected => true,
@@ -158,7 +160,7 @@ pub(in crate::deploy) async fn finished(
             let task = tasks.iter().find(failed);
             Err(explain(deployment, service, &found, task).await?)
         }
-        Some(State::Cancelled) => Err(StepError::Cancelled {
+        Some(UpgradeState::Cancelled) => Err(StepError::Cancelled {
             service: service.to_owned(),
         }),
         _ => Ok(Some(found)),
@@ -201,10 +203,10 @@ mod tests {
             spec: models::ServiceSpec::default(),
         };
         assert_eq!(
-            clusters_words(&service),
+            update_failure_text(&service),
             "update paused due to failure or early termination"
         );
         service.update_message = None;
-        assert_eq!(clusters_words(&service), "the cluster gives no reason");
+        assert_eq!(update_failure_text(&service), "the cluster gives no reason");
     }
 }

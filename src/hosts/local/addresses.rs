@@ -30,13 +30,13 @@ struct PoolAddresses {
 }
 
 impl Addresses {
-    /// Returns the pool's network, and creates it if it is missing. Calls `making` before the
+    /// Returns the pool's network, and creates it if it is missing. Calls `on_create` before the
     /// creation, for the key of the network's record.
     pub async fn network(
         &self,
         engine: &Engine,
         pool: &str,
-        making: impl FnOnce() -> Result<String, HostError> + Send,
+        on_create: impl FnOnce() -> Result<String, HostError> + Send,
     ) -> Result<PoolNetwork, HostError> {
         let failed = |source| super::pool_failed(pool, "creating its network", source);
         let mut addresses = self.by_pool.lock().await;
@@ -47,8 +47,8 @@ impl Addresses {
         let network = match network::find(engine, pool).await.map_err(failed)? {
             Some(found) => found,
             None => {
-                let record = making()?;
-                network::make(engine, pool, &record).await.map_err(failed)?
+                let record = on_create()?;
+                network::create(engine, pool, &record).await.map_err(failed)?
             }
         };
         own.network = Some(network.clone());
@@ -57,7 +57,7 @@ impl Addresses {
 
     /// Reserves the lowest address that no host of the pool has and that is not reserved. Stopped
     /// hosts keep their addresses.
-    pub async fn promise(
+    pub async fn reserve(
         &self,
         engine: &Engine,
         pool: &str,

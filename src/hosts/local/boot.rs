@@ -20,7 +20,7 @@ const KEPT_LINES: u64 = 20;
 
 /// The result of a boot.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Outcome {
+pub enum BootOutcome {
     /// sshd answers.
     Up,
     /// The host is running, but sshd does not answer yet or is unreachable from this machine.
@@ -29,10 +29,10 @@ pub enum Outcome {
     Stopped { output: Vec<String> },
 }
 
-pub async fn watch(engine: &Engine, container: &ObservedContainer, address: &str) -> Result<Outcome, EngineError> {
+pub async fn watch(engine: &Engine, container: &ObservedContainer, address: &str) -> Result<BootOutcome, EngineError> {
     tokio::select! {
-        () = greeted(address) => Ok(Outcome::Up),
-        () = tokio::time::sleep(LIMIT) => Ok(Outcome::Slow),
+        () = wait_for_ssh_banner(address) => Ok(BootOutcome::Up),
+        () = tokio::time::sleep(LIMIT) => Ok(BootOutcome::Slow),
         ended = engine.wait_exit(&container.id, ExitCondition::NotRunning) => {
             ended?;
             // Without this, the engine's restart policy would start the container again and again.
@@ -40,18 +40,18 @@ pub async fn watch(engine: &Engine, container: &ObservedContainer, address: &str
                 EngineError::Call { .. } => Ok(()),
                 other => Err(other),
             })?;
-            Ok(Outcome::Stopped { output: last_lines(engine, container).await })
+            Ok(BootOutcome::Stopped { output: last_lines(engine, container).await })
         }
     }
 }
 
-async fn greeted(address: &str) {
-    while tokio::time::timeout(GREETING_TIMEOUT, greets(address)).await != Ok(true) {
+async fn wait_for_ssh_banner(address: &str) {
+    while tokio::time::timeout(GREETING_TIMEOUT, sends_ssh_banner(address)).await != Ok(true) {
         tokio::time::sleep(INTERVAL).await;
     }
 }
 
-async fn greets(address: &str) -> bool {
+async fn sends_ssh_banner(address: &str) -> bool {
     let Ok(mut stream) = TcpStream::connect((address, 22)).await else {
         return false;
     };

@@ -49,7 +49,7 @@ pub fn volume_names(pool: &str, host: &str) -> impl Iterator<Item = String> {
 }
 
 /// The inputs for a host's container.
-pub struct Making<'a> {
+pub struct ContainerInputs<'a> {
     pub request: &'a HostRequest,
     pub image: &'a str,
     pub network: &'a str,
@@ -60,7 +60,7 @@ pub struct Making<'a> {
     pub nameservers: &'a [String],
 }
 
-impl Making<'_> {
+impl ContainerInputs<'_> {
     pub fn body(&self, privilege: Privilege) -> ContainerCreateBody {
         let endpoint = EndpointSettings {
             ipam_config: Some(EndpointIpamConfig {
@@ -139,7 +139,7 @@ impl Making<'_> {
                 source: Some(volume),
                 target: Some(target.to_owned()),
                 volume_options: Some(MountVolumeOptions {
-                    labels: Some(self.place_labels()),
+                    labels: Some(self.identity_labels()),
                     ..MountVolumeOptions::default()
                 }),
                 ..Mount::default()
@@ -154,7 +154,7 @@ impl Making<'_> {
         vec![format!("NAMESERVERS={}", self.nameservers.join(" "))]
     }
 
-    fn place_labels(&self) -> HashMap<String, String> {
+    fn identity_labels(&self) -> HashMap<String, String> {
         let request = self.request;
         [(POOL, &request.pool), (GROUP, &request.group), (HOST, &request.name)]
             .map(|(key, value)| (key.to_owned(), value.clone()))
@@ -162,7 +162,7 @@ impl Making<'_> {
     }
 
     fn labels(&self) -> HashMap<String, String> {
-        let mut labels = self.place_labels();
+        let mut labels = self.identity_labels();
         labels.insert(HOST_KEY.to_owned(), self.host_key.to_owned());
         labels.insert(ADDRESS.to_owned(), self.address.to_string());
         let group = self.request.labels.iter();
@@ -195,7 +195,7 @@ pub fn host_of(container: &ObservedContainer, identity_file: &Path) -> Option<Ho
             .filter_map(|(key, value)| Some((key.strip_prefix(GROUP_LABEL)?.to_owned(), value.clone())))
             .collect(),
         // The container inherits the labels of the host image.
-        shape: label(HOST_IMAGE_BASE)
+        creation_settings: label(HOST_IMAGE_BASE)
             .map(|base| ("image".to_owned(), base))
             .into_iter()
             .collect(),
@@ -244,8 +244,8 @@ mod tests {
         }
     }
 
-    fn making(request: &HostRequest) -> Making<'_> {
-        Making {
+    fn inputs(request: &HostRequest) -> ContainerInputs<'_> {
+        ContainerInputs {
             request,
             image: "hoist-host:1",
             network: "hoist-dev",
@@ -262,7 +262,7 @@ mod tests {
             id: "0123".into(),
             name: "hoist-dev-web-1".into(),
             host: "local".into(),
-            labels: making(&request).labels().into_iter().collect(),
+            labels: inputs(&request).labels().into_iter().collect(),
             state: "exited".into(),
             status: String::new(),
             health: None,
@@ -285,13 +285,16 @@ mod tests {
         assert_eq!(host.private_address.as_deref(), Some("10.213.0.2"));
         assert_eq!(host.login.host_key, HostKey::Pinned("ssh-ed25519 AAAA".into()));
         assert!(!host.running);
-        assert!(host.shape.is_empty());
+        assert!(host.creation_settings.is_empty());
         let mut container = container;
         container
             .labels
             .insert(HOST_IMAGE_BASE.to_owned(), "debian:12".to_owned());
         let host = host_of(&container, Path::new("key")).unwrap();
-        assert_eq!(host.shape, crate::hosts::groups::shape(&request.settings));
+        assert_eq!(
+            host.creation_settings,
+            crate::hosts::groups::creation_settings(&request.settings)
+        );
 
         let unrelated = ObservedContainer {
             labels: [(POOL.to_owned(), "dev".to_owned())].into(),
@@ -303,7 +306,7 @@ mod tests {
     #[test]
     fn volumes_are_labelled_with_pool_and_host() {
         let request = request();
-        let mounts = making(&request).mounts();
+        let mounts = inputs(&request).mounts();
         let names: Vec<_> = mounts.iter().filter_map(|mount| mount.source.as_deref()).collect();
         assert_eq!(names, ["hoist-dev-web-1-docker", "hoist-dev-web-1-containerd"]);
         for mount in &mounts {
@@ -316,9 +319,9 @@ mod tests {
     #[test]
     fn privileged_host_has_no_individual_capabilities() {
         let request = request();
-        let full = making(&request).body(Privilege::Full).host_config.unwrap();
+        let full = inputs(&request).body(Privilege::Full).host_config.unwrap();
         assert_eq!((full.privileged, full.cap_add), (Some(true), None));
-        let limited = making(&request).body(Privilege::ByParts).host_config.unwrap();
+        let limited = inputs(&request).body(Privilege::ByParts).host_config.unwrap();
         assert_eq!((limited.privileged, limited.masked_paths), (None, Some(Vec::new())));
     }
 

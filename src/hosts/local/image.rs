@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex};
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
 
-use crate::hosts::{HostError, MakeProgress, OnProgress};
+use crate::hosts::{CreateProgress, HostError, OnProviderProgress};
 use hoist_compose::model::Build;
 use hoist_engine::labels::HOST_IMAGE_BASE;
 use hoist_engine::{Credentials, Engine, EngineError, ImageName};
@@ -36,13 +36,13 @@ impl HostImages {
         engine: &Engine,
         host: &str,
         base: &str,
-        progress: OnProgress<'_>,
+        progress: OnProviderProgress<'_>,
     ) -> Result<String, HostError> {
         let cell = {
             let mut by_base = self.by_base.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
             Arc::clone(by_base.entry(base.to_owned()).or_default())
         };
-        let building = || progress(MakeProgress::Preparing(format!("host image from {base}")));
+        let building = || progress(CreateProgress::Preparing(format!("host image from {base}")));
         cell.get_or_try_init(|| ensure(engine, host, base, &building))
             .await
             .cloned()

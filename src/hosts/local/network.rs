@@ -6,7 +6,7 @@ use hoist_engine::labels::POOL;
 use hoist_engine::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use hoist_engine::{Engine, EngineError};
 
-use super::subnets::{Subnet, free_subnet, routes};
+use super::subnets::{Ipv4Subnet, free_subnet, routes};
 
 /// How many subnets to try if the engine refuses some that seem free.
 const TRIES: usize = 16;
@@ -20,7 +20,7 @@ pub struct PoolNetwork {
     /// The key of its record. Networks of older versions have no label, and use their id.
     pub record: String,
     pub name: String,
-    pub subnet: Subnet,
+    pub subnet: Ipv4Subnet,
 }
 
 pub(super) fn name(pool: &str) -> String {
@@ -58,14 +58,13 @@ pub async fn find(engine: &Engine, pool: &str) -> Result<Option<PoolNetwork>, En
 }
 
 /// Creates the pool's network on a subnet that neither the engine nor this machine uses.
-pub async fn make(engine: &Engine, pool: &str, record: &str) -> Result<PoolNetwork, EngineError> {
+pub async fn create(engine: &Engine, pool: &str, record: &str) -> Result<PoolNetwork, EngineError> {
     let mut taken = used_subnets(engine).await?;
     for _ in 0..TRIES {
         let Some(subnet) = free_subnet(&taken) else { break };
         match engine.create_network(request(pool, subnet, record)).await {
             Ok(id) => return keep_the_oldest(engine, pool, id).await,
-            // Another run has just used the subnet, or it is in use in a way that the lists do not
-            // show.
+            // Another run has just used the subnet, or the lists do not show its user.
             Err(error) if error.to_string().contains("overlap") => taken.push(subnet),
             Err(error) => return Err(error),
         }
@@ -78,7 +77,7 @@ pub async fn make(engine: &Engine, pool: &str, record: &str) -> Result<PoolNetwo
     })
 }
 
-fn request(pool: &str, subnet: Subnet, record: &str) -> NetworkCreateRequest {
+fn request(pool: &str, subnet: Ipv4Subnet, record: &str) -> NetworkCreateRequest {
     NetworkCreateRequest {
         name: name(pool),
         driver: Some("bridge".into()),
@@ -116,11 +115,11 @@ async fn keep_the_oldest(engine: &Engine, pool: &str, own: String) -> Result<Poo
     Ok(oldest)
 }
 
-async fn used_subnets(engine: &Engine) -> Result<Vec<Subnet>, EngineError> {
+async fn used_subnets(engine: &Engine) -> Result<Vec<Ipv4Subnet>, EngineError> {
     // The file exists only on Linux. On other systems, the engine runs in a virtual machine, so the
     // local routes do not matter.
     let table = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
-    let mut used: BTreeSet<Subnet> = routes(&table).into_iter().collect();
+    let mut used: BTreeSet<Ipv4Subnet> = routes(&table).into_iter().collect();
     for network in engine.networks(&[]).await? {
         match engine.inspect_network(&network.id).await {
             Ok(network) => used.extend(subnets(network.ipam)),
@@ -131,11 +130,11 @@ async fn used_subnets(engine: &Engine) -> Result<Vec<Subnet>, EngineError> {
     Ok(used.into_iter().collect())
 }
 
-fn subnets(ipam: Option<Ipam>) -> impl Iterator<Item = Subnet> {
+fn subnets(ipam: Option<Ipam>) -> impl Iterator<Item = Ipv4Subnet> {
     let configs = ipam.and_then(|ipam| ipam.config).unwrap_or_default();
     configs
         .into_iter()
-        .filter_map(|config| Subnet::parse(config.subnet.as_deref()?))
+        .filter_map(|config| Ipv4Subnet::parse(config.subnet.as_deref()?))
 }
 
 /// Removes every network of the pool. If there is none, this is no error.

@@ -8,7 +8,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use super::network::{self, PoolNetwork};
-use super::{LocalProvider, container, is_whole, label, pool_failed};
+use super::{LocalProvider, container, is_complete, label, pool_failed};
 use crate::hosts::records::Records;
 use crate::hosts::{HostError, ProviderKind};
 use hoist_engine::labels::{HOST, HOST_KEY, POOL};
@@ -78,7 +78,7 @@ impl LocalProvider {
                 ignored.push(found.name);
                 continue;
             }
-            if !is_recorded && is_whole(&found) {
+            if !is_recorded && is_complete(&found) {
                 if !self.adopt {
                     resources.push(format!("container `{}`", found.name));
                     continue;

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use super::{image, keys, network, pool_failed};
-use crate::hosts::{Change, HostChanges, HostError, ResourceChange};
+use crate::hosts::{HostChanges, HostError, ResourceAction, ResourceChange};
 use hoist_compose::model::GroupProvider;
 use hoist_engine::Engine;
 
@@ -17,7 +17,7 @@ pub async fn missing(
     hosts: &HostChanges,
 ) -> Result<Vec<ResourceChange>, HostError> {
     let mut bases: Vec<&str> = Vec::new();
-    for request in hosts.make.iter().chain(&hosts.replace) {
+    for request in hosts.create.iter().chain(&hosts.replace) {
         if let GroupProvider::Local(settings) = &request.settings
             && !bases.contains(&settings.image.as_str())
         {
@@ -32,12 +32,12 @@ pub async fn missing(
         missing.push(ResourceChange {
             kind,
             name,
-            change: Change::Make,
+            change: ResourceAction::Create,
             why: why.into(),
         });
     };
-    let looking = |source| pool_failed(pool, "checking the shared resources of local hosts", source);
-    if network::find(engine, pool).await.map_err(looking)?.is_none() {
+    let check_failed = |source| pool_failed(pool, "checking the shared resources of local hosts", source);
+    if network::find(engine, pool).await.map_err(check_failed)?.is_none() {
         add("network", network::name(pool), "missing");
     }
     if !keys::client_key_file(state, pool).exists() {
@@ -48,7 +48,7 @@ pub async fn missing(
         );
     }
     for base in bases {
-        if image::is_missing(engine, base).await.map_err(looking)? {
+        if image::is_missing(engine, base).await.map_err(check_failed)? {
             add("host image", format!("from {base}"), "not built yet");
         }
     }

@@ -9,7 +9,7 @@ use std::net::Ipv4Addr;
 /// It avoids the engine's default ranges (172.17.0.0/12 and 192.168.0.0/16), which the engines
 /// inside local hosts use too. It also avoids the first subnets of overlay networks, which start at
 /// the low end of 10.0.0.0/8.
-const RANGE: Subnet = Subnet {
+const RANGE: Ipv4Subnet = Ipv4Subnet {
     first: Ipv4Addr::new(10, 213, 0, 0),
     bits: 16,
 };
@@ -17,26 +17,26 @@ const POOL_BITS: u8 = 24;
 
 /// An IPv4 subnet without host bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Subnet {
+pub struct Ipv4Subnet {
     first: Ipv4Addr,
     bits: u8,
 }
 
-impl Subnet {
-    fn new(address: Ipv4Addr, bits: u8) -> Option<Subnet> {
-        (bits <= 32).then(|| Subnet {
+impl Ipv4Subnet {
+    fn new(address: Ipv4Addr, bits: u8) -> Option<Ipv4Subnet> {
+        (bits <= 32).then(|| Ipv4Subnet {
             first: Ipv4Addr::from_bits(address.to_bits() & mask(bits)),
             bits,
         })
     }
 
     /// Parses a subnet such as `10.213.0.0/24`; `None` if it is not IPv4.
-    pub fn parse(text: &str) -> Option<Subnet> {
+    pub fn parse(text: &str) -> Option<Ipv4Subnet> {
         let (address, bits) = text.split_once('/')?;
-        Subnet::new(address.parse().ok()?, bits.parse().ok()?)
+        Ipv4Subnet::new(address.parse().ok()?, bits.parse().ok()?)
     }
 
-    fn overlaps(self, other: Subnet) -> bool {
+    fn overlaps(self, other: Ipv4Subnet) -> bool {
         let common = mask(self.bits.min(other.bits));
         self.first.to_bits() & common == other.first.to_bits() & common
     }
@@ -55,7 +55,7 @@ impl Subnet {
     }
 }
 
-impl std::fmt::Display for Subnet {
+impl std::fmt::Display for Ipv4Subnet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.first, self.bits)
     }
@@ -66,11 +66,11 @@ fn mask(bits: u8) -> u32 {
 }
 
 /// Returns the lowest subnet for a pool that overlaps none of `taken`.
-pub fn free_subnet(taken: &[Subnet]) -> Option<Subnet> {
+pub fn free_subnet(taken: &[Ipv4Subnet]) -> Option<Ipv4Subnet> {
     let first = RANGE.first.to_bits();
     (first..=first | !mask(RANGE.bits))
         .step_by(1 << (32 - POOL_BITS))
-        .map(|first| Subnet {
+        .map(|first| Ipv4Subnet {
             first: Ipv4Addr::from_bits(first),
             bits: POOL_BITS,
         })
@@ -79,7 +79,7 @@ pub fn free_subnet(taken: &[Subnet]) -> Option<Subnet> {
 
 /// Returns the destinations in `/proc/net/route`. Leaves out the default route, because it overlaps
 /// every subnet.
-pub fn routes(table: &str) -> Vec<Subnet> {
+pub fn routes(table: &str) -> Vec<Ipv4Subnet> {
     // Columns: interface, destination, gateway, flags, and later the mask (the eighth). Addresses
     // are little-endian hexadecimal.
     let address = |text: &str| u32::from_str_radix(text, 16).ok().map(u32::swap_bytes);
@@ -90,7 +90,7 @@ pub fn routes(table: &str) -> Vec<Subnet> {
             let columns: Vec<&str> = line.split_whitespace().collect();
             let destination = address(columns.get(1)?)?;
             let bits = u8::try_from(address(columns.get(7)?)?.leading_ones()).ok()?;
-            Subnet::new(Ipv4Addr::from_bits(destination), bits)
+            Ipv4Subnet::new(Ipv4Addr::from_bits(destination), bits)
         })
         .filter(|route| route.bits > 0)
         .collect()
@@ -100,8 +100,8 @@ pub fn routes(table: &str) -> Vec<Subnet> {
 mod tests {
     use super::*;
 
-    fn subnet(text: &str) -> Subnet {
-        Subnet::parse(text).unwrap()
+    fn subnet(text: &str) -> Ipv4Subnet {
+        Ipv4Subnet::parse(text).unwrap()
     }
 
     #[test]
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn invalid_ipv4_subnets_are_rejected() {
         for text in ["fd00::/64", "10.0.0.0", "10.0.0.0/33", ""] {
-            assert_eq!(Subnet::parse(text), None, "{text}");
+            assert_eq!(Ipv4Subnet::parse(text), None, "{text}");
         }
     }
 }

@@ -12,12 +12,12 @@ use super::difference::CloudDifference;
 use super::error::CloudError;
 use super::lookup::{network_of, own_network, own_security_group, own_subnet, router_of, server_group_of};
 use super::mark;
-use super::observed::{Observed, Port, SecurityGroup};
-use super::request::{Request, Service, TRIES};
+use super::observed::{NeutronPort, ObservedCloud, SecurityGroup};
+use super::request::{CloudRequest, CloudService, TRIES};
 use super::resource_creator::{
     FLOATING_IP, NETWORK, PORT, ROUTER, RULE, ResourceCreator, SECURITY_GROUP, SUBNET, fields, id,
 };
-use super::rules::{self, Rule, Source};
+use super::rules::{self, TrafficRule, TrafficSource};
 use crate::hosts::OnChange;
 use hoist_engine::{RetryPolicy, retry};
 
@@ -34,23 +34,27 @@ pub struct References {
     /// Ids by host group.
     pub server_groups: BTreeMap<String, String>,
     /// By host name.
-    pub ports: BTreeMap<String, Port>,
+    pub ports: BTreeMap<String, NeutronPort>,
 }
 
 impl References {
     /// Returns the existing resources, before any change.
-    fn of(cloud_spec: &CloudSpec, there: &Observed, difference: &CloudDifference) -> Result<References, CloudError> {
-        let subnet = own_network(cloud_spec, there).and_then(|network| own_subnet(cloud_spec, there, network));
+    fn of(
+        cloud_spec: &CloudSpec,
+        observed: &ObservedCloud,
+        difference: &CloudDifference,
+    ) -> Result<References, CloudError> {
+        let subnet = own_network(cloud_spec, observed).and_then(|network| own_subnet(cloud_spec, observed, network));
         let mut server_groups = BTreeMap::new();
         for group in cloud_spec.groups.keys() {
             server_groups
-                .extend(server_group_of(cloud_spec, there, group)?.map(|found| (group.clone(), found.id.clone())));
+                .extend(server_group_of(cloud_spec, observed, group)?.map(|found| (group.clone(), found.id.clone())));
         }
         Ok(References {
-            network: network_of(cloud_spec, there)?.map(|network| network.id.clone()),
+            network: network_of(cloud_spec, observed)?.map(|network| network.id.clone()),
             subnet: subnet.map(|subnet| subnet.id.clone()),
-            router: router_of(cloud_spec, there)?.map(|router| router.id.clone()),
-            security_group: own_security_group(cloud_spec, there).map(|group| group.id.clone()),
+            router: router_of(cloud_spec, observed)?.map(|router| router.id.clone()),
+            security_group: own_security_group(cloud_spec, observed).map(|group| group.id.clone()),
             server_groups,
             ports: difference.ports.clone(),
         })
@@ -65,12 +69,12 @@ impl References {
 pub async fn apply(
     creator: &ResourceCreator,
     cloud_spec: &CloudSpec,
-    there: &Observed,
+    observed: &ObservedCloud,
     difference: &CloudDifference,
     done: OnChange<'_>,
 ) -> Result<References, CloudError> {
-    tag_rest(creator, there).await?;
-    let mut known = References::of(cloud_spec, there, difference)?;
+    tag_rest(creator, observed).await?;
+    let mut known = References::of(cloud_spec, observed, difference)?;
     for changes in [&difference.detached, &difference.shared] {
         known = in_order(creator, changes, known, done).await?;
     }
@@ -109,34 +113,34 @@ pub async fn in_order(
 /// # Errors
 ///
 /// The cloud refuses a call or does not answer.
-async fn tag_rest(creator: &ResourceCreator, there: &Observed) -> Result<(), CloudError> {
-    creator.tag_rest(NETWORK, &there.networks).await?;
-    creator.tag_rest(SUBNET, &there.subnets).await?;
-    creator.tag_rest(ROUTER, &there.routers).await?;
-    creator.tag_rest(PORT, &there.ports).await?;
-    creator.tag_rest(SECURITY_GROUP, &there.security_groups).await?;
-    creator.tag_rest(FLOATING_IP, &there.floating_ips).await
+async fn tag_rest(creator: &ResourceCreator, observed: &ObservedCloud) -> Result<(), CloudError> {
+    creator.tag_rest(NETWORK, &observed.networks).await?;
+    creator.tag_rest(SUBNET, &observed.subnets).await?;
+    creator.tag_rest(ROUTER, &observed.routers).await?;
+    creator.tag_rest(PORT, &observed.ports).await?;
+    creator.tag_rest(SECURITY_GROUP, &observed.security_groups).await?;
+    creator.tag_rest(FLOATING_IP, &observed.floating_ips).await
 }
 
 async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut References) -> Result<(), CloudError> {
     let name = &change.name;
-    let make = async |kind, body: Value, found_by: (&'static str, String)| {
-        let made = creator.make(kind, name, fields(body), &[found_by]).await?;
-        id(&made, &format!("create {} `{name}`", kind.words)).map(|id| Some(id.to_owned()))
+    let create = async |kind, body: Value, found_by: (&'static str, String)| {
+        let created = creator.create(kind, name, fields(body), &[found_by]).await?;
+        id(&created, &format!("create {} `{name}`", kind.words)).map(|id| Some(id.to_owned()))
     };
     let by_name = ("name", name.clone());
     let deletion = |path| {
-        Request::delete(
-            Service::Compute,
+        CloudRequest::delete(
+            CloudService::Compute,
             path,
             format!("remove {} `{name}`", change.shown().kind),
         )
     };
     match &change.action {
-        CloudAction::MakeNetwork => {
-            known.network = make(NETWORK, json!({"name": name, "admin_state_up": true}), by_name).await?
+        CloudAction::CreateNetwork => {
+            known.network = create(NETWORK, json!({"name": name, "admin_state_up": true}), by_name).await?
         }
-        CloudAction::MakeSubnet { cidr, dns } => {
+        CloudAction::CreateSubnet { cidr, dns } => {
             let network = known.network.clone().unwrap_or_default();
             let version = if cidr.contains(':') { 6 } else { 4 };
             let mut body = json!({
@@ -148,25 +152,25 @@ async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut Refere
                 body["ipv6_ra_mode"] = "slaac".into();
                 body["ipv6_address_mode"] = "slaac".into();
             }
-            known.subnet = make(SUBNET, body, ("network_id", network)).await?;
+            known.subnet = create(SUBNET, body, ("network_id", network)).await?;
         }
-        CloudAction::MakeRouter { external } => {
+        CloudAction::CreateRouter { external } => {
             let body = json!({"name": name, "external_gateway_info": {"network_id": external}});
-            known.router = make(ROUTER, body, by_name).await?;
+            known.router = create(ROUTER, body, by_name).await?;
         }
         CloudAction::ConnectRouter => connect_router(creator, name, known).await?,
         CloudAction::DisconnectRouter { router, port } => {
             let path = format!("routers/{router}/remove_router_interface");
-            let request = Request::put(
-                Service::Network,
+            let request = CloudRequest::put(
+                CloudService::Network,
                 path,
                 json!({"port_id": port}),
                 "disconnect the router from the network",
             );
             creator.session.remove(&request).await?;
         }
-        CloudAction::MakeSecurityGroup => {
-            known.security_group = make(SECURITY_GROUP, json!({"name": name}), by_name).await?
+        CloudAction::CreateSecurityGroup => {
+            known.security_group = create(SECURITY_GROUP, json!({"name": name}), by_name).await?
         }
         CloudAction::OpenPort(rule) => {
             open(
@@ -178,7 +182,7 @@ async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut Refere
             .await?
         }
         CloudAction::ImportKey { public_key } => import_key(creator, name, public_key).await?,
-        CloudAction::MakeServerGroup { group, policy } => {
+        CloudAction::CreateServerGroup { group, policy } => {
             let id = server_group(creator, name, policy).await?;
             known.server_groups.insert(group.clone(), id);
         }
@@ -206,19 +210,19 @@ async fn of_host(
     let port = known.ports.get(host).map(|port| port.id.clone()).unwrap_or_default();
     let mut attachment = json!({"port_id": port, "description": mark::of_host(&creator.pool, host)});
     match action {
-        HostAction::MakePort(wanted) => {
+        HostAction::CreatePort(wanted) => {
             let found_by = [
                 ("name", name.clone()),
                 ("network_id", known.network.clone().unwrap_or_default()),
             ];
             let mut body = port_body(wanted, known);
             body.extend(found_by.clone().map(|(key, value)| (key.to_owned(), value.into())));
-            let made = creator.make(PORT, &name, body, &found_by).await?;
-            let made = serde_json::from_value(made).map_err(|error| CloudError::Answer {
+            let created = creator.create(PORT, &name, body, &found_by).await?;
+            let created = serde_json::from_value(created).map_err(|error| CloudError::Answer {
                 action: format!("create port `{name}`"),
                 reason: error.to_string(),
             })?;
-            known.ports.insert(host.to_owned(), made);
+            known.ports.insert(host.to_owned(), created);
         }
         HostAction::UpdatePort(wanted) => {
             creator
@@ -228,23 +232,23 @@ async fn of_host(
         HostAction::AttachPort { server } => {
             let action = format!("attach port `{name}` to its server");
             let find = || async {
-                let request = Request::get(Service::Network, format!("ports/{port}"), action.clone());
+                let request = CloudRequest::get(CloudService::Network, format!("ports/{port}"), action.clone());
                 let found = creator.session.call(&request).await?;
                 Ok((found["port"]["device_id"] == *server).then_some(found))
             };
             let body = json!({"interfaceAttachment": {"port_id": port}});
-            let request = Request::post(
-                Service::Compute,
+            let request = CloudRequest::post(
+                CloudService::Compute,
                 format!("servers/{server}/os-interface"),
                 body,
                 action.clone(),
             );
             creator.session.create(&request, find).await?;
         }
-        HostAction::MakeFloatingIp { network } => {
+        HostAction::CreateFloatingIp { network } => {
             attachment["floating_network_id"] = network.clone().into();
             creator
-                .make(FLOATING_IP, host, fields(attachment), &[("port_id", port)])
+                .create(FLOATING_IP, host, fields(attachment), &[("port_id", port)])
                 .await?;
         }
         HostAction::AttachFloatingIp { id } => creator.update(FLOATING_IP, id, host, &attachment).await?,
@@ -256,15 +260,15 @@ async fn of_host(
             for key in remove {
                 creator
                     .session
-                    .remove(&Request::delete(
-                        Service::Compute,
+                    .remove(&CloudRequest::delete(
+                        CloudService::Compute,
                         format!("{path}/{key}"),
                         action.clone(),
                     ))
                     .await?;
             }
             // Setting the same values twice does no harm, so a call without an answer is repeated.
-            let request = Request::post(Service::Compute, path, json!({"metadata": set}), action);
+            let request = CloudRequest::post(CloudService::Compute, path, json!({"metadata": set}), action);
             creator.session.create(&request, || async { Ok(None) }).await?;
         }
     }
@@ -286,7 +290,7 @@ fn port_body(wanted: &PortFields, known: &References) -> Map<String, Value> {
 async fn connect_router(creator: &ResourceCreator, name: &str, known: &References) -> Result<(), CloudError> {
     let action = format!("connect router `{name}`");
     let subnet = known.subnet.clone().unwrap_or_default();
-    let request = Request::get(Service::Network, format!("subnets/{subnet}"), action.clone());
+    let request = CloudRequest::get(CloudService::Network, format!("subnets/{subnet}"), action.clone());
     let gateway = creator.session.call(&request).await?["subnet"]["gateway_ip"].clone();
     let port_name = mark::router_port(&creator.pool);
     let body = fields(json!({
@@ -294,7 +298,7 @@ async fn connect_router(creator: &ResourceCreator, name: &str, known: &Reference
         "fixed_ips": [{"subnet_id": subnet, "ip_address": gateway}],
     }));
     let port = creator
-        .make(
+        .create(
             PORT,
             &port_name,
             body,
@@ -309,7 +313,7 @@ async fn connect_router(creator: &ResourceCreator, name: &str, known: &Reference
     let body = json!({"port_id": id(&port, &action)?});
     match creator
         .session
-        .call(&Request::put(Service::Network, path, body, action))
+        .call(&CloudRequest::put(CloudService::Network, path, body, action))
         .await
     {
         // The router is already connected: by an earlier call whose answer was lost, or by another
@@ -323,7 +327,7 @@ async fn connect_router(creator: &ResourceCreator, name: &str, known: &Reference
     }
 }
 
-async fn open(creator: &ResourceCreator, pool: &str, group: &str, rule: &Rule) -> Result<(), CloudError> {
+async fn open(creator: &ResourceCreator, pool: &str, group: &str, rule: &TrafficRule) -> Result<(), CloudError> {
     let description = match &rule.project {
         None => mark::of_pool(pool),
         Some(project) => mark::of_project(pool, project),
@@ -337,11 +341,11 @@ async fn open(creator: &ResourceCreator, pool: &str, group: &str, rule: &Rule) -
         body.insert("port_range_max".into(), port.into());
     }
     match &rule.from {
-        Source::Prefix(prefix) => body.insert("remote_ip_prefix".into(), prefix.to_string().into()),
-        Source::Pool => body.insert("remote_group_id".into(), group.into()),
+        TrafficSource::Prefix(prefix) => body.insert("remote_ip_prefix".into(), prefix.to_string().into()),
+        TrafficSource::Pool => body.insert("remote_group_id".into(), group.into()),
     };
-    let request = Request::post(
-        Service::Network,
+    let request = CloudRequest::post(
+        CloudService::Network,
         RULE.path,
         json!({RULE.one: body}),
         format!("open {rule}"),
@@ -372,11 +376,11 @@ async fn import_key(creator: &ResourceCreator, name: &str, public_key: &str) -> 
     let action = format!("import keypair `{name}`");
     let body = json!({"keypair": {"name": name, "public_key": public_key, "type": "ssh"}});
     let find = || async {
-        let request = Request::get(Service::Compute, "os-keypairs", action.clone());
+        let request = CloudRequest::get(CloudService::Compute, "os-keypairs", action.clone());
         let all = creator.session.list(&request, "keypairs").await?;
         Ok(all.into_iter().find(|item| item["keypair"]["name"] == name))
     };
-    let request = Request::post(Service::Compute, "os-keypairs", body, action.clone());
+    let request = CloudRequest::post(CloudService::Compute, "os-keypairs", body, action.clone());
     creator.session.create(&request, find).await.map(drop)
 }
 
@@ -389,16 +393,16 @@ async fn server_group(creator: &ResourceCreator, name: &str, policy: &str) -> Re
     let action = format!("create server group `{name}`");
     let body = json!({"server_group": {"name": name, "policy": policy}});
     let find = || async {
-        let request = Request::get(Service::Compute, "os-server-groups", action.clone());
+        let request = CloudRequest::get(CloudService::Compute, "os-server-groups", action.clone());
         let all = creator.session.list(&request, "server_groups").await?;
         Ok(all
             .into_iter()
             .find(|item| item["name"] == name && item["policy"] == policy))
     };
-    let request = Request::post(Service::Compute, "os-server-groups", body, action.clone());
-    let made = creator.session.create(&request, find).await?;
-    let made = made.get("server_group").unwrap_or(&made);
-    Ok(id(made, &action)?.to_owned())
+    let request = CloudRequest::post(CloudService::Compute, "os-server-groups", body, action.clone());
+    let created = creator.session.create(&request, find).await?;
+    let created = created.get("server_group").unwrap_or(&created);
+    Ok(id(created, &action)?.to_owned())
 }
 
 /// Removes the rules of one project from the pool's security groups. Returns their number.

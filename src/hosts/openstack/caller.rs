@@ -1,4 +1,4 @@
-//! Connects waits for the cloud with the command that waits: it hears about them and can end them.
+//! Reports waits for the cloud to the calling command, and lets that command cancel them.
 
 use std::sync::Arc;
 use std::time::Duration;

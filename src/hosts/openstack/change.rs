@@ -1,13 +1,14 @@
-//! Defines the changes in the cloud besides creating and removing servers, and how a plan shows them.
+//! Defines the changes in the cloud other than creating and removing servers, and how a plan shows
+//! them.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use super::resource_creator::ResourceType;
-use super::rules::Rule;
+use super::resource_creator::NeutronType;
+use super::rules::TrafficRule;
 use crate::difference::Reason;
-use crate::hosts::{Change, ResourceChange};
+use crate::hosts::{ResourceAction, ResourceChange};
 
 /// One change in the cloud.
 #[derive(Debug, Clone, PartialEq)]
@@ -20,13 +21,13 @@ pub struct CloudChange {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum CloudAction {
-    MakeNetwork,
-    MakeSubnet {
+    CreateNetwork,
+    CreateSubnet {
         cidr: String,
         dns: Vec<String>,
     },
     /// `external` is the id of the gateway's network.
-    MakeRouter {
+    CreateRouter {
         external: String,
     },
     ConnectRouter,
@@ -34,23 +35,23 @@ pub enum CloudAction {
         router: String,
         port: String,
     },
-    MakeSecurityGroup,
-    OpenPort(Rule),
+    CreateSecurityGroup,
+    OpenPort(TrafficRule),
     ImportKey {
         public_key: String,
     },
-    MakeServerGroup {
+    CreateServerGroup {
         group: String,
         policy: &'static str,
     },
     /// Sets fields of a Neutron resource.
     Update {
-        kind: ResourceType,
+        kind: NeutronType,
         id: String,
         fields: Value,
     },
     Remove {
-        kind: ResourceType,
+        kind: NeutronType,
         id: String,
     },
     RemoveKeypair,
@@ -66,13 +67,13 @@ pub enum CloudAction {
 /// A change of one host. It is independent of the changes of other hosts.
 #[derive(Debug, Clone, PartialEq)]
 pub enum HostAction {
-    MakePort(PortFields),
+    CreatePort(PortFields),
     UpdatePort(PortFields),
     AttachPort {
         server: String,
     },
     /// `network` is the id of the external network.
-    MakeFloatingIp {
+    CreateFloatingIp {
         network: String,
     },
     AttachFloatingIp {
@@ -89,8 +90,8 @@ pub enum HostAction {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PortFields {
     pub fields: Map<String, Value>,
-    /// Ids of the security groups besides that of the pool, which may not exist yet. `None` for a
-    /// port without port security, which can have no groups.
+    /// Ids of the security groups in addition to that of the pool, which may not exist yet. `None`
+    /// for a port without port security, which can have no groups.
     pub security_groups: Option<Vec<String>>,
 }
 
@@ -104,7 +105,7 @@ impl CloudChange {
     }
 
     /// Returns the removal of a Neutron resource.
-    pub fn remove(kind: ResourceType, id: &str, name: &str, why: &str) -> CloudChange {
+    pub fn remove(kind: NeutronType, id: &str, name: &str, why: &str) -> CloudChange {
         CloudChange::new(
             name,
             CloudAction::Remove {
@@ -118,25 +119,25 @@ impl CloudChange {
     /// Returns the change as the plan shows it.
     pub fn shown(&self) -> ResourceChange {
         let (change, kind) = match &self.action {
-            CloudAction::MakeNetwork => (Change::Make, "network"),
-            CloudAction::MakeSubnet { .. } => (Change::Make, "subnet"),
-            CloudAction::MakeRouter { .. } => (Change::Make, "router"),
-            CloudAction::ConnectRouter => (Change::Make, "router interface"),
-            CloudAction::DisconnectRouter { .. } => (Change::Remove, "router interface"),
-            CloudAction::MakeSecurityGroup => (Change::Make, "security group"),
-            CloudAction::OpenPort(_) => (Change::Make, "rule"),
-            CloudAction::ImportKey { .. } => (Change::Make, "keypair"),
-            CloudAction::MakeServerGroup { .. } => (Change::Make, "server group"),
-            CloudAction::Update { kind, .. } => (Change::Change, kind.words),
-            CloudAction::Remove { kind, .. } => (Change::Remove, kind.words),
-            CloudAction::RemoveKeypair => (Change::Remove, "keypair"),
-            CloudAction::RemoveServerGroup { .. } => (Change::Remove, "server group"),
+            CloudAction::CreateNetwork => (ResourceAction::Create, "network"),
+            CloudAction::CreateSubnet { .. } => (ResourceAction::Create, "subnet"),
+            CloudAction::CreateRouter { .. } => (ResourceAction::Create, "router"),
+            CloudAction::ConnectRouter => (ResourceAction::Create, "router interface"),
+            CloudAction::DisconnectRouter { .. } => (ResourceAction::Remove, "router interface"),
+            CloudAction::CreateSecurityGroup => (ResourceAction::Create, "security group"),
+            CloudAction::OpenPort(_) => (ResourceAction::Create, "rule"),
+            CloudAction::ImportKey { .. } => (ResourceAction::Create, "keypair"),
+            CloudAction::CreateServerGroup { .. } => (ResourceAction::Create, "server group"),
+            CloudAction::Update { kind, .. } => (ResourceAction::Change, kind.words),
+            CloudAction::Remove { kind, .. } => (ResourceAction::Remove, kind.words),
+            CloudAction::RemoveKeypair => (ResourceAction::Remove, "keypair"),
+            CloudAction::RemoveServerGroup { .. } => (ResourceAction::Remove, "server group"),
             CloudAction::OfHost { action, .. } => match action {
-                HostAction::MakePort(_) => (Change::Make, "port"),
-                HostAction::UpdatePort(_) | HostAction::AttachPort { .. } => (Change::Change, "port"),
-                HostAction::MakeFloatingIp { .. } => (Change::Make, "floating IP"),
-                HostAction::AttachFloatingIp { .. } => (Change::Change, "floating IP"),
-                HostAction::UpdateMetadata { .. } => (Change::Change, "server"),
+                HostAction::CreatePort(_) => (ResourceAction::Create, "port"),
+                HostAction::UpdatePort(_) | HostAction::AttachPort { .. } => (ResourceAction::Change, "port"),
+                HostAction::CreateFloatingIp { .. } => (ResourceAction::Create, "floating IP"),
+                HostAction::AttachFloatingIp { .. } => (ResourceAction::Change, "floating IP"),
+                HostAction::UpdateMetadata { .. } => (ResourceAction::Change, "server"),
             },
         };
         ResourceChange {

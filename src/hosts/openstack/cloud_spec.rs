@@ -1,9 +1,9 @@
 //! Derives the desired cloud resources from the file: the settings of its groups, and the ports
 //! that the project publishes.
 //!
-//! Pure. The loader has already checked each group's settings (`hoist_compose::model::Openstack`). This
-//! module checks the settings that all groups of a pool share, and rejects those that the provider
-//! does not support.
+//! Pure. The loader has already checked each group's settings (`hoist_compose::model::Openstack`).
+//! This module checks the settings that all groups of a pool share, and rejects those that the
+//! provider does not support.
 
 use indexmap::IndexMap;
 
@@ -18,7 +18,7 @@ const LONGEST_POOL: usize = 48;
 
 /// A port that the project publishes on its hosts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Published {
+pub struct PublishedHostPort {
     /// `tcp`, `udp` or `sctp`.
     pub protocol: &'static str,
     pub port: u16,
@@ -30,7 +30,7 @@ pub struct CloudSpec {
     pub pool: String,
     pub project: String,
     pub network: NetworkSpec,
-    pub published: Vec<Published>,
+    pub published: Vec<PublishedHostPort>,
     /// The Docker API's port, if it is used over the network.
     pub docker_port: Option<u16>,
     pub encrypt: bool,
@@ -49,7 +49,7 @@ pub enum NetworkSpec {
         network: Option<CloudName>,
         subnet: Option<CloudName>,
     },
-    Made {
+    New {
         name: String,
         cidr: Cidr,
         dns: Vec<String>,
@@ -61,7 +61,7 @@ pub enum NetworkSpec {
 pub enum RouterSpec {
     None,
     Existing(CloudName),
-    Made {
+    New {
         name: String,
         /// `None` means the only external network of the cloud.
         external: Option<CloudName>,
@@ -70,11 +70,11 @@ pub enum RouterSpec {
 
 /// The parts of a file that the provider needs.
 #[derive(Debug, Clone, Copy)]
-pub struct Asked<'a> {
+pub struct SpecInputs<'a> {
     pub groups: &'a IndexMap<String, HostGroup>,
     pub pool: &'a Pool,
     pub project: &'a str,
-    pub published: &'a [Published],
+    pub published: &'a [PublishedHostPort],
 }
 
 /// Derives the desired resources of a file; `None` if no group uses OpenStack.
@@ -83,7 +83,7 @@ pub struct Asked<'a> {
 ///
 /// [`CloudError::Settings`]: a setting is missing, unsupported, or different between groups that
 /// must share it.
-pub fn read(asked: Asked<'_>) -> Result<Option<CloudSpec>, CloudError> {
+pub fn read(asked: SpecInputs<'_>) -> Result<Option<CloudSpec>, CloudError> {
     let mut groups: IndexMap<String, Openstack> = IndexMap::new();
     for group in asked.groups.values() {
         if let GroupProvider::Openstack(settings) = &group.provider {
@@ -150,7 +150,7 @@ impl CloudSpec {
 }
 
 fn network(pool: &str, settings: &Openstack) -> NetworkSpec {
-    let made = match &settings.network {
+    let created = match &settings.network {
         None => {
             return NetworkSpec::Existing {
                 network: None,
@@ -163,23 +163,23 @@ fn network(pool: &str, settings: &Openstack) -> NetworkSpec {
                 subnet: subnet.clone(),
             };
         }
-        Some(CloudNetwork::Made(made)) => made,
+        Some(CloudNetwork::New(created)) => created,
     };
-    let router = match &made.router {
+    let router = match &created.router {
         CloudRouter::None => RouterSpec::None,
         CloudRouter::Existing(router) => RouterSpec::Existing(router.clone()),
-        CloudRouter::Made { name, external } => RouterSpec::Made {
+        CloudRouter::New { name, external } => RouterSpec::New {
             name: name.clone().unwrap_or_else(|| pool.to_owned()),
             external: external.clone().or_else(|| floating_from(settings).cloned()),
         },
     };
-    NetworkSpec::Made {
-        name: made.name.clone().unwrap_or_else(|| pool.to_owned()),
+    NetworkSpec::New {
+        name: created.name.clone().unwrap_or_else(|| pool.to_owned()),
         cidr: Cidr {
-            address: made.cidr.network(),
-            ..made.cidr
+            address: created.cidr.network(),
+            ..created.cidr
         },
-        dns: made.dns.iter().map(ToString::to_string).collect(),
+        dns: created.dns.iter().map(ToString::to_string).collect(),
         router,
     }
 }
@@ -267,18 +267,18 @@ pub fn named<'a, T>(
     key: impl Fn(&T) -> (&str, &str),
 ) -> Result<&'a T, CloudError> {
     if wanted.by != NamedBy::Name
-        && let Some(found) = all.iter().find(|thing| key(thing).0 == wanted.text)
+        && let Some(found) = all.iter().find(|resource| key(resource).0 == wanted.text)
     {
         return Ok(found);
     }
-    let of_name = |thing: &&T| wanted.by != NamedBy::Id && key(thing).1 == wanted.text;
+    let of_name = |resource: &&T| wanted.by != NamedBy::Id && key(resource).1 == wanted.text;
     let found: Vec<&T> = all.iter().filter(of_name).collect();
     match found[..] {
         [one] => Ok(one),
         [] => Err(CloudError::Missing {
             kind,
             name: wanted.text.clone(),
-            known: all.iter().map(|thing| key(thing).1.to_owned()).collect(),
+            known: all.iter().map(|resource| key(resource).1.to_owned()).collect(),
         }),
         _ => Err(CloudError::Ambiguous {
             kind,

@@ -74,11 +74,11 @@ impl CloudInputs {
             CloudInterface::Internal => "internal",
             CloudInterface::Admin => "admin",
         });
-        let authority = settings.cacert.as_ref().and_then(|path| path.to_str());
+        let ca_file = settings.cacert.as_ref().and_then(|path| path.to_str());
         for (key, value) in [
             ("region_name", settings.region.as_deref()),
             ("interface", interface),
-            ("cacert", authority),
+            ("cacert", ca_file),
         ] {
             if let Some(value) = value {
                 cloud.insert(key.into(), value.into());

@@ -1,4 +1,4 @@
-//! Compares the cloud with the file, and determines the changes besides creating and removing
+//! Compares the cloud with the file, and determines the changes other than creating and removing
 //! servers. Pure.
 //!
 //! The plan shows these changes, and [`super::apply`] executes the same ones.
@@ -20,8 +20,8 @@ use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
 use super::login_key::LoginKey;
 use super::lookup::{own_security_group, server_group_of};
-use super::observed::{Observed, Port, SecurityGroup, Server};
-use super::resource_creator::{RULE, ResourceType, SECURITY_GROUP};
+use super::observed::{NeutronPort, ObservedCloud, SecurityGroup, Server};
+use super::resource_creator::{NeutronType, RULE, SECURITY_GROUP};
 use super::{mark, rules, server_settings};
 use crate::difference::{Consequence, Difference, Reason};
 use crate::hosts::{HostChanges, HostRequest};
@@ -42,7 +42,7 @@ pub struct CloudDifference {
     /// Removals that have to wait until servers are removed or replaced.
     pub later: Vec<CloudChange>,
     /// The existing ports that hosts keep, by host name.
-    pub ports: BTreeMap<String, Port>,
+    pub ports: BTreeMap<String, NeutronPort>,
 }
 
 impl CloudDifference {
@@ -65,7 +65,7 @@ struct PlannedHost<'a> {
 
 impl PlannedHost<'_> {
     /// Returns the address of the host in the cluster if its port no longer has it.
-    fn lost_address(&self, port: &Port) -> Option<&str> {
+    fn lost_address(&self, port: &NeutronPort) -> Option<&str> {
         let address = self.server?.recorded(mark::ADDRESS)?;
         port.fixed_ips
             .iter()
@@ -75,28 +75,32 @@ impl PlannedHost<'_> {
 }
 
 /// The state of one comparison.
-struct Comparison<'a> {
+struct CloudComparison<'a> {
     cloud_spec: &'a CloudSpec,
-    there: &'a Observed,
+    observed: &'a ObservedCloud,
     found: CloudDifference,
     /// Ids of the existing resources that the file needs, and names of such keypairs.
     needed: BTreeSet<&'a str>,
 }
 
 /// Returns the requests of the hosts that get a new server. Stopped hosts do not.
-pub fn new_servers<'a>(cloud_spec: &CloudSpec, there: &Observed, hosts: &'a HostChanges) -> Vec<&'a HostRequest> {
+pub fn new_servers<'a>(
+    cloud_spec: &CloudSpec,
+    observed: &ObservedCloud,
+    hosts: &'a HostChanges,
+) -> Vec<&'a HostRequest> {
     let missing = hosts
-        .make
+        .create
         .iter()
-        .filter(|request| usable_server(there, &request.name).is_none());
+        .filter(|request| usable_server(observed, &request.name).is_none());
     missing
         .chain(&hosts.replace)
         .filter(|request| cloud_spec.groups.contains_key(&request.group))
         .collect()
 }
 
-fn usable_server<'a>(there: &'a Observed, host: &str) -> Option<&'a Server> {
-    Server::of_host(&there.servers, host).filter(|server| !server.never_started() && !server.is_leaving())
+fn usable_server<'a>(observed: &'a ObservedCloud, host: &str) -> Option<&'a Server> {
+    Server::of_host(&observed.servers, host).filter(|server| !server.never_started() && !server.is_leaving())
 }
 
 /// Compares the cloud with the file. `key` is the keypair of new servers, if there are any.
@@ -107,21 +111,21 @@ fn usable_server<'a>(there: &'a Observed, host: &str) -> Option<&'a Server> {
 /// change.
 pub fn compare(
     cloud_spec: &CloudSpec,
-    there: &Observed,
+    observed: &ObservedCloud,
     hosts: &HostChanges,
     key: Option<&LoginKey>,
 ) -> Result<CloudDifference, CloudError> {
-    let mut comparison = Comparison {
+    let mut comparison = CloudComparison {
         cloud_spec,
-        there,
+        observed,
         found: CloudDifference::default(),
         needed: BTreeSet::new(),
     };
     let router_changes = comparison.network()?;
     comparison.security_group();
     comparison.keypair(key)?;
-    comparison.server_groups(&new_servers(cloud_spec, there, hosts))?;
-    let planned = planned_hosts(cloud_spec, there, hosts);
+    comparison.server_groups(&new_servers(cloud_spec, observed, hosts))?;
+    let planned = planned_hosts(cloud_spec, observed, hosts);
     for host in &planned {
         let port = comparison.port(host)?;
         let must_detach = router_changes || port.is_some_and(|port| host.lost_address(port).is_some());
@@ -134,14 +138,18 @@ pub fn compare(
     Ok(comparison.found)
 }
 
-fn planned_hosts<'a>(cloud_spec: &CloudSpec, there: &'a Observed, hosts: &'a HostChanges) -> Vec<PlannedHost<'a>> {
-    let staying = there
+fn planned_hosts<'a>(
+    cloud_spec: &CloudSpec,
+    observed: &'a ObservedCloud,
+    hosts: &'a HostChanges,
+) -> Vec<PlannedHost<'a>> {
+    let staying = observed
         .servers
         .iter()
         .filter(|server| !hosts.remove.iter().any(|host| host.id == server.id));
     let staying = staying.filter_map(|server| server.recorded(mark::HOST).zip(server.recorded(mark::GROUP)));
     let new = hosts
-        .make
+        .create
         .iter()
         .map(|request| (request.name.as_str(), request.group.as_str()));
     let all: BTreeMap<&str, &str> = staying
@@ -151,12 +159,12 @@ fn planned_hosts<'a>(cloud_spec: &CloudSpec, there: &'a Observed, hosts: &'a Hos
     let planned = |(name, group)| PlannedHost {
         name,
         group,
-        server: usable_server(there, name),
+        server: usable_server(observed, name),
     };
     all.into_iter().map(planned).collect()
 }
 
-impl<'a> Comparison<'a> {
+impl<'a> CloudComparison<'a> {
     fn add_shared(&mut self, name: &str, action: CloudAction, why: impl Into<Reason>) {
         self.found.shared.push(CloudChange::new(name, action, why));
     }
@@ -171,7 +179,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Keeps an existing shared resource, and updates it if fields differ.
-    fn keep(&mut self, kind: ResourceType, id: &'a str, name: &str, changed: ChangedFields) {
+    fn keep(&mut self, kind: NeutronType, id: &'a str, name: &str, changed: ChangedFields) {
         self.needed.insert(id);
         if !changed.differences.is_empty() {
             let action = CloudAction::Update {
@@ -185,9 +193,9 @@ impl<'a> Comparison<'a> {
 
     fn security_group(&mut self) {
         let name = mark::shared_resource(&self.cloud_spec.pool, None);
-        let group = own_security_group(self.cloud_spec, self.there);
+        let group = own_security_group(self.cloud_spec, self.observed);
         match group {
-            None => self.add_shared(&name, CloudAction::MakeSecurityGroup, "missing"),
+            None => self.add_shared(&name, CloudAction::CreateSecurityGroup, "missing"),
             Some(group) => self.keep(
                 SECURITY_GROUP,
                 &group.id,
@@ -196,7 +204,9 @@ impl<'a> Comparison<'a> {
             ),
         }
         // New rules come first, so that a port stays open while its rule is exchanged.
-        let rules = self.rules(&self.there.servers.iter().collect::<Vec<_>>()).into_iter();
+        let rules = self
+            .rules(&self.observed.servers.iter().collect::<Vec<_>>())
+            .into_iter();
         (self.found.rules, self.found.unused) =
             rules.partition(|change| matches!(change.action, CloudAction::OpenPort(_)));
     }
@@ -208,7 +218,7 @@ impl<'a> Comparison<'a> {
             .filter_map(|server| server.recorded(mark::PORT)?.parse().ok())
             .collect();
         let none = SecurityGroup::default();
-        let group = own_security_group(self.cloud_spec, self.there).unwrap_or(&none);
+        let group = own_security_group(self.cloud_spec, self.observed).unwrap_or(&none);
         let rules = rules::difference(self.cloud_spec, &ssh_ports, group);
         let open = rules.open.into_iter().map(|rule| {
             let why = rule
@@ -227,11 +237,11 @@ impl<'a> Comparison<'a> {
     fn keypair(&mut self, key: Option<&'a LoginKey>) -> Result<(), CloudError> {
         let Some(key) = key else { return Ok(()) };
         self.needed.insert(&key.name);
-        if !self.there.keypairs.contains(&key.name) {
+        if !self.observed.keypairs.contains(&key.name) {
             let public_key = key.public.clone().ok_or_else(|| CloudError::Missing {
                 kind: "keypair",
                 name: key.name.clone(),
-                known: self.there.keypairs.clone(),
+                known: self.observed.keypairs.clone(),
             })?;
             self.add_shared(&key.name, CloudAction::ImportKey { public_key }, "your public SSH key");
         }
@@ -241,14 +251,14 @@ impl<'a> Comparison<'a> {
     fn server_groups(&mut self, new: &[&HostRequest]) -> Result<(), CloudError> {
         for (group, settings) in &self.cloud_spec.groups {
             match (
-                server_group_of(self.cloud_spec, self.there, group)?,
+                server_group_of(self.cloud_spec, self.observed, group)?,
                 &settings.server_group,
             ) {
                 (Some(found), _) => drop(self.needed.insert(&found.id)),
-                (None, Some(ServerGroup::Made(policy))) if new.iter().any(|request| request.group == *group) => {
+                (None, Some(ServerGroup::New(policy))) if new.iter().any(|request| request.group == *group) => {
                     let name = mark::shared_resource(&self.cloud_spec.pool, Some(group));
                     let (group, policy) = (group.clone(), policy.as_str());
-                    self.add_shared(&name, CloudAction::MakeServerGroup { group, policy }, policy);
+                    self.add_shared(&name, CloudAction::CreateServerGroup { group, policy }, policy);
                 }
                 (None, _) => {}
             }
@@ -256,7 +266,7 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    fn metadata(&mut self, host: &PlannedHost<'_>, port: Option<&Port>) -> Result<(), CloudError> {
+    fn metadata(&mut self, host: &PlannedHost<'_>, port: Option<&NeutronPort>) -> Result<(), CloudError> {
         let Some(server) = host.server.filter(|server| server.accepts_changes()) else {
             return Ok(());
         };
@@ -300,7 +310,7 @@ impl ChangedFields {
         }
     }
 
-    /// Switches on a field that the file has no key for.
+    /// Enables a field that the file has no key for.
     fn enable(&mut self, field: &str, old: Option<bool>) {
         self.compare(field, (&old.unwrap_or(true).to_string(), "true"), field, true);
     }

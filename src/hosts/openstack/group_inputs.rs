@@ -6,10 +6,10 @@ use serde_json::Value;
 use super::cloud_spec::{CloudSpec, named};
 use super::error::CloudError;
 use super::observed::Flavor;
-use super::request::{Request, Service};
+use super::request::{CloudRequest, CloudService};
 use super::server_settings;
-use super::session::Session;
-use super::user_data::{Identity, user_data};
+use super::session::CloudSession;
+use super::user_data::{ServerIdentity, user_data};
 use hoist_compose::model::{CloudName, NamedBy, Openstack};
 
 /// The resolved inputs for the servers of one host group.
@@ -32,7 +32,7 @@ pub struct GroupInputs {
 ///
 /// A setting is missing, or the cloud lacks a resource that the file names. The error lists the
 /// existing resources.
-pub async fn find(session: &Session, cloud_spec: &CloudSpec, group: &str) -> Result<GroupInputs, CloudError> {
+pub async fn find(session: &CloudSession, cloud_spec: &CloudSpec, group: &str) -> Result<GroupInputs, CloudError> {
     let settings = &cloud_spec.groups[group];
     let flavor = match &settings.flavor {
         Some(flavor) => self::flavor(session, flavor).await?,
@@ -58,7 +58,7 @@ pub async fn find(session: &Session, cloud_spec: &CloudSpec, group: &str) -> Res
     if let Some(zone) = &settings.availability_zone {
         check_zone(session, zone).await?;
     }
-    if settings.boot_volume.is_some() && session.endpoint(Service::Volume).is_err() {
+    if settings.boot_volume.is_some() && session.endpoint(CloudService::Volume).is_err() {
         return Err(CloudError::Settings {
             group: group.to_owned(),
             message: "`boot_volume` needs the volume service (Cinder), which the cloud does not have".into(),
@@ -70,7 +70,7 @@ pub async fn find(session: &Session, cloud_spec: &CloudSpec, group: &str) -> Res
     let (private_key, public_key) = (&"x".repeat(450), &"x".repeat(100));
     encode_user_data(
         group,
-        Identity {
+        ServerIdentity {
             hostname: group,
             private_key,
             public_key,
@@ -112,7 +112,7 @@ pub fn read_user_data(settings: &Openstack) -> Result<Option<Vec<u8>>, CloudErro
 /// # Errors
 ///
 /// The user's part is invalid, too long, or conflicts with Hoist's part.
-pub fn encode_user_data(group: &str, identity: Identity<'_>, users: Option<&[u8]>) -> Result<String, CloudError> {
+pub fn encode_user_data(group: &str, identity: ServerIdentity<'_>, users: Option<&[u8]>) -> Result<String, CloudError> {
     user_data(identity, users).map_err(|reason| CloudError::Settings {
         group: group.to_owned(),
         message: format!("`user_data`: {reason}"),
@@ -120,8 +120,8 @@ pub fn encode_user_data(group: &str, identity: Identity<'_>, users: Option<&[u8]
     })
 }
 
-async fn check_zone(session: &Session, wanted: &str) -> Result<(), CloudError> {
-    let request = Request::get(Service::Compute, "os-availability-zone", "list availability zones");
+async fn check_zone(session: &CloudSession, wanted: &str) -> Result<(), CloudError> {
+    let request = CloudRequest::get(CloudService::Compute, "os-availability-zone", "list availability zones");
     let answer = session.call_if_offered(&request).await?;
     let Some(zones) = answer["availabilityZoneInfo"].as_array() else {
         return Ok(());
@@ -152,10 +152,10 @@ fn text(value: &Value, key: &str) -> String {
     value[key].as_str().unwrap_or_default().to_owned()
 }
 
-async fn image(session: &Session, wanted: &CloudName) -> Result<Value, CloudError> {
+async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, CloudError> {
     let action = format!("find image `{wanted}`");
     if wanted.by != NamedBy::Id {
-        let of_name = Request::get(Service::Image, "images", action.clone()).query("name", &wanted.text);
+        let of_name = CloudRequest::get(CloudService::Image, "images", action.clone()).query("name", &wanted.text);
         let mut found = session.list(&of_name, "images").await?;
         found.retain(|image| image["status"] == "active");
         match found.len() {
@@ -171,14 +171,14 @@ async fn image(session: &Session, wanted: &CloudName) -> Result<Value, CloudErro
         }
     }
     if wanted.by != NamedBy::Name && is_id(&wanted.text) {
-        let by_id = Request::get(Service::Image, format!("images/{wanted}"), action.clone());
+        let by_id = CloudRequest::get(CloudService::Image, format!("images/{wanted}"), action.clone());
         match session.call(&by_id).await {
             Err(error) if error.is_not_found() => {}
             other => return other,
         }
     }
     let all = session
-        .list(&Request::get(Service::Image, "images", action), "images")
+        .list(&CloudRequest::get(CloudService::Image, "images", action), "images")
         .await?;
     Err(CloudError::Missing {
         kind: "image",
@@ -187,8 +187,12 @@ async fn image(session: &Session, wanted: &CloudName) -> Result<Value, CloudErro
     })
 }
 
-async fn flavor(session: &Session, wanted: &CloudName) -> Result<Value, CloudError> {
-    let request = Request::get(Service::Compute, "flavors/detail", format!("find flavor `{wanted}`"));
+async fn flavor(session: &CloudSession, wanted: &CloudName) -> Result<Value, CloudError> {
+    let request = CloudRequest::get(
+        CloudService::Compute,
+        "flavors/detail",
+        format!("find flavor `{wanted}`"),
+    );
     let all = session.list(&request, "flavors").await?;
     let key = |flavor: &Value| (text(flavor, "id"), text(flavor, "name"));
     let names: Vec<(String, String)> = all.iter().map(key).collect();
@@ -221,18 +225,19 @@ fn usual_user(image: &Value) -> Option<String> {
     if let Some(user) = image["os_admin_user"].as_str() {
         return Some(user.to_owned());
     }
-    let said = [text(image, "os_distro"), text(image, "name")].map(|text| text.to_lowercase());
-    let known = |said: &String| {
+    let description = [text(image, "os_distro"), text(image, "name")].map(|text| text.to_lowercase());
+    let known = |description: &String| {
         USERS
             .iter()
             // Whole words, since `aarch64` contains `arch`.
             .find(|(name, _)| {
-                said.split(|c: char| !c.is_alphanumeric())
+                description
+                    .split(|c: char| !c.is_alphanumeric())
                     .any(|word| word.starts_with(name))
             })
             .map(|(_, user)| (*user).to_owned())
     };
-    said.iter().find_map(known)
+    description.iter().find_map(known)
 }
 
 fn volume_size(settings: &Openstack, image: &Value, flavor: &Value, group: &str) -> Result<Option<u64>, CloudError> {

@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::error::CloudError;
-use super::request::Service;
-use super::session::Session;
+use super::request::CloudService;
+use super::session::CloudSession;
 
 /// The file with the location of one pool.
 #[derive(Debug)]
@@ -22,11 +22,11 @@ pub struct LocationRecord {
 /// # Errors
 ///
 /// The region has no Nova.
-pub fn of(session: &Session) -> Result<String, CloudError> {
+pub fn of(session: &CloudSession) -> Result<String, CloudError> {
     let project = session.project_id.as_deref().unwrap_or_default();
     Ok(format!(
         "region `{}` of project {project}",
-        session.endpoint(Service::Compute)?.region
+        session.endpoint(CloudService::Compute)?.region
     ))
 }
 

@@ -44,18 +44,18 @@ pub fn of_project(pool: &str, project: &str) -> String {
 }
 
 /// Returns whether the resource belongs to the pool or to one of its projects.
-pub fn is_of_pool(thing: &impl Marked, pool: &str) -> bool {
+pub fn is_of_pool(resource: &impl Marked, pool: &str) -> bool {
     let mark = of_pool(pool);
-    thing.description().is_some_and(|said| {
-        said.strip_prefix(mark.as_str())
+    resource.description().is_some_and(|text| {
+        text.strip_prefix(mark.as_str())
             .is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
     })
 }
 
 /// Returns the project that a resource of the pool belongs to; `None` if it belongs to the pool
 /// itself.
-pub fn project_of<'a>(thing: &'a impl Marked, pool: &str) -> Option<&'a str> {
-    thing
+pub fn project_of<'a>(resource: &'a impl Marked, pool: &str) -> Option<&'a str> {
+    resource
         .description()?
         .strip_prefix(of_pool(pool).as_str())?
         .strip_prefix(" hoist-project=")
@@ -67,8 +67,8 @@ pub fn of_host(pool: &str, host: &str) -> String {
 }
 
 /// Returns the host that the description of a resource names.
-pub fn host_of<'a>(thing: &'a impl Marked, pool: &str) -> Option<&'a str> {
-    thing.description()?.strip_prefix(&of_host(pool, ""))
+pub fn host_of<'a>(resource: &'a impl Marked, pool: &str) -> Option<&'a str> {
+    resource.description()?.strip_prefix(&of_host(pool, ""))
 }
 
 /// Returns the name of a host's server and port.
@@ -115,12 +115,12 @@ pub fn is_keypair(pool: &str, name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hosts::openstack::observed::Router;
+    use crate::hosts::openstack::observed::NeutronRouter;
 
-    fn described(text: &str) -> Router {
-        Router {
+    fn described(text: &str) -> NeutronRouter {
+        NeutronRouter {
             description: Some(text.into()),
-            ..Router::default()
+            ..NeutronRouter::default()
         }
     }
 
@@ -130,7 +130,7 @@ mod tests {
         assert!(is_of_pool(&described(&of_project("dev", "shop")), "dev"));
         assert!(!is_of_pool(&described(&of_pool("dev-2")), "dev"));
         assert!(!is_of_pool(&described("dev"), "dev"));
-        assert!(!is_of_pool(&Router::default(), "dev"));
+        assert!(!is_of_pool(&NeutronRouter::default(), "dev"));
     }
 
     #[test]

@@ -11,17 +11,17 @@ use super::mark::{self, Marked};
 
 /// The existing resources that matter to one pool.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Observed {
+pub struct ObservedCloud {
     /// Every network that the project can see.
-    pub networks: Vec<Network>,
-    pub subnets: Vec<Subnet>,
-    pub routers: Vec<Router>,
-    pub ports: Vec<Port>,
+    pub networks: Vec<NeutronNetwork>,
+    pub subnets: Vec<NeutronSubnet>,
+    pub routers: Vec<NeutronRouter>,
+    pub ports: Vec<NeutronPort>,
     pub security_groups: Vec<SecurityGroup>,
-    pub floating_ips: Vec<FloatingIp>,
+    pub floating_ips: Vec<NeutronFloatingIp>,
     /// Names of the keypairs.
     pub keypairs: Vec<String>,
-    pub server_groups: Vec<ServerGroup>,
+    pub server_groups: Vec<NovaServerGroup>,
     pub servers: Vec<Server>,
 }
 
@@ -56,18 +56,25 @@ macro_rules! tagged {
 }
 
 marked!(
-    Network,
-    Subnet,
-    Router,
-    Port,
+    NeutronNetwork,
+    NeutronSubnet,
+    NeutronRouter,
+    NeutronPort,
     SecurityGroup,
     SecurityGroupRule,
-    FloatingIp
+    NeutronFloatingIp
 );
-tagged!(Network, Subnet, Router, Port, SecurityGroup, FloatingIp);
+tagged!(
+    NeutronNetwork,
+    NeutronSubnet,
+    NeutronRouter,
+    NeutronPort,
+    SecurityGroup,
+    NeutronFloatingIp
+);
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct Network {
+pub struct NeutronNetwork {
     pub id: String,
     pub name: String,
     pub description: Option<String>,
@@ -81,7 +88,7 @@ pub struct Network {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct Subnet {
+pub struct NeutronSubnet {
     pub id: String,
     pub name: String,
     pub description: Option<String>,
@@ -95,7 +102,7 @@ pub struct Subnet {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct Router {
+pub struct NeutronRouter {
     pub id: String,
     pub name: String,
     pub description: Option<String>,
@@ -112,7 +119,7 @@ pub struct Gateway {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct Port {
+pub struct NeutronPort {
     pub id: String,
     pub name: String,
     pub description: Option<String>,
@@ -134,7 +141,7 @@ pub struct Port {
     pub admin_state_up: Option<bool>,
 }
 
-impl Port {
+impl NeutronPort {
     pub fn ipv4_address(&self) -> Option<&str> {
         let mut all = self.fixed_ips.iter().map(|address| address.ip_address.as_str());
         all.find(|address| address.contains('.'))
@@ -178,7 +185,7 @@ pub struct SecurityGroupRule {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct FloatingIp {
+pub struct NeutronFloatingIp {
     pub id: String,
     pub description: Option<String>,
     #[serde(default)]
@@ -191,7 +198,7 @@ pub struct FloatingIp {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct ServerGroup {
+pub struct NovaServerGroup {
     pub id: String,
     pub name: String,
     pub policy: String,
@@ -226,7 +233,7 @@ pub struct Server {
     /// When the server first started; `None` if Nova could not build it.
     #[serde(rename = "OS-SRV-USG:launched_at")]
     pub launched_at: Option<String>,
-    pub fault: Option<Fault>,
+    pub fault: Option<NovaFault>,
     #[serde(default)]
     pub flavor: Flavor,
     #[serde(rename = "OS-EXT-AZ:availability_zone")]
@@ -236,7 +243,7 @@ pub struct Server {
     pub metadata: BTreeMap<String, String>,
     /// Addresses by network name.
     #[serde(default)]
-    pub addresses: BTreeMap<String, Vec<Address>>,
+    pub addresses: BTreeMap<String, Vec<ServerAddress>>,
 }
 
 impl Server {
@@ -279,12 +286,12 @@ impl Server {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct Fault {
+pub struct NovaFault {
     pub message: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
-pub struct Address {
+pub struct ServerAddress {
     pub addr: String,
     pub version: u8,
     #[serde(rename = "OS-EXT-IPS:type")]

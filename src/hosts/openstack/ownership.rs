@@ -10,12 +10,12 @@ use std::path::Path;
 
 use super::error::CloudError;
 use super::mark::{self, GROUP, HOST, HOST_KEY, NEXT_HOST_KEY, POOL};
-use super::observed::{Port, Server};
+use super::observed::{NeutronPort, Server};
 use crate::hosts::records::Records;
 use crate::hosts::{HostRequest, ProviderKind, Warn};
 
 /// The values of the metadata keys in [`RECORDED`].
-type Record = BTreeMap<String, String>;
+type RecordedMetadata = BTreeMap<String, String>;
 
 const RECORDED: [&str; 5] = [POOL, GROUP, HOST, HOST_KEY, NEXT_HOST_KEY];
 
@@ -62,16 +62,17 @@ impl Ownership {
         for server in servers {
             let claimed = server.recorded(HOST_KEY).unwrap_or_default().to_owned();
             if server.user_id.as_deref() == user
-                && let Some(record) = self.records.get::<Record>(&requested(&claimed))
+                && let Some(record) = self.records.get::<RecordedMetadata>(&requested(&claimed))
             {
-                if self.records.get::<Record>(&server.id).is_none() {
+                if self.records.get::<RecordedMetadata>(&server.id).is_none() {
                     self.written(self.records.put(&server.id, &record))?;
                 }
                 self.written(self.records.remove(&requested(&claimed)))?;
             }
             // Another operator may have replaced the exposed key. That needs an adoption too.
-            let is_current =
-                |record: &Record| exposed_key(record).is_none() || record.values().any(|known| *known == claimed);
+            let is_current = |record: &RecordedMetadata| {
+                exposed_key(record).is_none() || record.values().any(|known| *known == claimed)
+            };
             match self.records.get(&server.id).filter(is_current) {
                 Some(record) => {
                     server.metadata.retain(|key, _| !RECORDED.contains(&key.as_str()));
@@ -90,11 +91,17 @@ impl Ownership {
     /// # Errors
     ///
     /// [`CloudError::Configuration`] with the refused servers. None is recorded then.
-    pub fn adopt(&self, unknown: &[Server], all: &[Server], ports: &[Port], warn: &Warn) -> Result<(), CloudError> {
+    pub fn adopt(
+        &self,
+        unknown: &[Server],
+        all: &[Server],
+        ports: &[NeutronPort],
+        warn: &Warn,
+    ) -> Result<(), CloudError> {
         let pool = &self.pool;
         for server in unknown {
             let host = server.recorded(HOST).unwrap_or_default();
-            let is_own = |port: &Port| {
+            let is_own = |port: &NeutronPort| {
                 port.device_id == server.id
                     && mark::is_of_pool(port, pool)
                     && port.name == mark::host_resource(pool, host)
@@ -140,7 +147,7 @@ impl Ownership {
     }
 
     pub fn pin(&self, server: &str, current: &str, next: &str) -> Result<(), CloudError> {
-        let mut record: Record = self.records.get(server).unwrap_or_default();
+        let mut record: RecordedMetadata = self.records.get(server).unwrap_or_default();
         record.insert(HOST_KEY.to_owned(), current.to_owned());
         record.insert(NEXT_HOST_KEY.to_owned(), next.to_owned());
         self.written(self.records.put(server, &record))
@@ -156,7 +163,7 @@ fn requested(host_key: &str) -> String {
     format!("requested {host_key}")
 }
 
-fn exposed_key(record: &Record) -> Option<&String> {
+fn exposed_key(record: &RecordedMetadata) -> Option<&String> {
     record
         .get(HOST_KEY)
         .filter(|key| record.get(NEXT_HOST_KEY) != Some(key))
@@ -217,11 +224,11 @@ mod tests {
     fn adoption_needs_the_option_the_port_and_a_free_name() {
         let state = tempfile::tempdir().unwrap();
         let all = [server("a", "bob", "key"), server("b", "ann", "key")];
-        let ports = [Port {
+        let ports = [NeutronPort {
             name: "dev-web-1".into(),
             device_id: "a".into(),
             description: Some(mark::of_pool("dev")),
-            ..Port::default()
+            ..NeutronPort::default()
         }];
         for (adopt, servers, port_count, adopted) in [
             (false, 1, 1, false),

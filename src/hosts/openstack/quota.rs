@@ -10,24 +10,29 @@ use super::difference::CloudDifference;
 use super::error::CloudError;
 use super::group_inputs::GroupInputs;
 use super::observed::Server;
-use super::request::{Request, Service};
-use super::session::Session;
-use crate::hosts::Change;
+use super::request::{CloudRequest, CloudService};
+use super::session::CloudSession;
+use crate::hosts::ResourceAction;
 
 /// Quotas in `GET /limits`: the name in messages, and the fields of the limit and the usage.
-const LIMITS: [(Service, &str, &str, &str); 6] = [
-    (Service::Compute, "instances", "maxTotalInstances", "totalInstancesUsed"),
-    (Service::Compute, "cores", "maxTotalCores", "totalCoresUsed"),
-    (Service::Compute, "RAM in MiB", "maxTotalRAMSize", "totalRAMUsed"),
+const LIMITS: [(CloudService, &str, &str, &str); 6] = [
     (
-        Service::Compute,
+        CloudService::Compute,
+        "instances",
+        "maxTotalInstances",
+        "totalInstancesUsed",
+    ),
+    (CloudService::Compute, "cores", "maxTotalCores", "totalCoresUsed"),
+    (CloudService::Compute, "RAM in MiB", "maxTotalRAMSize", "totalRAMUsed"),
+    (
+        CloudService::Compute,
         "server groups",
         "maxServerGroups",
         "totalServerGroupsUsed",
     ),
-    (Service::Volume, "volumes", "maxTotalVolumes", "totalVolumesUsed"),
+    (CloudService::Volume, "volumes", "maxTotalVolumes", "totalVolumesUsed"),
     (
-        Service::Volume,
+        CloudService::Volume,
         "volume space in GiB",
         "maxTotalVolumeGigabytes",
         "totalGigabytesUsed",
@@ -45,17 +50,17 @@ const NETWORK_QUOTAS: [(&str, &str); 7] = [
     ("rules", "security_group_rule"),
 ];
 
-/// How much the changes add to the usage, by the name of the quota.
+/// The additional usage that the changes cause, by quota name.
 #[derive(Debug, Default)]
-pub struct Demand(BTreeMap<String, u64>);
+pub struct AddedUsage(BTreeMap<String, u64>);
 
-impl Demand {
-    pub fn of(difference: &CloudDifference) -> Demand {
-        let mut demand = Demand::default();
+impl AddedUsage {
+    pub fn of(difference: &CloudDifference) -> AddedUsage {
+        let mut demand = AddedUsage::default();
         for shown in difference
             .all()
             .map(|change| change.shown())
-            .filter(|shown| shown.change == Change::Make)
+            .filter(|shown| shown.change == ResourceAction::Create)
         {
             demand.add(&format!("{}s", shown.kind), 1);
             match shown.kind {
@@ -98,16 +103,16 @@ impl Demand {
     /// # Errors
     ///
     /// [`CloudError::Quota`] with all shortages.
-    pub async fn check(&self, session: &Session) -> Result<(), CloudError> {
+    pub async fn check(&self, session: &CloudSession) -> Result<(), CloudError> {
         let mut shortages = Vec::new();
-        for service in [Service::Compute, Service::Volume] {
+        for service in [CloudService::Compute, CloudService::Volume] {
             let needed: Vec<_> = LIMITS
                 .iter()
                 .filter(|(of, quota, ..)| *of == service && self.0.contains_key(*quota))
                 .collect();
             if !needed.is_empty() {
                 let answer = session
-                    .call_if_offered(&Request::get(service, "limits", "read quotas"))
+                    .call_if_offered(&CloudRequest::get(service, "limits", "read quotas"))
                     .await?;
                 let limits = &answer["limits"]["absolute"];
                 shortages.extend(
@@ -120,7 +125,11 @@ impl Demand {
         if let Some(project) = &session.project_id
             && NETWORK_QUOTAS.iter().any(|(quota, _)| self.0.contains_key(*quota))
         {
-            let request = Request::get(Service::Network, format!("quotas/{project}/details"), "read quotas");
+            let request = CloudRequest::get(
+                CloudService::Network,
+                format!("quotas/{project}/details"),
+                "read quotas",
+            );
             let answer = session.call_if_offered(&request).await?;
             for (quota, key) in NETWORK_QUOTAS {
                 let numbers = &answer["quota"][key];

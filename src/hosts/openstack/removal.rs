@@ -12,12 +12,12 @@ use super::change::{CloudAction, CloudChange};
 use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
 use super::lookup::{host_of_address, is_used_elsewhere, ports_of};
-use super::observed::{FloatingIp, Observed, Tagged};
-use super::request::{Request, Service};
+use super::observed::{NeutronFloatingIp, ObservedCloud, Tagged};
+use super::request::{CloudRequest, CloudService};
 use super::resource_creator::{
-    FLOATING_IP, NETWORK, PORT, ROUTER, ResourceCreator, ResourceType, SECURITY_GROUP, SUBNET,
+    FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
 };
-use super::watch::Watch;
+use super::watch::ServerPoller;
 use super::{mark, servers, survey};
 use crate::hosts::resources::NO_HOSTS;
 use crate::hosts::{Host, OnChange, ResourceChange};
@@ -30,15 +30,15 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// # Errors
 ///
 /// The cloud refuses a call or does not answer, or the server remains after the time limit.
-pub async fn host(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Result<(), CloudError> {
+pub async fn host(creator: &ResourceCreator, watch: &ServerPoller, host: &Host) -> Result<(), CloudError> {
     servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await?;
-    let there = survey::resources(&creator.session, Vec::new()).await?;
-    let ports = ports_of(&there, &creator.pool, &host.name);
-    let is_own = |address: &&FloatingIp| {
-        !is_used_elsewhere(&there, &creator.pool, address)
-            && host_of_address(&there, &creator.pool, address) == Some(&host.name)
+    let observed = survey::resources(&creator.session, Vec::new()).await?;
+    let ports = ports_of(&observed, &creator.pool, &host.name);
+    let is_own = |address: &&NeutronFloatingIp| {
+        !is_used_elsewhere(&observed, &creator.pool, address)
+            && host_of_address(&observed, &creator.pool, address) == Some(&host.name)
     };
-    let addresses: Vec<&FloatingIp> = there.floating_ips.iter().filter(is_own).collect();
+    let addresses: Vec<&NeutronFloatingIp> = observed.floating_ips.iter().filter(is_own).collect();
     for address in addresses {
         creator.remove(FLOATING_IP, &address.id).await?;
     }
@@ -53,13 +53,13 @@ pub async fn host(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Resu
 /// # Errors
 ///
 /// Same as [`host`].
-pub async fn server(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Result<(), CloudError> {
+pub async fn server(creator: &ResourceCreator, watch: &ServerPoller, host: &Host) -> Result<(), CloudError> {
     // In a cloud that can restore deleted servers, only a forced deletion frees the port.
     let (path, action) = (
         format!("servers/{}/action", host.id),
         format!("remove the server of host `{}`", host.name),
     );
-    let request = Request::post(Service::Compute, path, json!({"forceDelete": null}), action);
+    let request = CloudRequest::post(CloudService::Compute, path, json!({"forceDelete": null}), action);
     match creator.session.call(&request).await {
         Ok(_) => servers::gone(creator, watch, &host.name, TIMEOUT).await,
         Err(_) => servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await,
@@ -73,7 +73,7 @@ pub async fn server(creator: &ResourceCreator, watch: &Watch, host: &Host) -> Re
 /// Same as [`host`].
 pub async fn pool(
     creator: &ResourceCreator,
-    watch: &Watch,
+    watch: &ServerPoller,
     cloud_spec: &CloudSpec,
     done: OnChange<'_>,
 ) -> Result<(), CloudError> {
@@ -84,18 +84,18 @@ pub async fn pool(
             done(ResourceChange::removed_with_pool("server", &server.name));
         }
     }
-    let there = survey::resources(&creator.session, Vec::new()).await?;
-    in_order(creator, &removals(cloud_spec, &there), References::default(), done)
+    let observed = survey::resources(&creator.session, Vec::new()).await?;
+    in_order(creator, &removals(cloud_spec, &observed), References::default(), done)
         .await
         .map(drop)
 }
 
 /// Returns the removals of all resources of a pool without servers.
-fn removals(cloud_spec: &CloudSpec, there: &Observed) -> Vec<CloudChange> {
+fn removals(cloud_spec: &CloudSpec, observed: &ObservedCloud) -> Vec<CloudChange> {
     let pool = &cloud_spec.pool;
-    let mut all = marked(pool, FLOATING_IP, &there.floating_ips, |address| &address.address);
-    for port in &there.ports {
-        let network = there.networks.iter().find(|network| network.id == port.network_id);
+    let mut all = marked(pool, FLOATING_IP, &observed.floating_ips, |address| &address.address);
+    for port in &observed.ports {
+        let network = observed.networks.iter().find(|network| network.id == port.network_id);
         match network.filter(|network| mark::is_of_pool(*network, pool)) {
             // This includes routers that the pool did not create. Neutron removes the port.
             Some(network) if port.is_router_interface() => {
@@ -109,14 +109,14 @@ fn removals(cloud_spec: &CloudSpec, there: &Observed) -> Vec<CloudChange> {
             _ => {}
         }
     }
-    all.extend(marked(pool, ROUTER, &there.routers, |router| &router.name));
-    all.extend(marked(pool, SUBNET, &there.subnets, |subnet| &subnet.name));
-    all.extend(marked(pool, NETWORK, &there.networks, |network| &network.name));
-    all.extend(marked(pool, SECURITY_GROUP, &there.security_groups, |group| {
+    all.extend(marked(pool, ROUTER, &observed.routers, |router| &router.name));
+    all.extend(marked(pool, SUBNET, &observed.subnets, |subnet| &subnet.name));
+    all.extend(marked(pool, NETWORK, &observed.networks, |network| &network.name));
+    all.extend(marked(pool, SECURITY_GROUP, &observed.security_groups, |group| {
         &group.name
     }));
     // Server groups and keypairs have no ownership mark, so their names identify them.
-    for group in there
+    for group in observed
         .server_groups
         .iter()
         .filter(|group| cloud_spec.owns_server_group(&group.name))
@@ -127,12 +127,12 @@ fn removals(cloud_spec: &CloudSpec, there: &Observed) -> Vec<CloudChange> {
             NO_HOSTS,
         ));
     }
-    let keypairs = there.keypairs.iter().filter(|name| mark::is_keypair(pool, name));
+    let keypairs = observed.keypairs.iter().filter(|name| mark::is_keypair(pool, name));
     all.extend(keypairs.map(|name| CloudChange::new(name, CloudAction::RemoveKeypair, NO_HOSTS)));
     all
 }
 
-fn marked<T: Tagged>(pool: &str, kind: ResourceType, all: &[T], name: fn(&T) -> &str) -> Vec<CloudChange> {
+fn marked<T: Tagged>(pool: &str, kind: NeutronType, all: &[T], name: fn(&T) -> &str) -> Vec<CloudChange> {
     let own = all.iter().filter(|resource| mark::is_of_pool(*resource, pool));
     own.map(|resource| CloudChange::remove(kind, resource.id(), name(resource), NO_HOSTS))
         .collect()

@@ -23,30 +23,30 @@ pub const TRIES: u32 = 6;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Service {
+pub enum CloudService {
     Compute,
     Image,
     Network,
     Volume,
 }
 
-impl Service {
+impl CloudService {
     /// Returns the types under which catalogs list the service (OpenStack Service Types Authority).
     pub fn types(self) -> &'static [&'static str] {
         match self {
-            Service::Compute => &["compute"],
-            Service::Image => &["image"],
-            Service::Network => &["network"],
-            Service::Volume => &["block-storage", "volumev3", "block-store"],
+            CloudService::Compute => &["compute"],
+            CloudService::Image => &["image"],
+            CloudService::Network => &["network"],
+            CloudService::Volume => &["block-storage", "volumev3", "block-store"],
         }
     }
 
     pub fn name(self) -> &'static str {
         match self {
-            Service::Compute => "Nova",
-            Service::Image => "Glance",
-            Service::Network => "Neutron",
-            Service::Volume => "Cinder",
+            CloudService::Compute => "Nova",
+            CloudService::Image => "Glance",
+            CloudService::Network => "Neutron",
+            CloudService::Volume => "Cinder",
         }
     }
 
@@ -54,10 +54,10 @@ impl Service {
     /// not.
     fn version(self) -> &'static str {
         match self {
-            Service::Compute => "v2.1",
-            Service::Image => "v2",
-            Service::Network => "v2.0",
-            Service::Volume => "v3",
+            CloudService::Compute => "v2.1",
+            CloudService::Image => "v2",
+            CloudService::Network => "v2.0",
+            CloudService::Volume => "v3",
         }
     }
 
@@ -73,8 +73,8 @@ impl Service {
 
 /// One API call.
 #[derive(Debug, Clone)]
-pub struct Request {
-    pub service: Service,
+pub struct CloudRequest {
+    pub service: CloudService,
     pub method: Method,
     /// The path below the service's versioned root, without a leading slash.
     pub path: String,
@@ -84,9 +84,9 @@ pub struct Request {
     pub action: String,
 }
 
-impl Request {
-    fn new(service: Service, method: Method, path: impl Into<String>, action: impl Into<String>) -> Request {
-        Request {
+impl CloudRequest {
+    fn new(service: CloudService, method: Method, path: impl Into<String>, action: impl Into<String>) -> CloudRequest {
+        CloudRequest {
             service,
             method,
             path: path.into(),
@@ -96,29 +96,34 @@ impl Request {
         }
     }
 
-    pub fn get(service: Service, path: impl Into<String>, action: impl Into<String>) -> Request {
-        Request::new(service, Method::GET, path, action)
+    pub fn get(service: CloudService, path: impl Into<String>, action: impl Into<String>) -> CloudRequest {
+        CloudRequest::new(service, Method::GET, path, action)
     }
 
-    pub fn post(service: Service, path: impl Into<String>, body: Value, action: impl Into<String>) -> Request {
-        Request {
+    pub fn post(
+        service: CloudService,
+        path: impl Into<String>,
+        body: Value,
+        action: impl Into<String>,
+    ) -> CloudRequest {
+        CloudRequest {
             body: Some(body),
-            ..Request::new(service, Method::POST, path, action)
+            ..CloudRequest::new(service, Method::POST, path, action)
         }
     }
 
-    pub fn put(service: Service, path: impl Into<String>, body: Value, action: impl Into<String>) -> Request {
-        Request {
+    pub fn put(service: CloudService, path: impl Into<String>, body: Value, action: impl Into<String>) -> CloudRequest {
+        CloudRequest {
             body: Some(body),
-            ..Request::new(service, Method::PUT, path, action)
+            ..CloudRequest::new(service, Method::PUT, path, action)
         }
     }
 
-    pub fn delete(service: Service, path: impl Into<String>, action: impl Into<String>) -> Request {
-        Request::new(service, Method::DELETE, path, action)
+    pub fn delete(service: CloudService, path: impl Into<String>, action: impl Into<String>) -> CloudRequest {
+        CloudRequest::new(service, Method::DELETE, path, action)
     }
 
-    pub fn query(mut self, key: &'static str, value: impl Into<String>) -> Request {
+    pub fn query(mut self, key: &'static str, value: impl Into<String>) -> CloudRequest {
         self.query.push((key, value.into()));
         self
     }
@@ -139,7 +144,7 @@ impl Request {
             .method(&self.method)
             .uri(url.as_str())
             .header("Accept", "application/json");
-        if self.service == Service::Compute {
+        if self.service == CloudService::Compute {
             head = head.header("OpenStack-API-Version", COMPUTE_VERSION);
         }
         match &self.body {
@@ -154,7 +159,7 @@ impl Request {
 
 /// The result of one attempt.
 #[derive(Debug)]
-pub enum Outcome {
+pub enum AttemptOutcome {
     Answered {
         status: u16,
         retry_after: Option<Duration>,
@@ -176,7 +181,7 @@ pub enum Verdict {
 }
 
 /// Decides how to continue after an attempt. `tries` is the number of attempts, including this one.
-pub fn judge(method: &Method, outcome: &Outcome, tries: u32) -> Verdict {
+pub fn judge(method: &Method, outcome: &AttemptOutcome, tries: u32) -> Verdict {
     let usual = Duration::from_millis(500 << tries.min(5).saturating_sub(1));
     let repeat = |pause| {
         if *method == Method::POST {
@@ -186,8 +191,8 @@ pub fn judge(method: &Method, outcome: &Outcome, tries: u32) -> Verdict {
         }
     };
     match outcome {
-        Outcome::Dropped { .. } => repeat(usual),
-        Outcome::Answered {
+        AttemptOutcome::Dropped { .. } => repeat(usual),
+        AttemptOutcome::Answered {
             status, retry_after, ..
         } => {
             let pause = retry_after.unwrap_or(usual);
@@ -225,8 +230,8 @@ pub fn message(body: &[u8]) -> String {
     }
     let text = String::from_utf8_lossy(body);
     let found = serde_json::from_slice::<Value>(body).ok();
-    let said = found.as_ref().and_then(find).unwrap_or(&text);
-    let line = said.split_whitespace().collect::<Vec<_>>().join(" ");
+    let message = found.as_ref().and_then(find).unwrap_or(&text);
+    let line = message.split_whitespace().collect::<Vec<_>>().join(" ");
     match line.char_indices().nth(400) {
         Some((end, _)) => format!("{}…", &line[..end]),
         None if line.is_empty() => "no details".to_owned(),
@@ -240,16 +245,16 @@ mod tests {
 
     use super::*;
 
-    fn answered(status: u16) -> Outcome {
-        Outcome::Answered {
+    fn answered(status: u16) -> AttemptOutcome {
+        AttemptOutcome::Answered {
             status,
             retry_after: None,
             body: Vec::new(),
         }
     }
 
-    fn dropped() -> Outcome {
-        Outcome::Dropped { reason: "reset".into() }
+    fn dropped() -> AttemptOutcome {
+        AttemptOutcome::Dropped { reason: "reset".into() }
     }
 
     #[test]
@@ -271,7 +276,7 @@ mod tests {
 
     #[test]
     fn retry_after_is_respected_up_to_a_limit() {
-        let busy = |seconds| Outcome::Answered {
+        let busy = |seconds| AttemptOutcome::Answered {
             status: 429,
             retry_after: Some(Duration::from_secs(seconds)),
             body: Vec::new(),
@@ -302,11 +307,11 @@ mod tests {
 
     #[test]
     fn api_version_is_added_only_if_the_endpoint_has_none() {
-        assert_eq!(Service::Network.prefix("/"), "v2.0");
-        assert_eq!(Service::Network.prefix("/networking"), "v2.0");
-        assert_eq!(Service::Network.prefix("/v2.0/"), "");
-        assert_eq!(Service::Compute.prefix("/compute/v2.1/3f"), "");
-        assert_eq!(Service::Image.prefix("/volume-images"), "v2");
+        assert_eq!(CloudService::Network.prefix("/"), "v2.0");
+        assert_eq!(CloudService::Network.prefix("/networking"), "v2.0");
+        assert_eq!(CloudService::Network.prefix("/v2.0/"), "");
+        assert_eq!(CloudService::Compute.prefix("/compute/v2.1/3f"), "");
+        assert_eq!(CloudService::Image.prefix("/volume-images"), "v2");
     }
 
     #[test]

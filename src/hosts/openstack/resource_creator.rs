@@ -9,12 +9,12 @@ use super::error::CloudError;
 use super::mark;
 use super::observed::Tagged;
 use super::ownership::Ownership;
-use super::request::{Request, Service};
-use super::session::Session;
+use super::request::{CloudRequest, CloudService};
+use super::session::CloudSession;
 
 /// A resource type of Neutron: its keys in JSON bodies for one resource and for lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ResourceType {
+pub struct NeutronType {
     pub one: &'static str,
     pub many: &'static str,
     /// The URL path of the resource, also used for its tags.
@@ -23,17 +23,17 @@ pub struct ResourceType {
     pub words: &'static str,
 }
 
-const fn kind(one: &'static str, many: &'static str, path: &'static str, words: &'static str) -> ResourceType {
-    ResourceType { one, many, path, words }
+const fn kind(one: &'static str, many: &'static str, path: &'static str, words: &'static str) -> NeutronType {
+    NeutronType { one, many, path, words }
 }
 
-pub const NETWORK: ResourceType = kind("network", "networks", "networks", "network");
-pub const SUBNET: ResourceType = kind("subnet", "subnets", "subnets", "subnet");
-pub const ROUTER: ResourceType = kind("router", "routers", "routers", "router");
-pub const PORT: ResourceType = kind("port", "ports", "ports", "port");
-pub const FLOATING_IP: ResourceType = kind("floatingip", "floatingips", "floatingips", "floating IP");
-pub const SECURITY_GROUP: ResourceType = kind("security_group", "security_groups", "security-groups", "security group");
-pub const RULE: ResourceType = kind(
+pub const NETWORK: NeutronType = kind("network", "networks", "networks", "network");
+pub const SUBNET: NeutronType = kind("subnet", "subnets", "subnets", "subnet");
+pub const ROUTER: NeutronType = kind("router", "routers", "routers", "router");
+pub const PORT: NeutronType = kind("port", "ports", "ports", "port");
+pub const FLOATING_IP: NeutronType = kind("floatingip", "floatingips", "floatingips", "floating IP");
+pub const SECURITY_GROUP: NeutronType = kind("security_group", "security_groups", "security-groups", "security group");
+pub const RULE: NeutronType = kind(
     "security_group_rule",
     "security_group_rules",
     "security-group-rules",
@@ -43,13 +43,13 @@ pub const RULE: ResourceType = kind(
 /// Creates and removes resources for one pool.
 #[derive(Debug)]
 pub struct ResourceCreator {
-    pub session: Session,
+    pub session: CloudSession,
     pub pool: String,
     pub ownership: Ownership,
 }
 
 impl ResourceCreator {
-    pub fn new(session: Session, pool: &str, ownership: Ownership) -> ResourceCreator {
+    pub fn new(session: CloudSession, pool: &str, ownership: Ownership) -> ResourceCreator {
         ResourceCreator {
             session,
             pool: pool.to_owned(),
@@ -63,9 +63,9 @@ impl ResourceCreator {
     /// # Errors
     ///
     /// The cloud refuses a call or does not answer.
-    pub async fn make(
+    pub async fn create(
         &self,
-        kind: ResourceType,
+        kind: NeutronType,
         name: &str,
         mut body: Map<String, Value>,
         found_by: &[(&'static str, String)],
@@ -75,17 +75,22 @@ impl ResourceCreator {
         let mark = mark.as_str().unwrap_or_default().to_owned();
         let find = || async {
             let mut request =
-                Request::get(Service::Network, kind.path, action.clone()).query("description", mark.clone());
+                CloudRequest::get(CloudService::Network, kind.path, action.clone()).query("description", mark.clone());
             request.query.extend(found_by.iter().cloned());
             request
                 .query
                 .extend(self.session.project_id.clone().map(|id| ("project_id", id)));
             Ok(self.session.list(&request, kind.many).await?.into_iter().next())
         };
-        let request = Request::post(Service::Network, kind.path, json!({kind.one: body}), action.clone());
-        let made = inner(self.session.create(&request, find).await?, kind);
-        self.tag(kind, id(&made, &action)?).await?;
-        Ok(made)
+        let request = CloudRequest::post(
+            CloudService::Network,
+            kind.path,
+            json!({kind.one: body}),
+            action.clone(),
+        );
+        let created = inner(self.session.create(&request, find).await?, kind);
+        self.tag(kind, id(&created, &action)?).await?;
+        Ok(created)
     }
 
     /// Adds missing tags to the pool's resources. An interrupted run may have created them without
@@ -94,11 +99,13 @@ impl ResourceCreator {
     /// # Errors
     ///
     /// The cloud refuses a call or does not answer.
-    pub async fn tag_rest(&self, kind: ResourceType, things: &[impl Tagged]) -> Result<(), CloudError> {
+    pub async fn tag_rest(&self, kind: NeutronType, resources: &[impl Tagged]) -> Result<(), CloudError> {
         let tag = mark::of_pool(&self.pool);
-        let own = things.iter().filter(|thing| mark::is_of_pool(*thing, &self.pool));
-        for thing in own.filter(|thing| !thing.tags().contains(&tag)) {
-            self.tag(kind, thing.id()).await?;
+        let own = resources
+            .iter()
+            .filter(|resource| mark::is_of_pool(*resource, &self.pool));
+        for resource in own.filter(|resource| !resource.tags().contains(&tag)) {
+            self.tag(kind, resource.id()).await?;
         }
         Ok(())
     }
@@ -108,15 +115,15 @@ impl ResourceCreator {
     /// # Errors
     ///
     /// The cloud refuses the call or does not answer.
-    pub async fn tag(&self, kind: ResourceType, id: &str) -> Result<(), CloudError> {
+    pub async fn tag(&self, kind: NeutronType, id: &str) -> Result<(), CloudError> {
         let tag = mark::of_pool(&self.pool).replace('=', "%3D");
-        let request = Request::put(
-            Service::Network,
+        let request = CloudRequest::put(
+            CloudService::Network,
             format!("{}/{id}/tags/{tag}", kind.path),
             Value::Null,
             format!("tag {} {id}", kind.words),
         );
-        let request = Request { body: None, ..request };
+        let request = CloudRequest { body: None, ..request };
         self.session.call(&request).await.map(drop)
     }
 
@@ -125,9 +132,9 @@ impl ResourceCreator {
     /// # Errors
     ///
     /// The cloud refuses the call or does not answer.
-    pub async fn update(&self, kind: ResourceType, id: &str, name: &str, fields: &Value) -> Result<(), CloudError> {
+    pub async fn update(&self, kind: NeutronType, id: &str, name: &str, fields: &Value) -> Result<(), CloudError> {
         let (path, action) = (format!("{}/{id}", kind.path), format!("update {} `{name}`", kind.words));
-        let request = Request::put(Service::Network, path, json!({kind.one: fields}), action);
+        let request = CloudRequest::put(CloudService::Network, path, json!({kind.one: fields}), action);
         self.session.call(&request).await.map(drop)
     }
 
@@ -136,9 +143,9 @@ impl ResourceCreator {
     /// # Errors
     ///
     /// The cloud refuses the call. If the resource is still in use, the call is retried first.
-    pub async fn remove(&self, kind: ResourceType, id: &str) -> Result<(), CloudError> {
-        let request = Request::delete(
-            Service::Network,
+    pub async fn remove(&self, kind: NeutronType, id: &str) -> Result<(), CloudError> {
+        let request = CloudRequest::delete(
+            CloudService::Network,
             format!("{}/{id}", kind.path),
             format!("remove {} {id}", kind.words),
         );
@@ -148,10 +155,10 @@ impl ResourceCreator {
 
 /// Returns the created resource from the answer. An existing resource, returned by a list, is not
 /// nested.
-fn inner(mut made: Value, kind: ResourceType) -> Value {
-    match made.get_mut(kind.one) {
+fn inner(mut created: Value, kind: NeutronType) -> Value {
+    match created.get_mut(kind.one) {
         Some(inner) => inner.take(),
-        None => made,
+        None => created,
     }
 }
 
@@ -160,8 +167,8 @@ fn inner(mut made: Value, kind: ResourceType) -> Value {
 /// # Errors
 ///
 /// [`CloudError::Answer`] if there is none.
-pub fn id<'a>(made: &'a Value, action: &str) -> Result<&'a str, CloudError> {
-    made["id"].as_str().ok_or_else(|| CloudError::Answer {
+pub fn id<'a>(created: &'a Value, action: &str) -> Result<&'a str, CloudError> {
+    created["id"].as_str().ok_or_else(|| CloudError::Answer {
         action: action.to_owned(),
         reason: "missing field `id`".into(),
     })

@@ -13,44 +13,44 @@ use hoist_compose::model::Cidr;
 
 /// A rule that allows incoming traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Rule {
+pub struct TrafficRule {
     pub ether_type: &'static str,
     pub protocol: &'static str,
     /// `None` if the protocol has no ports.
     pub port: Option<u16>,
-    pub from: Source,
+    pub from: TrafficSource,
     /// The project that publishes the port; `None` for the pool's own rules.
     pub project: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
+pub enum TrafficSource {
     /// An address range without host bits, as Neutron stores it.
     Prefix(Cidr),
     /// The hosts of the pool.
     Pool,
 }
 
-impl fmt::Display for Rule {
+impl fmt::Display for TrafficRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             Some(port) => write!(f, "{port}/{}", self.protocol)?,
             None => write!(f, "{}", self.protocol)?,
         }
         match &self.from {
-            Source::Prefix(prefix) => write!(f, " from {prefix}"),
-            Source::Pool if self.ether_type == "IPv6" => write!(f, " between hosts (IPv6)"),
-            Source::Pool => write!(f, " between hosts"),
+            TrafficSource::Prefix(prefix) => write!(f, " from {prefix}"),
+            TrafficSource::Pool if self.ether_type == "IPv6" => write!(f, " between hosts (IPv6)"),
+            TrafficSource::Pool => write!(f, " between hosts"),
         }
     }
 }
 
 /// Returns the rules that a file requires. `ssh_ports` are those of the existing servers.
-pub fn wanted(cloud_spec: &CloudSpec, ssh_ports: &[u16]) -> Vec<Rule> {
-    let mut rules: Vec<Rule> = Vec::new();
+pub fn wanted(cloud_spec: &CloudSpec, ssh_ports: &[u16]) -> Vec<TrafficRule> {
+    let mut rules: Vec<TrafficRule> = Vec::new();
     // Neutron refuses two rules for the same traffic. If the pool's own rules already open a port,
     // the project gets no second rule.
-    let mut add = |rule: Rule| {
+    let mut add = |rule: TrafficRule| {
         if !rules.iter().any(|other| same_traffic(&rule, other)) {
             rules.push(rule);
         }
@@ -70,11 +70,11 @@ pub fn wanted(cloud_spec: &CloudSpec, ssh_ports: &[u16]) -> Vec<Rule> {
         &["IPv4"]
     };
     for ether_type in versions {
-        let among = |protocol, port| Rule {
+        let among = |protocol, port| TrafficRule {
             ether_type,
             protocol,
             port,
-            from: Source::Pool,
+            from: TrafficSource::Pool,
             project: None,
         };
         for (protocol, port) in [("tcp", 2377), ("tcp", 7946), ("udp", 7946), ("udp", 4789)] {
@@ -97,12 +97,12 @@ pub fn wanted(cloud_spec: &CloudSpec, ssh_ports: &[u16]) -> Vec<Rule> {
     rules
 }
 
-fn from_prefix(cidr: Cidr, protocol: &'static str, port: u16, project: Option<&str>) -> Rule {
-    Rule {
+fn from_prefix(cidr: Cidr, protocol: &'static str, port: u16, project: Option<&str>) -> TrafficRule {
+    TrafficRule {
         ether_type: if cidr.address.is_ipv4() { "IPv4" } else { "IPv6" },
         protocol,
         port: Some(port),
-        from: Source::Prefix(Cidr {
+        from: TrafficSource::Prefix(Cidr {
             address: cidr.network(),
             ..cidr
         }),
@@ -110,28 +110,28 @@ fn from_prefix(cidr: Cidr, protocol: &'static str, port: u16, project: Option<&s
     }
 }
 
-fn same_traffic(a: &Rule, b: &Rule) -> bool {
+fn same_traffic(a: &TrafficRule, b: &TrafficRule) -> bool {
     (a.ether_type, a.protocol, a.port, &a.from) == (b.ether_type, b.protocol, b.port, &b.from)
 }
 
 /// The rules to add to the pool's security group, and those to remove.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RuleDifference {
-    pub open: Vec<Rule>,
+    pub open: Vec<TrafficRule>,
     /// Id and description of each rule.
     pub close: Vec<(String, String)>,
 }
 
 /// Compares the desired with the existing rules. Keeps rules of the pool's other projects and rules
 /// that Hoist did not create.
-pub fn difference(cloud_spec: &CloudSpec, ssh_ports: &[u16], there: &SecurityGroup) -> RuleDifference {
+pub fn difference(cloud_spec: &CloudSpec, ssh_ports: &[u16], observed: &SecurityGroup) -> RuleDifference {
     let wanted = wanted(cloud_spec, ssh_ports);
     let open = wanted
         .iter()
-        .filter(|rule| !there.rules.iter().any(|found| is_same(rule, found, &there.id)))
+        .filter(|rule| !observed.rules.iter().any(|found| is_same(rule, found, &observed.id)))
         .cloned()
         .collect();
-    let close = there
+    let close = observed
         .rules
         .iter()
         .filter(|found| mark::is_of_pool(*found, &cloud_spec.pool))
@@ -139,27 +139,27 @@ pub fn difference(cloud_spec: &CloudSpec, ssh_ports: &[u16], there: &SecurityGro
             Some(project) => project == cloud_spec.project,
             None => true,
         })
-        .filter(|found| !wanted.iter().any(|rule| is_same(rule, found, &there.id)))
+        .filter(|found| !wanted.iter().any(|rule| is_same(rule, found, &observed.id)))
         .map(|found| (found.id.clone(), words(found)))
         .collect();
     RuleDifference { open, close }
 }
 
 /// Returns the id and description of each rule that belongs to one project.
-pub fn of_project(there: &SecurityGroup, pool: &str, project: &str) -> Vec<(String, String)> {
-    let own = there
+pub fn of_project(observed: &SecurityGroup, pool: &str, project: &str) -> Vec<(String, String)> {
+    let own = observed
         .rules
         .iter()
         .filter(|rule| mark::project_of(*rule, pool) == Some(project));
     own.map(|rule| (rule.id.clone(), words(rule))).collect()
 }
 
-fn is_same(rule: &Rule, found: &SecurityGroupRule, group: &str) -> bool {
+fn is_same(rule: &TrafficRule, found: &SecurityGroupRule, group: &str) -> bool {
     let source = match (&rule.from, &found.remote_ip_prefix, &found.remote_group_id) {
-        (Source::Pool, _, Some(remote)) => remote == group,
-        (Source::Prefix(prefix), Some(text), None) => Cidr::parse(text) == Some(*prefix),
+        (TrafficSource::Pool, _, Some(remote)) => remote == group,
+        (TrafficSource::Prefix(prefix), Some(text), None) => Cidr::parse(text) == Some(*prefix),
         // A rule without a prefix applies to all addresses.
-        (Source::Prefix(prefix), None, None) => prefix.is_everybody(),
+        (TrafficSource::Prefix(prefix), None, None) => prefix.is_any(),
         _ => false,
     };
     source
@@ -170,8 +170,8 @@ fn is_same(rule: &Rule, found: &SecurityGroupRule, group: &str) -> bool {
 }
 
 /// Returns the protocol's name. Neutron reports some protocols as numbers.
-fn protocol_name(said: &str) -> &str {
-    match said {
+fn protocol_name(protocol: &str) -> &str {
+    match protocol {
         "6" => "tcp",
         "17" => "udp",
         "50" => "esp",

@@ -9,7 +9,7 @@ use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
 use super::group_inputs::{GroupInputs, encode_user_data};
 use super::resource_creator::fields;
-use super::user_data::Identity;
+use super::user_data::ServerIdentity;
 use super::{mark, server_settings};
 use crate::hosts::HostRequest;
 use crate::hosts::key_pair::KeyPair;
@@ -47,7 +47,7 @@ pub fn body(server_inputs: &ServerInputs, request: &HostRequest, key: &KeyPair) 
     let group_inputs = server_inputs.group_inputs.get(&request.group);
     let port = server_inputs.references.ports.get(&request.name);
     let (group_inputs, port) = group_inputs.zip(port).ok_or_else(|| unplanned(request))?;
-    let identity = Identity {
+    let identity = ServerIdentity {
         hostname: &request.name,
         private_key: &key.private,
         public_key: &key.public,

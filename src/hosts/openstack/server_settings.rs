@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
 use super::mark;
-use super::observed::{Port, Server};
+use super::observed::{NeutronPort, Server};
 use crate::difference::{Consequence, Difference};
 use hoist_compose::model::{BootVolume, IpVersion, Openstack, ServerGroup};
 
@@ -22,7 +22,7 @@ const USER_DATA: &str = "user_data";
 
 /// Returns the settings that apply when a server is created, as text; empty if they are not set.
 pub fn creation_settings(settings: &Openstack) -> BTreeMap<String, String> {
-    // A new key does not compile until it has its place here.
+    // A new key does not compile until it is listed here.
     let Openstack {
         image,
         flavor,
@@ -48,7 +48,7 @@ pub fn creation_settings(settings: &Openstack) -> BTreeMap<String, String> {
         // Compared in `location`.
         cloud: _,
         region: _,
-        // These say how this machine connects, and describe no resource.
+        // These configure the connection from this machine, not a resource.
         interface: _,
         cacert: _,
         insecure: _,
@@ -56,7 +56,7 @@ pub fn creation_settings(settings: &Openstack) -> BTreeMap<String, String> {
         private_key_file: _,
     } = settings;
     let server_group = server_group.as_ref().map(|group| match group {
-        ServerGroup::Made(policy) => policy.as_str(),
+        ServerGroup::New(policy) => policy.as_str(),
         ServerGroup::Existing(name) => &name.text,
     });
     let all = [
@@ -212,7 +212,7 @@ fn path(key: &str) -> String {
 }
 
 /// Returns the metadata with the addresses of a server's port.
-pub fn addresses(port: &Port) -> impl Iterator<Item = (String, String)> {
+pub fn addresses(port: &NeutronPort) -> impl Iterator<Item = (String, String)> {
     let all = [
         (mark::ADDRESS, port.ipv4_address()),
         (mark::MAC_ADDRESS, Some(&port.mac_address)),
@@ -229,8 +229,8 @@ pub struct MetadataUpdate {
     pub differences: Vec<Difference>,
 }
 
-/// Returns what can change on an existing server. If an older version of Hoist did not store a
-/// setting, the server is taken to have that of the file.
+/// Returns the changes that an existing server allows. A setting that an older version of Hoist did
+/// not store is assumed to match the file.
 ///
 /// # Errors
 ///
@@ -239,7 +239,7 @@ pub fn update(
     cloud_spec: &CloudSpec,
     group: &str,
     server: &Server,
-    port: Option<&Port>,
+    port: Option<&NeutronPort>,
 ) -> Result<MetadataUpdate, CloudError> {
     let version = cloud_spec.ip_version();
     if let Some(old) = server

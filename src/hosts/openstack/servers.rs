@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use super::cloud_spec::floating_from;
 use super::error::CloudError;
 use super::mark;
-use super::observed::{Observed, Port, Server};
-use super::request::{Request, Service};
+use super::observed::{NeutronPort, ObservedCloud, Server};
+use super::request::{CloudRequest, CloudService};
 use super::resource_creator::ResourceCreator;
 use super::server_body::{ServerInputs, body};
 use super::survey;
-use super::watch::Watch;
+use super::watch::ServerPoller;
 use crate::hosts::HostRequest;
 use crate::hosts::key_pair::KeyPair;
 
@@ -23,10 +23,10 @@ use crate::hosts::key_pair::KeyPair;
 /// # Errors
 ///
 /// [`CloudError::ServerFault`], [`CloudError::NeverActive`], or the error of a refused call.
-pub async fn make(
+pub async fn create(
     creator: &ResourceCreator,
     server_inputs: &ServerInputs,
-    watch: &Watch,
+    watch: &ServerPoller,
     request: &HostRequest,
     booting: impl Fn(),
 ) -> Result<Server, CloudError> {
@@ -70,8 +70,8 @@ async fn start(creator: &ResourceCreator, server: &Server) -> Result<(), CloudEr
         "SHELVED" | "SHELVED_OFFLOADED" => "unshelve",
         _ => return Ok(()),
     };
-    let request = Request::post(
-        Service::Compute,
+    let request = CloudRequest::post(
+        CloudService::Compute,
         format!("servers/{}/action", server.id),
         json!({action: Value::Null}),
         format!("start server `{}`", server.name),
@@ -99,7 +99,7 @@ async fn ask(creator: &ResourceCreator, server_inputs: &ServerInputs, request: &
         let servers = survey::servers(creator).await?;
         Ok(Server::of_host(&servers, &request.name).map(|server| json!({"id": server.id})))
     };
-    let request = Request::post(Service::Compute, "servers", body, action);
+    let request = CloudRequest::post(CloudService::Compute, "servers", body, action);
     creator.session.create(&request, find).await.map(drop)
 }
 
@@ -111,20 +111,24 @@ async fn ask(creator: &ResourceCreator, server_inputs: &ServerInputs, request: &
 /// [`CloudError::NeverActive`], or the error of a refused call.
 pub async fn wait_for_addresses(
     creator: &ResourceCreator,
-    watch: &Watch,
-    there: &Observed,
+    watch: &ServerPoller,
+    observed: &ObservedCloud,
     within: Duration,
 ) -> Result<(), CloudError> {
-    for server in &there.servers {
+    for server in &observed.servers {
         let Some(host) = server.recorded(mark::HOST).filter(|_| server.accepts_changes()) else {
             continue;
         };
-        let ports: Vec<&Port> = there.ports.iter().filter(|port| port.device_id == server.id).collect();
+        let ports: Vec<&NeutronPort> = observed
+            .ports
+            .iter()
+            .filter(|port| port.device_id == server.id)
+            .collect();
         let fixed = ports
             .iter()
             .flat_map(|port| &port.fixed_ips)
             .map(|address| &address.ip_address);
-        let floating = there
+        let floating = observed
             .floating_ips
             .iter()
             .filter(|address| ports.iter().any(|port| address.port_id.as_ref() == Some(&port.id)));
@@ -152,7 +156,7 @@ pub async fn wait_for_addresses(
 /// The cloud refuses a call or does not answer, or the server remains after the time limit.
 pub async fn delete(
     creator: &ResourceCreator,
-    watch: &Watch,
+    watch: &ServerPoller,
     host: &str,
     id: &str,
     within: Duration,
@@ -160,7 +164,11 @@ pub async fn delete(
     let action = format!("remove the server of host `{host}`");
     creator
         .session
-        .remove(&Request::delete(Service::Compute, format!("servers/{id}"), action))
+        .remove(&CloudRequest::delete(
+            CloudService::Compute,
+            format!("servers/{id}"),
+            action,
+        ))
         .await?;
     gone(creator, watch, host, within).await
 }
@@ -170,7 +178,12 @@ pub async fn delete(
 /// # Errors
 ///
 /// [`CloudError::NeverActive`] with the server's last state.
-pub async fn gone(creator: &ResourceCreator, watch: &Watch, host: &str, within: Duration) -> Result<(), CloudError> {
+pub async fn gone(
+    creator: &ResourceCreator,
+    watch: &ServerPoller,
+    host: &str,
+    within: Duration,
+) -> Result<(), CloudError> {
     watch
         .until(creator, host, "remove", within, |server| match server {
             None => Some(Ok(())),

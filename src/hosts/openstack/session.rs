@@ -19,7 +19,7 @@ use url::Url;
 use super::caller::Caller;
 use super::configuration::CloudAccess;
 use super::error::CloudError;
-use super::request::{Outcome, Request, Service, TRIES, Verdict, judge, message, retry_after};
+use super::request::{AttemptOutcome, CloudRequest, CloudService, TRIES, Verdict, judge, message, retry_after};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{RetryPolicy, retry};
 
@@ -52,11 +52,11 @@ const TLS_FAILURES: [&str; 5] = [
 ];
 
 /// A logged-in session.
-pub struct Session {
+pub struct CloudSession {
     access: CloudAccess,
     /// The client, and how many logins preceded its own.
     client: Mutex<(AsyncOpenStack, u32)>,
-    catalog: Vec<Endpoint>,
+    catalog: Vec<CatalogEndpoint>,
     /// The id of the project of this login.
     pub project_id: Option<String>,
     pub user_id: Option<String>,
@@ -64,27 +64,27 @@ pub struct Session {
 }
 
 /// An entry of the service catalog.
-pub struct Endpoint {
+pub struct CatalogEndpoint {
     service_type: String,
     interface: String,
     pub region: String,
     url: Url,
 }
 
-impl std::fmt::Debug for Session {
+impl std::fmt::Debug for CloudSession {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Session").finish_non_exhaustive()
     }
 }
 
-impl Session {
+impl CloudSession {
     /// Logs in to the cloud.
     ///
     /// # Errors
     ///
     /// [`CloudError::Login`] if the cloud refuses the credentials. [`CloudError::NotListening`] or
     /// [`CloudError::NoAnswer`] if it does not answer.
-    pub async fn open(access: &CloudAccess, caller: Caller) -> Result<Session, CloudError> {
+    pub async fn open(access: &CloudAccess, caller: Caller) -> Result<CloudSession, CloudError> {
         if Url::parse(&access.auth_url).is_ok_and(|url| url.scheme() == "http") {
             caller.warn.show(format!(
                 "Keystone at {} uses no TLS: the credentials travel unencrypted; use an `https://` address",
@@ -97,7 +97,7 @@ impl Session {
         let services = client.get_token_catalog().unwrap_or_default();
         let catalog = services.iter().flat_map(|service| {
             service.endpoints.iter().filter_map(|endpoint| {
-                Some(Endpoint {
+                Some(CatalogEndpoint {
                     service_type: service.service_type.clone(),
                     interface: endpoint.interface.clone(),
                     region: endpoint.region.clone().unwrap_or_default(),
@@ -105,7 +105,7 @@ impl Session {
                 })
             })
         });
-        Ok(Session {
+        Ok(CloudSession {
             access: access.clone(),
             catalog: catalog.collect(),
             project_id: client.get_auth_info().and_then(|login| login.token.project?.id),
@@ -120,7 +120,7 @@ impl Session {
     /// # Errors
     ///
     /// [`CloudError::Configuration`] with the endpoints that the service has.
-    pub fn endpoint(&self, service: Service) -> Result<&Endpoint, CloudError> {
+    pub fn endpoint(&self, service: CloudService) -> Result<&CatalogEndpoint, CloudError> {
         let interface = self.access.config.interface.as_deref().unwrap_or("public");
         let region = self.access.config.region_name.as_deref();
         let all = || {
@@ -128,8 +128,9 @@ impl Session {
                 .iter()
                 .filter(|found| service.types().contains(&found.service_type.as_str()))
         };
-        let fits =
-            |found: &&Endpoint| found.interface == interface && region.is_none_or(|region| region == found.region);
+        let fits = |found: &&CatalogEndpoint| {
+            found.interface == interface && region.is_none_or(|region| region == found.region)
+        };
         all().find(fits).ok_or_else(|| {
             let others: Vec<String> = all()
                 .map(|found| format!("`{}` in `{}`", found.interface, found.region))
@@ -153,8 +154,8 @@ impl Session {
     ///
     /// [`CloudError::Refused`] if the cloud refuses the call. [`CloudError::NoAnswer`] after
     /// [`TRIES`] attempts, or after the first one if the call creates a resource.
-    /// [`Session::create`] then checks whether the resource exists.
-    pub async fn call(&self, request: &Request) -> Result<Value, CloudError> {
+    /// [`CloudSession::create`] then checks whether the resource exists.
+    pub async fn call(&self, request: &CloudRequest) -> Result<Value, CloudError> {
         match self.caller.wait(&request.action, self.call_with_retries(request)).await {
             // Callers repeat the other methods themselves, and the service may be restarting.
             Err(CloudError::NoAnswer { reason, .. })
@@ -173,15 +174,15 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Same as [`Session::call`].
-    pub async fn call_if_offered(&self, request: &Request) -> Result<Value, CloudError> {
+    /// Same as [`CloudSession::call`].
+    pub async fn call_if_offered(&self, request: &CloudRequest) -> Result<Value, CloudError> {
         match self.call(request).await {
             Err(error) if error.is_not_offered() => Ok(Value::Null),
             outcome => outcome,
         }
     }
 
-    async fn call_with_retries(&self, request: &Request) -> Result<Value, CloudError> {
+    async fn call_with_retries(&self, request: &CloudRequest) -> Result<Value, CloudError> {
         let mut tries = 0;
         loop {
             tries += 1;
@@ -204,8 +205,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Same as [`Session::call`].
-    pub async fn create<F>(&self, request: &Request, find: impl Fn() -> F) -> Result<Value, CloudError>
+    /// Same as [`CloudSession::call`].
+    pub async fn create<F>(&self, request: &CloudRequest, find: impl Fn() -> F) -> Result<Value, CloudError>
     where
         F: Future<Output = Result<Option<Value>, CloudError>>,
     {
@@ -213,7 +214,7 @@ impl Session {
         loop {
             tries += 1;
             let error = match self.call(request).await {
-                Ok(made) => return Ok(made),
+                Ok(created) => return Ok(created),
                 Err(error) => error,
             };
             let lost = matches!(error, CloudError::NoAnswer { .. });
@@ -232,8 +233,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Same as [`Session::call`].
-    pub async fn remove(&self, request: &Request) -> Result<(), CloudError> {
+    /// Same as [`CloudSession::call`].
+    pub async fn remove(&self, request: &CloudRequest) -> Result<(), CloudError> {
         match self.call(request).await {
             Err(error) if error.is_not_found() => Ok(()),
             Err(error) => Err(error),
@@ -246,8 +247,8 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// Same as [`Session::call`].
-    pub async fn list(&self, request: &Request, key: &str) -> Result<Vec<Value>, CloudError> {
+    /// Same as [`CloudSession::call`].
+    pub async fn list(&self, request: &CloudRequest, key: &str) -> Result<Vec<Value>, CloudError> {
         let mut all = Vec::new();
         let mut page = request.clone();
         loop {
@@ -282,10 +283,10 @@ impl Session {
     }
 
     /// Sends a request once, or twice if its token has expired.
-    async fn send(&self, request: &Request) -> Result<Outcome, CloudError> {
+    async fn send(&self, request: &CloudRequest) -> Result<AttemptOutcome, CloudError> {
         let (client, login) = self.client.lock().await.clone();
         let outcome = self.send_with(&client, request).await?;
-        if !matches!(outcome, Outcome::Answered { status: 401, .. }) {
+        if !matches!(outcome, AttemptOutcome::Answered { status: 401, .. }) {
             return Ok(outcome);
         }
         let mut current = self.client.lock().await;
@@ -298,18 +299,18 @@ impl Session {
         self.send_with(&client, request).await
     }
 
-    async fn send_with(&self, client: &AsyncOpenStack, request: &Request) -> Result<Outcome, CloudError> {
+    async fn send_with(&self, client: &AsyncOpenStack, request: &CloudRequest) -> Result<AttemptOutcome, CloudError> {
         let (head, body) = request.to_http(&self.endpoint(request.service)?.url);
         let answer = client.rest_async(head, body).await;
         tracing::debug!(action = request.action, method = %request.method, path = request.path,
             status = answer.as_ref().ok().map(|answer| answer.status().as_u16()), "OpenStack call");
         Ok(match answer {
-            Ok(answer) => Outcome::Answered {
+            Ok(answer) => AttemptOutcome::Answered {
                 status: answer.status().as_u16(),
                 retry_after: retry_after(answer.headers()),
                 body: answer.into_body().to_vec(),
             },
-            Err(error) => Outcome::Dropped {
+            Err(error) => AttemptOutcome::Dropped {
                 reason: cause_chain(&error),
             },
         })
@@ -320,7 +321,8 @@ async fn log_in(access: &CloudAccess) -> Result<AsyncOpenStack, CloudError> {
     let mut config = access.config.clone();
     // The SDK knows `auth_url` only as the public endpoint of Keystone.
     config.interface = Some("public".to_owned());
-    // Do not store the token on disk: a file that grants access to the cloud would outlive this run.
+    // Do not store the token on disk: a file that grants access to the cloud would outlive this
+    // run.
     let connect = || {
         let builder = AsyncOpenStack::builder(&config)
             .disable_auth_cache(true)
@@ -362,7 +364,7 @@ async fn log_in(access: &CloudAccess) -> Result<AsyncOpenStack, CloudError> {
 }
 
 /// Requests Keystone's address without credentials, and returns the innermost cause of a failure.
-/// The SDK does not say why it found no Keystone there.
+/// The SDK does not report why it found no Keystone there.
 async fn connection_failure(access: &CloudAccess) -> Option<String> {
     let mut client = reqwest::Client::builder()
         .timeout(Duration::from_secs(5))
@@ -379,12 +381,12 @@ fn is_closed_port(reason: &str) -> bool {
     reason.contains("Connection refused")
 }
 
-fn refuses(outcome: &Outcome) -> bool {
-    matches!(outcome, Outcome::Answered { status, .. } if *status < 500)
+fn refuses(outcome: &AttemptOutcome) -> bool {
+    matches!(outcome, AttemptOutcome::Answered { status, .. } if *status < 500)
 }
 
-fn body(request: &Request, outcome: &Outcome) -> Result<Value, CloudError> {
-    let Outcome::Answered { body, .. } = outcome else {
+fn body(request: &CloudRequest, outcome: &AttemptOutcome) -> Result<Value, CloudError> {
+    let AttemptOutcome::Answered { body, .. } = outcome else {
         return Ok(Value::Null);
     };
     if body.is_empty() {
@@ -396,23 +398,23 @@ fn body(request: &Request, outcome: &Outcome) -> Result<Value, CloudError> {
     })
 }
 
-fn refused(request: &Request, outcome: &Outcome) -> CloudError {
+fn refused(request: &CloudRequest, outcome: &AttemptOutcome) -> CloudError {
     match outcome {
-        Outcome::Answered { status, body, .. } => CloudError::Refused {
+        AttemptOutcome::Answered { status, body, .. } => CloudError::Refused {
             action: request.action.clone(),
             status: *status,
             message: message(body),
         },
-        Outcome::Dropped { .. } => no_answer(request, outcome),
+        AttemptOutcome::Dropped { .. } => no_answer(request, outcome),
     }
 }
 
-fn no_answer(request: &Request, outcome: &Outcome) -> CloudError {
+fn no_answer(request: &CloudRequest, outcome: &AttemptOutcome) -> CloudError {
     CloudError::NoAnswer {
         action: request.action.clone(),
         reason: match outcome {
-            Outcome::Answered { status, body, .. } => format!("{status}: {}", message(body)),
-            Outcome::Dropped { reason } => reason.clone(),
+            AttemptOutcome::Answered { status, body, .. } => format!("{status}: {}", message(body)),
+            AttemptOutcome::Dropped { reason } => reason.clone(),
         },
     }
 }
@@ -422,7 +424,7 @@ fn no_answer(request: &Request, outcome: &Outcome) -> CloudError {
 fn is_refusal(error: &OpenStackError) -> bool {
     match error {
         OpenStackError::AuthError { source } => match source {
-            AuthError::Identity(said) => said.code < 500 && said.code != 429,
+            AuthError::Identity(failure) => failure.code < 500 && failure.code != 429,
             AuthError::AuthReceipt(_) | AuthError::AuthValueNotSupplied(_) | AuthError::AuthToken { .. } => true,
             _ => false,
         },

@@ -2,12 +2,12 @@
 
 use super::error::CloudError;
 use super::mark;
-use super::observed::{Observed, Server, read};
-use super::request::{Request, Service};
+use super::observed::{ObservedCloud, Server, read};
+use super::request::{CloudRequest, CloudService};
 use super::resource_creator::{
-    FLOATING_IP, NETWORK, PORT, ROUTER, ResourceCreator, ResourceType, SECURITY_GROUP, SUBNET,
+    FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
 };
-use super::session::Session;
+use super::session::CloudSession;
 
 /// Lists the pool's servers in any state. Fails if another server has the pool's mark.
 pub async fn servers(creator: &ResourceCreator) -> Result<Vec<Server>, CloudError> {
@@ -16,7 +16,8 @@ pub async fn servers(creator: &ResourceCreator) -> Result<Vec<Server>, CloudErro
         pool,
         ownership,
     } = creator;
-    let request = Request::get(Service::Compute, "servers/detail", "list servers").query("tags", mark::of_pool(pool));
+    let request =
+        CloudRequest::get(CloudService::Compute, "servers/detail", "list servers").query("tags", mark::of_pool(pool));
     let mut servers: Vec<Server> = list(session, &request, "servers").await?;
     servers.retain(|server| !server.is_gone() && !is_foreign(session, server.tenant_id.as_deref()));
     let unknown = ownership.confirm(&mut servers, session.user_id.as_deref())?;
@@ -31,7 +32,7 @@ pub async fn servers(creator: &ResourceCreator) -> Result<Vec<Server>, CloudErro
     Ok(servers)
 }
 
-fn is_foreign(session: &Session, project: Option<&str>) -> bool {
+fn is_foreign(session: &CloudSession, project: Option<&str>) -> bool {
     project
         .zip(session.project_id.as_deref())
         .is_some_and(|(its, own)| its != own)
@@ -39,10 +40,10 @@ fn is_foreign(session: &Session, project: Option<&str>) -> bool {
 
 /// Queries the resources of the cloud's project and adds `servers`. Resources without the pool's
 /// mark matter too: the file may name them, or they may use resources of the pool.
-pub async fn resources(session: &Session, mut servers: Vec<Server>) -> Result<Observed, CloudError> {
+pub async fn resources(session: &CloudSession, mut servers: Vec<Server>) -> Result<ObservedCloud, CloudError> {
     let [networks, subnets, routers] = [NETWORK, SUBNET, ROUTER].map(listing);
-    let keypairs = Request::get(Service::Compute, "os-keypairs", "list keypairs");
-    let groups = Request::get(Service::Compute, "os-server-groups", "list server groups");
+    let keypairs = CloudRequest::get(CloudService::Compute, "os-keypairs", "list keypairs");
+    let groups = CloudRequest::get(CloudService::Compute, "os-server-groups", "list server groups");
     let (networks, subnets, routers, ports, security_groups, floating_ips, keypairs, server_groups) = tokio::try_join!(
         list(session, &networks, NETWORK.many),
         list(session, &subnets, SUBNET.many),
@@ -56,7 +57,7 @@ pub async fn resources(session: &Session, mut servers: Vec<Server>) -> Result<Ob
     let keypairs = keypairs.iter().filter_map(|item| item["keypair"]["name"].as_str());
     let keypairs = keypairs.map(str::to_owned).collect();
     servers.retain(|server| !server.is_gone());
-    Ok(Observed {
+    Ok(ObservedCloud {
         networks,
         subnets,
         routers,
@@ -69,14 +70,14 @@ pub async fn resources(session: &Session, mut servers: Vec<Server>) -> Result<Ob
     })
 }
 
-fn listing(kind: ResourceType) -> Request {
-    Request::get(Service::Network, kind.path, format!("list {}s", kind.words))
+fn listing(kind: NeutronType) -> CloudRequest {
+    CloudRequest::get(CloudService::Network, kind.path, format!("list {}s", kind.words))
 }
 
 /// Lists the resources of the login's project. A cloud administrator would see those of all.
 async fn of_project<T: for<'a> serde::Deserialize<'a>>(
-    session: &Session,
-    kind: ResourceType,
+    session: &CloudSession,
+    kind: NeutronType,
 ) -> Result<Vec<T>, CloudError> {
     let mut request = listing(kind);
     request
@@ -95,8 +96,8 @@ async fn if_offered<T>(listed: impl Future<Output = Result<Vec<T>, CloudError>>)
 
 /// Lists resources and parses them into `T`.
 async fn list<T: for<'a> serde::Deserialize<'a>>(
-    session: &Session,
-    request: &Request,
+    session: &CloudSession,
+    request: &CloudRequest,
     key: &str,
 ) -> Result<Vec<T>, CloudError> {
     let mut items = session.list(request, key).await?;

@@ -16,7 +16,7 @@ const LIMIT: usize = 65_535;
 
 /// The settings that Hoist passes to a server.
 #[derive(Debug, Clone, Copy)]
-pub struct Identity<'a> {
+pub struct ServerIdentity<'a> {
     pub hostname: &'a str,
     pub private_key: &'a str,
     pub public_key: &'a str,
@@ -30,7 +30,7 @@ const HOISTS_OWN: &[&str] = &["ssh_keys", "ssh_deletekeys", "ssh_genkeytypes"];
 /// # Errors
 ///
 /// The user's part is unreadable, sets a key that Hoist needs, or is too long.
-pub fn user_data(identity: Identity<'_>, users: Option<&[u8]>) -> Result<String, String> {
+pub fn user_data(identity: ServerIdentity<'_>, users: Option<&[u8]>) -> Result<String, String> {
     let own = json!({
         "ssh_deletekeys": true,
         "ssh_genkeytypes": ["ed25519"],
@@ -134,7 +134,7 @@ fn archive(own: &Map<String, Value>, users: &str) -> String {
 mod tests {
     use super::*;
 
-    const IDENTITY: Identity<'_> = Identity {
+    const IDENTITY: ServerIdentity<'_> = ServerIdentity {
         hostname: "web-1",
         private_key: "-----BEGIN KEY-----\nabc\n-----END KEY-----\n",
         public_key: "ssh-ed25519 AAAA",

@@ -13,13 +13,13 @@ use super::resource_creator::ResourceCreator;
 use super::survey;
 
 /// The polling interval.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last list of servers, shared by all callers.
 #[derive(Debug, Default)]
-pub struct Watch(Mutex<Option<(Instant, Arc<Vec<Server>>)>>);
+pub struct ServerPoller(Mutex<Option<(Instant, Arc<Vec<Server>>)>>);
 
-impl Watch {
+impl ServerPoller {
     /// Returns a list of the pool's servers that was requested after `since`.
     async fn after(&self, creator: &ResourceCreator, since: Instant) -> Result<Arc<Vec<Server>>, CloudError> {
         let mut last = self.0.lock().await;
@@ -59,7 +59,7 @@ impl Watch {
         let began = Instant::now();
         let polling = async {
             loop {
-                let servers = self.after(creator, Instant::now() - LOOK / 2).await?;
+                let servers = self.after(creator, Instant::now() - POLL_INTERVAL / 2).await?;
                 let server = Server::of_host(&servers, host);
                 if let Some(outcome) = done(server) {
                     return outcome;
@@ -75,7 +75,7 @@ impl Watch {
                         waited: began.elapsed(),
                     });
                 }
-                tokio::time::sleep(LOOK).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
         let action = format!("{action} server `{}`", mark::host_resource(&creator.pool, host));

@@ -1,5 +1,5 @@
-//! Describes a machine of an `ssh` group that has joined the pool, and numbers the entries of a list
-//! so that such machines keep their names. Pure.
+//! Describes a machine of an `ssh` group that has joined the pool, and numbers the entries of a
+//! list so that such machines keep their names. Pure.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -92,8 +92,8 @@ impl KnownMachine {
         self.address == address && self.port.unwrap_or(22) == port.unwrap_or(22)
     }
 
-    /// Returns the entry that the file had. Unknown parts of the login are those of `other`, an
-    /// entry of the same group.
+    /// Returns the machine's former entry in the file. Unknown parts of the login are those of
+    /// `other`, an entry of the same group.
     pub(super) fn entry(&self, other: Option<&SshHost>) -> SshHost {
         SshHost {
             host: self.address.clone(),

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::confidential::is_confidential;
-use super::shown::Unit;
+use super::shown::FieldUnit;
 use super::{Consequence, Difference, Values};
 use hoist_engine::services::is_empty;
 
-/// Says which attribute of the Compose file a field of the Engine API belongs to.
+/// Maps a field of the Engine API to an attribute of the Compose file.
 #[derive(Clone, Copy)]
-pub(super) struct Rule {
+pub(super) struct FieldRule {
     /// Path of the field: `TaskTemplate.ContainerSpec.Env`.
     field: &'static str,
-    /// The attribute. If the file can have it at several places, they are separated by `|`.
+    /// The attribute. Alternative paths in the file are separated by `|`.
     attribute: &'static str,
-    form: Form,
-    unit: Unit,
+    layout: FieldLayout,
+    unit: FieldUnit,
     /// Values that mean the same as no value, as JSON. Without any, these are `false`, 0 and empty
     /// values.
     defaults: &'static [&'static str],
@@ -29,7 +29,7 @@ pub(super) struct Rule {
 
 /// How a field contains the values.
 #[derive(Clone, Copy)]
-enum Form {
+enum FieldLayout {
     /// One value, or a list whose order matters.
     Value,
     /// `true` stands for this value.
@@ -52,18 +52,18 @@ enum Form {
 struct Items {
     /// `None`: the position in the list.
     key: Option<fn(&Value) -> String>,
-    rules: &'static [Rule],
+    rules: &'static [FieldRule],
     /// The Compose file has a mapping here: `networks.front` instead of `networks[front]`.
     mapping: bool,
 }
 
 /// Returns the rule for a field with one value.
-pub(super) const fn value(field: &'static str, attribute: &'static str) -> Rule {
-    Rule {
+pub(super) const fn value(field: &'static str, attribute: &'static str) -> FieldRule {
+    FieldRule {
         field,
         attribute,
-        form: Form::Value,
-        unit: Unit::None,
+        layout: FieldLayout::Value,
+        unit: FieldUnit::None,
         defaults: &[],
         assigned: false,
         consequence: None,
@@ -71,33 +71,33 @@ pub(super) const fn value(field: &'static str, attribute: &'static str) -> Rule 
 }
 
 /// Returns the rule for a field that stands for one value of an attribute.
-pub(super) const fn flag(field: &'static str, attribute: &'static str, meaning: &'static str) -> Rule {
-    value(field, attribute).form(Form::Flag(meaning))
+pub(super) const fn flag(field: &'static str, attribute: &'static str, meaning: &'static str) -> FieldRule {
+    value(field, attribute).layout(FieldLayout::Flag(meaning))
 }
 
 /// Returns the rule for a list whose order does not matter.
-pub(super) const fn set(field: &'static str, attribute: &'static str) -> Rule {
-    value(field, attribute).form(Form::Set)
+pub(super) const fn set(field: &'static str, attribute: &'static str) -> FieldRule {
+    value(field, attribute).layout(FieldLayout::Set)
 }
 
 /// Returns the rule for a mapping.
-pub(super) const fn entries(field: &'static str, attribute: &'static str) -> Rule {
-    value(field, attribute).form(Form::Entries)
+pub(super) const fn entries(field: &'static str, attribute: &'static str) -> FieldRule {
+    value(field, attribute).layout(FieldLayout::Entries)
 }
 
 /// Returns the rule for a list of `KEY=VALUE`.
-pub(super) const fn pairs(field: &'static str, attribute: &'static str) -> Rule {
-    value(field, attribute).form(Form::Pairs)
+pub(super) const fn pairs(field: &'static str, attribute: &'static str) -> FieldRule {
+    value(field, attribute).layout(FieldLayout::Pairs)
 }
 
 /// Returns the rule for the name of a config or secret.
-pub(super) const fn content(field: &'static str) -> Rule {
-    value(field, "").form(Form::Content)
+pub(super) const fn content(field: &'static str) -> FieldRule {
+    value(field, "").layout(FieldLayout::Content)
 }
 
 /// Returns the rule for a field that is not compared.
-pub(super) const fn ignored(field: &'static str) -> Rule {
-    value(field, "").form(Form::Ignored)
+pub(super) const fn ignored(field: &'static str) -> FieldRule {
+    value(field, "").layout(FieldLayout::Ignored)
 }
 
 /// Returns the rule for a list of objects that a key identifies.
@@ -105,8 +105,8 @@ pub(super) const fn items(
     field: &'static str,
     attribute: &'static str,
     key: fn(&Value) -> String,
-    rules: &'static [Rule],
-) -> Rule {
+    rules: &'static [FieldRule],
+) -> FieldRule {
     list_of_objects(field, attribute, Some(key), rules, false)
 }
 
@@ -115,13 +115,17 @@ pub(super) const fn named_items(
     field: &'static str,
     attribute: &'static str,
     key: fn(&Value) -> String,
-    rules: &'static [Rule],
-) -> Rule {
+    rules: &'static [FieldRule],
+) -> FieldRule {
     list_of_objects(field, attribute, Some(key), rules, true)
 }
 
 /// Returns the rule for a list of objects that their position identifies.
-pub(super) const fn numbered_items(field: &'static str, attribute: &'static str, rules: &'static [Rule]) -> Rule {
+pub(super) const fn numbered_items(
+    field: &'static str,
+    attribute: &'static str,
+    rules: &'static [FieldRule],
+) -> FieldRule {
     list_of_objects(field, attribute, None, rules, false)
 }
 
@@ -129,34 +133,34 @@ const fn list_of_objects(
     field: &'static str,
     attribute: &'static str,
     key: Option<fn(&Value) -> String>,
-    rules: &'static [Rule],
+    rules: &'static [FieldRule],
     mapping: bool,
-) -> Rule {
-    value(field, attribute).form(Form::Items(Items { key, rules, mapping }))
+) -> FieldRule {
+    value(field, attribute).layout(FieldLayout::Items(Items { key, rules, mapping }))
 }
 
-impl Rule {
-    const fn form(mut self, form: Form) -> Rule {
-        self.form = form;
+impl FieldRule {
+    const fn layout(mut self, layout: FieldLayout) -> FieldRule {
+        self.layout = layout;
         self
     }
 
-    pub(super) const fn unit(mut self, unit: Unit) -> Rule {
+    pub(super) const fn unit(mut self, unit: FieldUnit) -> FieldRule {
         self.unit = unit;
         self
     }
 
-    pub(super) const fn or(mut self, defaults: &'static [&'static str]) -> Rule {
+    pub(super) const fn or(mut self, defaults: &'static [&'static str]) -> FieldRule {
         self.defaults = defaults;
         self
     }
 
-    pub(super) const fn assigned(mut self) -> Rule {
+    pub(super) const fn assigned(mut self) -> FieldRule {
         self.assigned = true;
         self
     }
 
-    pub(super) const fn with(mut self, consequence: Consequence) -> Rule {
+    pub(super) const fn with(mut self, consequence: Consequence) -> FieldRule {
         self.consequence = Some(consequence);
         self
     }
@@ -177,7 +181,7 @@ pub(super) struct Attributes(BTreeMap<String, Attribute>);
 #[derive(Debug)]
 struct Attribute {
     value: Value,
-    unit: Unit,
+    unit: FieldUnit,
     assigned: bool,
     /// The attribute is an entry of a list, which has attributes of its own.
     is_item: bool,
@@ -186,9 +190,9 @@ struct Attribute {
 
 impl Attributes {
     /// Returns the attributes of an object. `consequence` applies to fields whose rule has none.
-    pub(super) fn of(object: &Value, rules: &'static [Rule], consequence: Consequence) -> Attributes {
+    pub(super) fn of(object: &Value, rules: &'static [FieldRule], consequence: Consequence) -> Attributes {
         let mut attributes = Attributes::default();
-        Reader {
+        FieldReader {
             rules,
             prefix: "",
             consequence,
@@ -225,8 +229,8 @@ impl Attributes {
         }
     }
 
-    /// Returns the differences to the attributes that the file asks for. `is_in_file` returns whether
-    /// the file has an attribute, which decides between several names of it.
+    /// Returns the differences to the attributes that the file asks for. `is_in_file` returns
+    /// whether the file has an attribute, which decides between several names of it.
     pub(super) fn differences_to(&self, wanted: &Attributes, is_in_file: &dyn Fn(&str) -> bool) -> Vec<Difference> {
         let mut paths: Vec<&String> = self.0.keys().chain(wanted.0.keys()).collect();
         paths.sort_unstable();
@@ -271,7 +275,7 @@ fn name_in_file(path: &str, is_in_file: &dyn Fn(&str) -> bool) -> String {
 
 fn values(path: &str, old: Option<&Attribute>, new: Option<&Attribute>) -> Values {
     let text = |side: Option<&Attribute>| side.map(|side| side.unit.text(&side.value));
-    let is_digest = |side: &Attribute| matches!(side.unit, Unit::Digest);
+    let is_digest = |side: &Attribute| matches!(side.unit, FieldUnit::Digest);
     match (old, new) {
         (None, Some(new)) if new.is_item => Values::Added,
         (Some(old), None) if old.is_item => Values::Removed,
@@ -285,15 +289,15 @@ fn values(path: &str, old: Option<&Attribute>, new: Option<&Attribute>) -> Value
 }
 
 /// Reads the fields of one object.
-struct Reader<'a> {
-    rules: &'static [Rule],
+struct FieldReader<'a> {
+    rules: &'static [FieldRule],
     /// The path of the object in the Compose file.
     prefix: &'a str,
     consequence: Consequence,
     into: &'a mut Attributes,
 }
 
-impl Reader<'_> {
+impl FieldReader<'_> {
     fn read(&mut self, field: &str, value: &Value) {
         if let Some(rule) = self.rules.iter().find(|rule| rule.field == field) {
             return self.apply(rule, value);
@@ -309,36 +313,36 @@ impl Reader<'_> {
                     self.read(&field, value);
                 }
             }
-            // The Compose file cannot say this, but someone changed it on the engine.
+            // The Compose file cannot express this, but someone changed it on the engine.
             other => self.put(&self::value("", ""), self.path(field), other.clone()),
         }
     }
 
-    fn apply(&mut self, rule: &Rule, value: &Value) {
+    fn apply(&mut self, rule: &FieldRule, value: &Value) {
         let path = self.path(rule.attribute);
         let fields = || value.as_object().into_iter().flatten();
         let entries = || value.as_array().into_iter().flatten();
-        match rule.form {
-            Form::Ignored => {}
-            Form::Value => self.put(rule, path, value.clone()),
-            Form::Flag(meaning) => {
+        match rule.layout {
+            FieldLayout::Ignored => {}
+            FieldLayout::Value => self.put(rule, path, value.clone()),
+            FieldLayout::Flag(meaning) => {
                 let set = value.as_bool().unwrap_or_default();
                 self.put(rule, path, if set { meaning.into() } else { Value::Null });
             }
-            Form::Set => {
+            FieldLayout::Set => {
                 let keys = fields().map(|(key, _)| Value::from(key.as_str()));
                 let mut all: Vec<Value> = entries().cloned().chain(keys).collect();
                 all.sort_by_key(Value::to_string);
                 all.dedup();
                 self.put(rule, path, Value::Array(all));
             }
-            Form::Entries => {
+            FieldLayout::Entries => {
                 for (key, value) in fields() {
-                    // An empty value is a value.
+                    // An empty value is not the same as a missing one.
                     self.insert(rule, format!("{path}.{key}"), value.clone(), false);
                 }
             }
-            Form::Pairs => {
+            FieldLayout::Pairs => {
                 for entry in entries().filter_map(Value::as_str) {
                     let (key, value) = match entry.split_once('=') {
                         Some((key, value)) => (key, Value::from(value)),
@@ -348,16 +352,16 @@ impl Reader<'_> {
                     self.insert(rule, format!("{path}.{key}"), value, false);
                 }
             }
-            Form::Content => {
+            FieldLayout::Content => {
                 let name = value.as_str().unwrap_or_default();
                 let (stem, digest) = name_and_digest(name);
                 self.insert(rule, self.path("source"), stem.into(), false);
                 if let Some(digest) = digest {
-                    let rule = rule.unit(Unit::Digest);
+                    let rule = rule.unit(FieldUnit::Digest);
                     self.insert(&rule, self.path("content"), digest.into(), false);
                 }
             }
-            Form::Items(items) => {
+            FieldLayout::Items(items) => {
                 let mut all: Vec<(String, &Value)> = (entries().enumerate())
                     .map(|(index, item)| (items.key.map_or_else(|| index.to_string(), |key| key(item)), item))
                     .collect();
@@ -376,7 +380,7 @@ impl Reader<'_> {
                     };
                     before = Some((key, same));
                     self.insert(rule, prefix.clone(), Value::Null, true);
-                    Reader {
+                    FieldReader {
                         rules: items.rules,
                         prefix: &prefix,
                         consequence: rule.consequence.unwrap_or(self.consequence),
@@ -395,13 +399,13 @@ impl Reader<'_> {
         }
     }
 
-    fn put(&mut self, rule: &Rule, path: String, value: Value) {
+    fn put(&mut self, rule: &FieldRule, path: String, value: Value) {
         if !rule.is_default(&value) {
             self.insert(rule, path, value, false);
         }
     }
 
-    fn insert(&mut self, rule: &Rule, path: String, value: Value, is_item: bool) {
+    fn insert(&mut self, rule: &FieldRule, path: String, value: Value, is_item: bool) {
         let attribute = Attribute {
             value,
             unit: rule.unit,

@@ -1,16 +1,16 @@
 //! Compares containers.
 //!
 //! An engine reports a container with the settings of its image and with defaults. So the plan's
-//! request is completed in the same way before the comparison.
+//! request is completed likewise before the comparison.
 
 mod report;
 mod spelling;
 
 use serde_json::Value;
 
-use super::attributes::{Attributes, Rule, entries, ignored, items, named_items, pairs, set, value};
-use super::fields::{self, Names};
-use super::shown::Unit;
+use super::attributes::{Attributes, FieldRule, entries, ignored, items, named_items, pairs, set, value};
+use super::fields::{self, ComposeNames};
+use super::shown::FieldUnit;
 use super::{Consequence, Difference};
 use crate::plan::ContainerPlan;
 use hoist_compose::model::Project;
@@ -19,7 +19,7 @@ use hoist_engine::{Observation, labels, models};
 
 const FIRST_NETWORK: &str = "networks.priority";
 
-const RULES: &[Rule] = &[
+const RULES: &[FieldRule] = &[
     value("Config.Hostname", "hostname").assigned(),
     value("Config.Domainname", "domainname"),
     value("Config.User", "user"),
@@ -34,11 +34,11 @@ const RULES: &[Rule] = &[
     value("Config.Cmd", "command"),
     value("Config.Entrypoint", "entrypoint"),
     value("Config.Healthcheck.Test", "healthcheck.test"),
-    value("Config.Healthcheck.Interval", "healthcheck.interval").unit(Unit::Nanoseconds),
-    value("Config.Healthcheck.Timeout", "healthcheck.timeout").unit(Unit::Nanoseconds),
+    value("Config.Healthcheck.Interval", "healthcheck.interval").unit(FieldUnit::Nanoseconds),
+    value("Config.Healthcheck.Timeout", "healthcheck.timeout").unit(FieldUnit::Nanoseconds),
     value("Config.Healthcheck.Retries", "healthcheck.retries"),
-    value("Config.Healthcheck.StartPeriod", "healthcheck.start_period").unit(Unit::Nanoseconds),
-    value("Config.Healthcheck.StartInterval", "healthcheck.start_interval").unit(Unit::Nanoseconds),
+    value("Config.Healthcheck.StartPeriod", "healthcheck.start_period").unit(FieldUnit::Nanoseconds),
+    value("Config.Healthcheck.StartInterval", "healthcheck.start_interval").unit(FieldUnit::Nanoseconds),
     ignored("Config.ArgsEscaped"),
     // Images are compared by name and id: `images`.
     ignored("Config.Image"),
@@ -50,11 +50,11 @@ const RULES: &[Rule] = &[
     entries("Config.Labels", "labels"),
     value("Config.StopSignal", "stop_signal").or(&["\"SIGTERM\"", "\"\""]),
     value("Config.StopTimeout", "stop_grace_period")
-        .unit(Unit::Seconds)
+        .unit(FieldUnit::Seconds)
         .or(&["10"]),
     ignored("Config.Shell"),
     value("HostConfig.CpuShares", "cpu_shares"),
-    value("HostConfig.Memory", "deploy.resources.limits.memory|mem_limit").unit(Unit::Bytes),
+    value("HostConfig.Memory", "deploy.resources.limits.memory|mem_limit").unit(FieldUnit::Bytes),
     value("HostConfig.CgroupParent", "cgroup_parent"),
     value("HostConfig.BlkioWeight", "blkio_config.weight"),
     set("HostConfig.BlkioWeightDevice", "blkio_config.weight_device"),
@@ -77,14 +77,14 @@ const RULES: &[Rule] = &[
         "HostConfig.MemoryReservation",
         "deploy.resources.reservations.memory|mem_reservation",
     )
-    .unit(Unit::Bytes),
+    .unit(FieldUnit::Bytes),
     // Without `memswap_limit`, the engine derives it from the memory limit.
     value("HostConfig.MemorySwap", "memswap_limit")
-        .unit(Unit::Bytes)
+        .unit(FieldUnit::Bytes)
         .or(&["0", "-1"])
         .assigned(),
     value("HostConfig.MemorySwappiness", "mem_swappiness").or(&["-1"]),
-    value("HostConfig.NanoCpus", "deploy.resources.limits.cpus|cpus").unit(Unit::NanoCpus),
+    value("HostConfig.NanoCpus", "deploy.resources.limits.cpus|cpus").unit(FieldUnit::NanoCpus),
     value("HostConfig.OomKillDisable", "oom_kill_disable"),
     // `false` overrides the default of the engine.
     value("HostConfig.Init", "init").or(&["null"]),
@@ -131,7 +131,7 @@ const RULES: &[Rule] = &[
     value("HostConfig.UTSMode", "uts"),
     value("HostConfig.UsernsMode", "userns_mode"),
     value("HostConfig.ShmSize", "shm_size")
-        .unit(Unit::Bytes)
+        .unit(FieldUnit::Bytes)
         .or(&["67108864", "0"]),
     entries("HostConfig.Sysctls", "sysctls"),
     value("HostConfig.Runtime", "runtime").or(&["\"runc\"", "\"\""]),
@@ -147,11 +147,11 @@ const RULES: &[Rule] = &[
     ignored("Definition.set"),
     value("Definition.image", "image"),
     value("Definition.platform", "platform"),
-    value("Definition.post_start", "post_start").unit(Unit::Digest),
-    value("Definition.pre_stop", "pre_stop").unit(Unit::Digest),
+    value("Definition.post_start", "post_start").unit(FieldUnit::Digest),
+    value("Definition.pre_stop", "pre_stop").unit(FieldUnit::Digest),
 ];
 
-const NETWORK: &[Rule] = &[
+const NETWORK: &[FieldRule] = &[
     ignored("Name"),
     value("EngineName", "name"),
     set("Endpoint.Aliases", "aliases"),
@@ -165,20 +165,20 @@ const NETWORK: &[Rule] = &[
     value("Endpoint.InterfaceName", "interface_name"),
 ];
 
-const PORT: &[Rule] = &[
+const PORT: &[FieldRule] = &[
     ignored("Port"),
     value("HostPort", "published"),
     value("HostIp", "host_ip").or(&["\"0.0.0.0\"", "\"\""]),
 ];
 
 /// The fields of a config or secret that Hoist copies into a container.
-const FILE: &[Rule] = &[
+const FILE: &[FieldRule] = &[
     ignored("Name"),
     value("source", "source"),
     value("uid", "uid").or(&["\"0\"", "\"\""]),
     value("gid", "gid").or(&["\"0\"", "\"\""]),
-    value("mode", "mode").unit(Unit::Mode).or(&["292"]),
-    value("content", "content").unit(Unit::Digest),
+    value("mode", "mode").unit(FieldUnit::Mode).or(&["292"]),
+    value("content", "content").unit(FieldUnit::Digest),
 ];
 
 /// Settings that can differ although the container was created from the same definition: those that
@@ -234,7 +234,7 @@ pub(in crate::plan) fn differences(
         }
         Attributes::of(&object, RULES, Consequence::ReplicasReplaced)
     };
-    let names = Names {
+    let names = ComposeNames {
         project,
         networks: &observed.networks,
     };
@@ -270,7 +270,7 @@ pub(in crate::plan) fn differences(
         old.retain(|path| {
             changeable(path) && (!path.starts_with("networks.") || wanted_networks.iter().any(|own| own == path))
         });
-        // An engine discards a limit for which its kernel has no controller, each time again.
+        // An engine discards a limit for which its kernel has no controller, on every creation.
         new.retain(|path| match path.starts_with("networks.") {
             true => is_network(path),
             false => changeable(path) && (from_label(path) || old.value(path).is_some()),
@@ -287,7 +287,7 @@ pub(in crate::plan) fn set_by_file(
     body: &models::ContainerCreateBody,
     networks: &[(String, models::EndpointSettings)],
 ) -> Vec<String> {
-    let names = Names { project, networks: &[] };
+    let names = ComposeNames { project, networks: &[] };
     let object = report::requested(
         names,
         body.clone(),

@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::attributes::{Rule, flag, ignored, value};
-use super::shown::Unit;
+use super::attributes::{FieldRule, flag, ignored, value};
+use super::shown::FieldUnit;
 use hoist_compose::model::Project;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNetwork;
 
 /// The fields of a `Mount`.
-pub(super) const MOUNT: &[Rule] = &[
+pub(super) const MOUNT: &[FieldRule] = &[
     ignored("Target"),
     value("Type", "type"),
     value("Source", "source"),
@@ -25,12 +25,12 @@ pub(super) const MOUNT: &[Rule] = &[
     // Only a new volume gets them. Volumes are compared themselves: `volume`.
     ignored("VolumeOptions.Labels"),
     ignored("VolumeOptions.DriverConfig"),
-    value("TmpfsOptions.SizeBytes", "tmpfs.size").unit(Unit::Bytes),
-    value("TmpfsOptions.Mode", "tmpfs.mode").unit(Unit::Mode),
+    value("TmpfsOptions.SizeBytes", "tmpfs.size").unit(FieldUnit::Bytes),
+    value("TmpfsOptions.Mode", "tmpfs.mode").unit(FieldUnit::Mode),
 ];
 
 /// The fields of an entry of `Ulimits`.
-pub(super) const ULIMIT: &[Rule] = &[ignored("Name"), value("Soft", "soft"), value("Hard", "hard")];
+pub(super) const ULIMIT: &[FieldRule] = &[ignored("Name"), value("Soft", "soft"), value("Hard", "hard")];
 
 pub(super) fn mount_path(mount: &Value) -> String {
     mount["Target"].as_str().unwrap_or_default().to_owned()
@@ -40,7 +40,7 @@ pub(super) fn name(item: &Value) -> String {
     item["Name"].as_str().unwrap_or_default().to_owned()
 }
 
-/// Gives capabilities the same form: engines report `CAP_NET_ADMIN` for `net_admin`.
+/// Normalises capabilities: engines report `CAP_NET_ADMIN` for `net_admin`.
 pub(super) fn name_capabilities(capabilities: &mut Option<Vec<String>>) {
     for capability in capabilities.iter_mut().flatten() {
         let upper = capability.to_ascii_uppercase();
@@ -50,15 +50,15 @@ pub(super) fn name_capabilities(capabilities: &mut Option<Vec<String>>) {
 
 /// Finds the names of the Compose file.
 #[derive(Clone, Copy)]
-pub(super) struct Names<'a> {
+pub(super) struct ComposeNames<'a> {
     pub project: &'a Project,
     /// The existing networks.
     pub networks: &'a [ObservedNetwork],
 }
 
-impl Names<'_> {
-    /// Returns the key of a network in the file, by its name in the engine. A network that had another
-    /// name before has a label with its key. Networks of others keep their names.
+impl ComposeNames<'_> {
+    /// Returns the key of a network in the file, by its name in the engine. A network that had
+    /// another name before has a label with its key. Networks of others keep their names.
     pub(super) fn network_key(self, name: &str) -> String {
         let own = self.project.networks.iter().find(|(_, network)| network.name == name);
         if let Some((key, _)) = own {
@@ -70,7 +70,7 @@ impl Names<'_> {
     }
 }
 
-/// Returns a function that says whether the files have an attribute of this section.
+/// Returns a function that checks whether the files have an attribute of this section.
 pub(super) fn is_in_file(project: &Project, section: String) -> impl Fn(&str) -> bool {
     let places = project.places.clone();
     move |attribute| places.has(&format!("{section}.{attribute}"))

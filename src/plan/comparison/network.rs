@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use super::attributes::{Attributes, Rule, entries, ignored, numbered_items, value};
+use super::attributes::{Attributes, FieldRule, entries, ignored, numbered_items, value};
 use super::{Consequence, Difference};
 use hoist_engine::models;
 
-const RULES: &[Rule] = &[
+const RULES: &[FieldRule] = &[
     ignored("Name"),
     ignored("Scope"),
     ignored("Ingress"),
@@ -25,7 +25,7 @@ const RULES: &[Rule] = &[
     entries("Labels", "labels"),
 ];
 
-const POOL: &[Rule] = &[
+const POOL: &[FieldRule] = &[
     value("Subnet", "subnet").assigned(),
     value("IPRange", "ip_range"),
     value("Gateway", "gateway").assigned(),

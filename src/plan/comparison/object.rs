@@ -2,14 +2,15 @@
 
 use serde_json::json;
 
-use super::attributes::{Attributes, Rule, entries};
+use super::attributes::{Attributes, FieldRule, entries};
 use super::{Consequence, Difference};
 use hoist_compose::model::FileObject;
 use hoist_engine::observation::ObservedObject;
 
-const RULES: &[Rule] = &[entries("Labels", "labels")];
+const RULES: &[FieldRule] = &[entries("Labels", "labels")];
 
-/// Returns the differences between the labels of an existing config or secret and those in the file.
+/// Returns the differences between the labels of an existing config or secret and those in the
+/// file.
 pub(in crate::plan) fn differences(existing: &ObservedObject, wanted: &FileObject) -> Vec<Difference> {
     let mut labels = existing.labels.clone();
     labels.retain(|label, _| !super::is_own_label(label));

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::attributes::{Attributes, Rule, content, numbered_items, value};
+use super::attributes::{Attributes, FieldRule, content, numbered_items, value};
 use super::{Consequence, Difference};
 use hoist_engine::labels;
 
-const RULES: &[Rule] = &[numbered_items("routes", "x-ingress", ROUTE)];
+const RULES: &[FieldRule] = &[numbered_items("routes", "x-ingress", ROUTE)];
 
-const ROUTE: &[Rule] = &[
+const ROUTE: &[FieldRule] = &[
     value("port", "port"),
     value("listen", "listen"),
     value("protocol", "protocol"),

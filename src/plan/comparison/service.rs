@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::attributes::{Attributes, Rule, content, entries, ignored, items, named_items, pairs, set, value};
-use super::fields::{self, Names};
-use super::shown::Unit;
+use super::attributes::{Attributes, FieldRule, content, entries, ignored, items, named_items, pairs, set, value};
+use super::fields::{self, ComposeNames};
+use super::shown::FieldUnit;
 use super::{Consequence, Difference, is_own_label};
 use crate::plan::swarm::service_spec::Specification;
 use hoist_compose::model::Project;
@@ -16,7 +16,7 @@ const IN_PLACE: Consequence = Consequence::ChangedInPlace;
 
 /// The fields of a `ServiceSpec`. Fields without their own consequence belong to the definition of
 /// the replicas.
-const RULES: &[Rule] = &[
+const RULES: &[FieldRule] = &[
     ignored("Name"),
     entries("Labels", "deploy.labels").with(IN_PLACE),
     value("Mode", MODE).with(Consequence::Recreated),
@@ -41,26 +41,26 @@ const RULES: &[Rule] = &[
     ),
     value("TaskTemplate.ContainerSpec.StopSignal", "stop_signal"),
     value("TaskTemplate.ContainerSpec.StopGracePeriod", "stop_grace_period")
-        .unit(Unit::Nanoseconds)
+        .unit(FieldUnit::Nanoseconds)
         .or(&["10000000000"]),
     value("TaskTemplate.ContainerSpec.HealthCheck.Test", "healthcheck.test"),
     value(
         "TaskTemplate.ContainerSpec.HealthCheck.Interval",
         "healthcheck.interval",
     )
-    .unit(Unit::Nanoseconds),
-    value("TaskTemplate.ContainerSpec.HealthCheck.Timeout", "healthcheck.timeout").unit(Unit::Nanoseconds),
+    .unit(FieldUnit::Nanoseconds),
+    value("TaskTemplate.ContainerSpec.HealthCheck.Timeout", "healthcheck.timeout").unit(FieldUnit::Nanoseconds),
     value("TaskTemplate.ContainerSpec.HealthCheck.Retries", "healthcheck.retries"),
     value(
         "TaskTemplate.ContainerSpec.HealthCheck.StartPeriod",
         "healthcheck.start_period",
     )
-    .unit(Unit::Nanoseconds),
+    .unit(FieldUnit::Nanoseconds),
     value(
         "TaskTemplate.ContainerSpec.HealthCheck.StartInterval",
         "healthcheck.start_interval",
     )
-    .unit(Unit::Nanoseconds),
+    .unit(FieldUnit::Nanoseconds),
     set("TaskTemplate.ContainerSpec.Hosts", "extra_hosts"),
     value("TaskTemplate.ContainerSpec.DNSConfig.Nameservers", "dns"),
     value("TaskTemplate.ContainerSpec.DNSConfig.Search", "dns_search"),
@@ -71,7 +71,7 @@ const RULES: &[Rule] = &[
     ignored("TaskTemplate.ContainerSpec.Isolation"),
     // `false` overrides the default of the engine.
     value("TaskTemplate.ContainerSpec.Init", "init").or(&["null"]),
-    value("ShmSize", "shm_size").unit(Unit::Bytes),
+    value("ShmSize", "shm_size").unit(FieldUnit::Bytes),
     entries("TaskTemplate.ContainerSpec.Sysctls", "sysctls"),
     set("TaskTemplate.ContainerSpec.CapabilityAdd", "cap_add"),
     set("TaskTemplate.ContainerSpec.CapabilityDrop", "cap_drop"),
@@ -85,12 +85,12 @@ const RULES: &[Rule] = &[
         "TaskTemplate.Resources.Limits.NanoCPUs",
         "deploy.resources.limits.cpus|cpus",
     )
-    .unit(Unit::NanoCpus),
+    .unit(FieldUnit::NanoCpus),
     value(
         "TaskTemplate.Resources.Limits.MemoryBytes",
         "deploy.resources.limits.memory|mem_limit",
     )
-    .unit(Unit::Bytes),
+    .unit(FieldUnit::Bytes),
     value(
         "TaskTemplate.Resources.Limits.Pids",
         "deploy.resources.limits.pids|pids_limit",
@@ -99,12 +99,12 @@ const RULES: &[Rule] = &[
         "TaskTemplate.Resources.Reservations.NanoCPUs",
         "deploy.resources.reservations.cpus",
     )
-    .unit(Unit::NanoCpus),
+    .unit(FieldUnit::NanoCpus),
     value(
         "TaskTemplate.Resources.Reservations.MemoryBytes",
         "deploy.resources.reservations.memory|mem_reservation",
     )
-    .unit(Unit::Bytes),
+    .unit(FieldUnit::Bytes),
     set(
         "TaskTemplate.Resources.Reservations.GenericResources",
         "deploy.resources.reservations.generic_resources",
@@ -115,13 +115,13 @@ const RULES: &[Rule] = &[
     )
     .or(&["\"any\"", "\"\""]),
     value("TaskTemplate.RestartPolicy.Delay", "deploy.restart_policy.delay")
-        .unit(Unit::Nanoseconds)
+        .unit(FieldUnit::Nanoseconds)
         .or(&["5000000000"]),
     value(
         "TaskTemplate.RestartPolicy.MaxAttempts",
         "deploy.restart_policy.max_attempts|restart",
     ),
-    value("TaskTemplate.RestartPolicy.Window", "deploy.restart_policy.window").unit(Unit::Nanoseconds),
+    value("TaskTemplate.RestartPolicy.Window", "deploy.restart_policy.window").unit(FieldUnit::Nanoseconds),
     set("TaskTemplate.Placement.Constraints", "deploy.placement.constraints"),
     value("TaskTemplate.Placement.Preferences", "deploy.placement.preferences"),
     value(
@@ -138,13 +138,13 @@ const RULES: &[Rule] = &[
         .or(&["1"])
         .with(IN_PLACE),
     value("UpdateConfig.Delay", "deploy.update_config.delay")
-        .unit(Unit::Nanoseconds)
+        .unit(FieldUnit::Nanoseconds)
         .with(IN_PLACE),
     value("UpdateConfig.FailureAction", "deploy.update_config.failure_action")
         .or(&["\"pause\"", "\"\""])
         .with(IN_PLACE),
     value("UpdateConfig.Monitor", "deploy.update_config.monitor")
-        .unit(Unit::Nanoseconds)
+        .unit(FieldUnit::Nanoseconds)
         .or(&["5000000000"])
         .with(IN_PLACE),
     value("UpdateConfig.MaxFailureRatio", "deploy.update_config.max_failure_ratio").with(IN_PLACE),
@@ -155,13 +155,13 @@ const RULES: &[Rule] = &[
         .or(&["1"])
         .with(IN_PLACE),
     value("RollbackConfig.Delay", "deploy.rollback_config.delay")
-        .unit(Unit::Nanoseconds)
+        .unit(FieldUnit::Nanoseconds)
         .with(IN_PLACE),
     value("RollbackConfig.FailureAction", "deploy.rollback_config.failure_action")
         .or(&["\"pause\"", "\"\""])
         .with(IN_PLACE),
     value("RollbackConfig.Monitor", "deploy.rollback_config.monitor")
-        .unit(Unit::Nanoseconds)
+        .unit(FieldUnit::Nanoseconds)
         .or(&["5000000000"])
         .with(IN_PLACE),
     value(
@@ -176,14 +176,14 @@ const RULES: &[Rule] = &[
     items("EndpointSpec.Ports", "ports", target_port, PORT),
 ];
 
-const NETWORK: &[Rule] = &[
+const NETWORK: &[FieldRule] = &[
     ignored("Key"),
     value("Target", "name"),
     set("Aliases", "aliases"),
     entries("DriverOpts", "driver_opts"),
 ];
 
-const PORT: &[Rule] = &[
+const PORT: &[FieldRule] = &[
     ignored("Name"),
     ignored("Protocol"),
     ignored("TargetPort"),
@@ -191,21 +191,21 @@ const PORT: &[Rule] = &[
     value("PublishMode", "mode").or(&["\"ingress\"", "\"\""]),
 ];
 
-const CONFIG: &[Rule] = &[
+const CONFIG: &[FieldRule] = &[
     ignored("File.Name"),
     value("File.UID", "uid").or(&["\"0\"", "\"\""]),
     value("File.GID", "gid").or(&["\"0\"", "\"\""]),
-    value("File.Mode", "mode").unit(Unit::Mode).or(&["292"]),
+    value("File.Mode", "mode").unit(FieldUnit::Mode).or(&["292"]),
     ignored("ConfigID"),
     content("ConfigName"),
     ignored("Runtime"),
 ];
 
-const SECRET: &[Rule] = &[
+const SECRET: &[FieldRule] = &[
     ignored("File.Name"),
     value("File.UID", "uid").or(&["\"0\"", "\"\""]),
     value("File.GID", "gid").or(&["\"0\"", "\"\""]),
-    value("File.Mode", "mode").unit(Unit::Mode).or(&["292"]),
+    value("File.Mode", "mode").unit(FieldUnit::Mode).or(&["292"]),
     ignored("SecretID"),
     content("SecretName"),
 ];
@@ -224,7 +224,7 @@ fn target_port(item: &Value) -> String {
 }
 
 /// The definitions of a service in the plan.
-pub(in crate::plan) struct Wanted<'a> {
+pub(in crate::plan) struct DesiredService<'a> {
     pub project: &'a Project,
     pub service: &'a str,
     pub definition: &'a Specification,
@@ -235,7 +235,7 @@ pub(in crate::plan) struct Wanted<'a> {
 pub(in crate::plan) fn differences(
     running: &ObservedService,
     networks: &[ObservedNetwork],
-    wanted: &Wanted<'_>,
+    wanted: &DesiredService<'_>,
 ) -> Vec<Difference> {
     let read = |spec: &models::ServiceSpec| {
         let object = comparable(spec, networks, wanted.project);
@@ -289,8 +289,8 @@ pub(in crate::plan) fn differences(
     found
 }
 
-/// Returns a specification without what the Compose file does not determine, and with the names of
-/// the file.
+/// Returns a specification with only the fields that the Compose file determines, and with the
+/// names of the file.
 fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project: &Project) -> Value {
     let mut spec = spec.clone();
     let pin = spec.labels.as_ref().and_then(|own| own.get(labels::PINNED_TO));
@@ -353,7 +353,7 @@ fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project:
     }
     let mut object = json!(spec);
     object["Mode"] = mode.into();
-    let names = Names { project, networks };
+    let names = ComposeNames { project, networks };
     for network in object["TaskTemplate"]["Networks"].as_array_mut().into_iter().flatten() {
         network["Key"] = names.network_key(network["Target"].as_str().unwrap_or_default()).into();
     }

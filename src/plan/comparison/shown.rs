@@ -9,7 +9,7 @@ use hoist_compose::units::duration_text;
 
 /// The unit of a field in the Engine API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Unit {
+pub(super) enum FieldUnit {
     None,
     Nanoseconds,
     Seconds,
@@ -22,16 +22,16 @@ pub(super) enum Unit {
     Digest,
 }
 
-impl Unit {
+impl FieldUnit {
     /// Returns a value as text on one line.
     pub(super) fn text(self, value: &Value) -> String {
         let number = value.as_u64();
         let text = match (self, number) {
-            (Unit::Nanoseconds, Some(number)) => duration_text(Duration::from_nanos(number)),
-            (Unit::Seconds, Some(number)) => duration_text(Duration::from_secs(number)),
-            (Unit::Bytes, Some(number)) => bytes(number),
-            (Unit::NanoCpus, Some(number)) => (number as f64 / 1e9).to_string(),
-            (Unit::Mode, Some(number)) => format!("0{number:o}"),
+            (FieldUnit::Nanoseconds, Some(number)) => duration_text(Duration::from_nanos(number)),
+            (FieldUnit::Seconds, Some(number)) => duration_text(Duration::from_secs(number)),
+            (FieldUnit::Bytes, Some(number)) => bytes(number),
+            (FieldUnit::NanoCpus, Some(number)) => (number as f64 / 1e9).to_string(),
+            (FieldUnit::Mode, Some(number)) => format!("0{number:o}"),
             _ => plain(value),
         };
         one_line(&text)
@@ -73,18 +73,18 @@ mod tests {
     #[test]
     fn values_are_shown_as_in_a_compose_file() {
         for (unit, value, text) in [
-            (Unit::Nanoseconds, json!(90_000_000_000_u64), "1m30s"),
-            (Unit::Seconds, json!(10), "10s"),
-            (Unit::Bytes, json!(67_108_864), "64m"),
-            (Unit::Bytes, json!(1000), "1000"),
-            (Unit::NanoCpus, json!(500_000_000), "0.5"),
-            (Unit::Mode, json!(0o440), "0440"),
-            (Unit::None, json!("a\u{1b}[2J\nb"), "a\\u001b[2J\\nb"),
-            (Unit::None, json!(["a", 1, {"b": true}]), "[a, 1, {b: true}]"),
-            (Unit::None, json!(""), "\"\""),
+            (FieldUnit::Nanoseconds, json!(90_000_000_000_u64), "1m30s"),
+            (FieldUnit::Seconds, json!(10), "10s"),
+            (FieldUnit::Bytes, json!(67_108_864), "64m"),
+            (FieldUnit::Bytes, json!(1000), "1000"),
+            (FieldUnit::NanoCpus, json!(500_000_000), "0.5"),
+            (FieldUnit::Mode, json!(0o440), "0440"),
+            (FieldUnit::None, json!("a\u{1b}[2J\nb"), "a\\u001b[2J\\nb"),
+            (FieldUnit::None, json!(["a", 1, {"b": true}]), "[a, 1, {b: true}]"),
+            (FieldUnit::None, json!(""), "\"\""),
         ] {
             assert_eq!(unit.text(&value), text);
         }
-        assert_eq!(Unit::None.text(&json!("a".repeat(99))).chars().count(), LONGEST);
+        assert_eq!(FieldUnit::None.text(&json!("a".repeat(99))).chars().count(), LONGEST);
     }
 }

@@ -1,13 +1,13 @@
-use super::attributes::{Attributes, Rule, content, entries, items, named_items, pairs, set, value};
-use super::shown::Unit;
+use super::attributes::{Attributes, FieldRule, content, entries, items, named_items, pairs, set, value};
+use super::shown::FieldUnit;
 use super::{Consequence, Difference, Reason};
 use serde_json::{Value, json};
 
-const RULES: &[Rule] = &[
+const RULES: &[FieldRule] = &[
     value("Command", "command"),
-    value("Grace", "stop_grace_period").unit(Unit::Seconds).or(&["10"]),
+    value("Grace", "stop_grace_period").unit(FieldUnit::Seconds).or(&["10"]),
     value("Hostname", "hostname").assigned(),
-    value("Memory", "deploy.resources.limits.memory|mem_limit").unit(Unit::Bytes),
+    value("Memory", "deploy.resources.limits.memory|mem_limit").unit(FieldUnit::Bytes),
     set("Capabilities", "cap_add"),
     pairs("Env", "environment"),
     entries("Labels", "deploy.labels").with(Consequence::ChangedInPlace),
@@ -40,7 +40,7 @@ fn texts(old: &Value, new: &Value) -> Vec<String> {
 }
 
 #[test]
-fn equal_definitions_in_other_forms_have_no_difference() {
+fn equal_definitions_in_other_syntax_have_no_difference() {
     let old = json!({
         "Command": [], "Grace": 10, "Hostname": "4f2a", "Capabilities": ["B", "A"], "Env": ["B=2", "A=1"], "Other": {"A": 0},
     });

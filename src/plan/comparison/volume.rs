@@ -4,11 +4,11 @@ use std::collections::HashMap;
 
 use serde_json::json;
 
-use super::attributes::{Attributes, Rule, entries, value};
+use super::attributes::{Attributes, FieldRule, entries, value};
 use super::{Consequence, Difference};
 use hoist_engine::observation::ObservedVolume;
 
-const RULES: &[Rule] = &[
+const RULES: &[FieldRule] = &[
     value("Driver", "driver").or(&["\"local\"", "\"\""]),
     entries("Options", "driver_opts"),
     entries("Labels", "labels"),

@@ -16,7 +16,7 @@ pub(in crate::plan) use self::provisions::provide_volume;
 use self::replica::ReplicaChange;
 use super::{container_spec, shared_host};
 use crate::plan::operations::revision::Digests;
-use crate::plan::placement::{Count, Refusal, Reservation};
+use crate::plan::placement::{PlacementFailure, ReplicaCount, Reservation};
 use crate::plan::plan_builder::{PlanBuilder, readiness};
 use crate::plan::resources::{anonymous_volumes, volumes};
 use crate::plan::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement};
@@ -188,7 +188,7 @@ fn replicas(
     steps
 }
 
-/// Returns whether the file or the command says how the replicas of a service are updated.
+/// Returns whether the file or the command specifies how the replicas of a service are updated.
 fn is_paced(builder: &PlanBuilder<'_>, service: &Service) -> bool {
     service.deploy.update.is_some() || builder.intent.in_service().is_some()
 }
@@ -247,16 +247,16 @@ fn hosts(
     existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
 ) -> Result<Vec<String>, PlanError> {
     let running = (!existing.is_empty()).then_some(existing.len() as u64);
-    builder.say_kept_replicas(service, running);
+    builder.note_kept_replicas(service, running);
     let replicas = builder.replicas(service, running);
     let fixed_port = service.ports.iter().find_map(|port| port.published);
-    let check_ports = |hosts: usize| placement::room_for_port(service, fixed_port, replicas, hosts);
+    let check_ports = |hosts: usize| placement::check_hosts_for_port(service, fixed_port, replicas, hosts);
     let Some(cluster) = cluster else {
-        say_what_needs_hosts(builder, service);
+        note_ignored_placement(builder, service);
         for port in &service.ports {
             let range = port.published.zip(port.last_published);
             if range.is_none_or(|(first, last)| replicas > u64::from(last.saturating_sub(first)) + 1) {
-                placement::room_for_port(service, port.published, replicas, 1)?;
+                placement::check_hosts_for_port(service, port.published, replicas, 1)?;
             }
         }
         return Ok(vec![
@@ -285,7 +285,7 @@ fn hosts(
     if !global {
         check_ports(fitting.len())?;
     }
-    let ports: Vec<placement::Port> = service
+    let ports: Vec<placement::ClaimedPort> = service
         .ports
         .iter()
         .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())))
@@ -297,12 +297,12 @@ fn hosts(
             Some((*number, moves.unwrap_or(&found.first()?.host).clone()))
         })
         .collect();
-    let demand = placement::Demand {
+    let demand = placement::PlacementRequest {
         service: &service.name,
         count: if global {
-            Count::EveryHost
+            ReplicaCount::EveryHost
         } else {
-            Count::Replicas(replicas)
+            ReplicaCount::Replicas(replicas)
         },
         constraints: &service.deploy.constraints,
         spread: &service.deploy.spread,
@@ -316,8 +316,8 @@ fn hosts(
     let placed = builder.placer.as_mut().map(|placer| placer.place(&demand));
     match placed.unwrap_or_else(|| Ok(Vec::new())) {
         Ok(chosen) => Ok(chosen),
-        Err(Refusal::Unreadable(error)) => Err(error),
-        Err(Refusal::Full { placed, reasons }) => Err(PlanError::HostsFull {
+        Err(PlacementFailure::Unreadable(error)) => Err(error),
+        Err(PlacementFailure::Full { placed, reasons }) => Err(PlanError::HostsFull {
             service: service.name.clone(),
             placed,
             replicas: (!global).then_some(replicas),
@@ -327,7 +327,7 @@ fn hosts(
 }
 
 /// Adds notes about placement attributes, which have no effect on a single engine.
-fn say_what_needs_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
+fn note_ignored_placement(builder: &mut PlanBuilder<'_>, service: &Service) {
     let deploy = &service.deploy;
     let uses = [
         (!deploy.constraints.is_empty(), "placement.constraints"),

@@ -12,7 +12,7 @@ use hoist_engine::labels;
 pub(in crate::plan) fn missing(builder: &mut PlanBuilder<'_>, claim: &Claim) {
     for (index, route) in claim.routes.iter().enumerate() {
         let Some(name) = &route.certificate else { continue };
-        let there = builder
+        let exists = builder
             .situation
             .observed
             .secrets
@@ -20,7 +20,7 @@ pub(in crate::plan) fn missing(builder: &mut PlanBuilder<'_>, claim: &Claim) {
             .any(|found| found.name == *name);
         let key = certificate_key(&claim.service, index);
         let digest = builder.situation.secrets.get(&key).cloned().unwrap_or_default();
-        if there {
+        if exists {
             continue;
         }
         let object = ObjectPlan {

@@ -17,7 +17,7 @@ pub struct Claim {
     pub name: String,
     /// Desired number of replicas. `None`: one on each host.
     pub replicas: Option<u64>,
-    pub routes: Vec<Route>,
+    pub routes: Vec<ClaimedRoute>,
     /// The service of the same project that this one replaces or has replaced. Both may serve the
     /// same route.
     pub replaces: Option<String>,
@@ -28,12 +28,12 @@ pub struct Claim {
 
 /// One ingress route, in the format of the label.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Route {
+pub struct ClaimedRoute {
     /// Port of the replicas.
     pub port: u16,
     /// Port of the hosts.
     pub listen: u16,
-    pub protocol: Protocol,
+    pub protocol: RouteProtocol,
     /// Host names of matching requests. Empty: any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
@@ -54,16 +54,16 @@ pub struct Route {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Protocol {
+pub enum RouteProtocol {
     Http,
     Tcp,
 }
 
-impl Protocol {
+impl RouteProtocol {
     pub fn as_str(self) -> &'static str {
         match self {
-            Protocol::Http => "http",
-            Protocol::Tcp => "tcp",
+            RouteProtocol::Http => "http",
+            RouteProtocol::Tcp => "tcp",
         }
     }
 }
@@ -71,16 +71,16 @@ impl Protocol {
 impl Claim {
     /// Returns whether one service replaces the other. Then equal routes of both are no conflict.
     pub(super) fn is_of_one_upgrade_with(&self, other: &Claim) -> bool {
-        self.takes_the_place_of(other) || other.takes_the_place_of(self)
+        self.supersedes(other) || other.supersedes(self)
     }
 
     /// Returns whether this service's backend serves the routes that both services have. If each
     /// has replaced the other at some time, their names decide.
     pub(super) fn takes_precedence_over(&self, other: &Claim) -> bool {
-        self.takes_the_place_of(other) && !(other.takes_the_place_of(self) && other.name < self.name)
+        self.supersedes(other) && !(other.supersedes(self) && other.name < self.name)
     }
 
-    fn takes_the_place_of(&self, other: &Claim) -> bool {
+    fn supersedes(&self, other: &Claim) -> bool {
         let replaces = self.replaces.as_ref() == Some(&other.service) || (other.leaves && !self.leaves);
         self.project == other.project && replaces
     }
@@ -92,9 +92,9 @@ impl Claim {
     }
 }
 
-impl Route {
+impl ClaimedRoute {
     /// Returns whether both routes match the same requests.
-    pub(super) fn is_for_the_same_as(&self, other: &Route) -> bool {
+    pub(super) fn matches_same_requests(&self, other: &ClaimedRoute) -> bool {
         (self.listen, &self.hosts, &self.path) == (other.listen, &other.hosts, &other.path)
     }
 
@@ -102,9 +102,9 @@ impl Route {
     /// `https://shop.example.org:8443/cart`.
     pub fn url(&self, host: &str) -> String {
         let (scheme, usual) = match (self.protocol, &self.certificate) {
-            (Protocol::Tcp, _) => ("tcp", 0),
-            (Protocol::Http, Some(_)) => ("https", 443),
-            (Protocol::Http, None) => ("http", 80),
+            (RouteProtocol::Tcp, _) => ("tcp", 0),
+            (RouteProtocol::Http, Some(_)) => ("https", 443),
+            (RouteProtocol::Http, None) => ("http", 80),
         };
         let host = match host.contains(':') && !host.starts_with('[') {
             true => format!("[{host}]"),
@@ -126,7 +126,7 @@ pub(in crate::plan) fn of_service(
     replicas: Option<u64>,
     digest: impl Fn(&str) -> Option<String>,
 ) -> Option<Claim> {
-    let routes: Vec<Route> = service
+    let routes: Vec<ClaimedRoute> = service
         .ingress
         .iter()
         .enumerate()
@@ -145,7 +145,7 @@ pub(in crate::plan) fn of_service(
 
 /// Returns the routes of a service in the file, for display. The names of their certificates are
 /// only placeholders.
-pub fn routes(project: &Project, service: &Service) -> Vec<Route> {
+pub fn routes(project: &Project, service: &Service) -> Vec<ClaimedRoute> {
     of_service(project, service, None, |_| None).map_or_else(Vec::new, |claim| claim.routes)
 }
 
@@ -155,14 +155,14 @@ fn of_route(
     index: usize,
     route: &IngressRoute,
     digest: &impl Fn(&str) -> Option<String>,
-) -> Route {
+) -> ClaimedRoute {
     let path = route.path.as_deref().map(|path| path.trim_end_matches('/'));
-    Route {
+    ClaimedRoute {
         port: route.port,
         listen: route.listen,
         protocol: match route.protocol {
-            IngressProtocol::Http => Protocol::Http,
-            IngressProtocol::Tcp => Protocol::Tcp,
+            IngressProtocol::Http => RouteProtocol::Http,
+            IngressProtocol::Tcp => RouteProtocol::Tcp,
         },
         hosts: route.hosts.clone(),
         path: path.filter(|path| !path.is_empty()).map(str::to_owned),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::claims::{Claim, Protocol, Route};
+use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 use super::error::IngressError;
 
 /// Returns all conflicts, in the order of `claims`.
@@ -38,7 +38,7 @@ pub(super) fn clashes(claims: &[Claim]) -> Vec<IngressError> {
                 // During a rolling upgrade both services serve the route.
                 Some(by) if by.is_of_one_upgrade_with(claim) => {}
                 Some(by) => errors.push(IngressError::Clash {
-                    what: what(route, host),
+                    what: describe_route(route, host),
                     one: named(by),
                     other: named(claim),
                 }),
@@ -52,19 +52,19 @@ fn named(claim: &Claim) -> String {
     format!("service `{}` of project `{}`", claim.service, claim.project)
 }
 
-fn kind(route: &Route) -> &'static str {
+fn kind(route: &ClaimedRoute) -> &'static str {
     match (route.protocol, route.certificate.is_some()) {
-        (Protocol::Http, false) => "HTTP",
-        (Protocol::Http, true) => "HTTP with TLS",
-        (Protocol::Tcp, false) => "TCP",
-        (Protocol::Tcp, true) => "TCP with TLS",
+        (RouteProtocol::Http, false) => "HTTP",
+        (RouteProtocol::Http, true) => "HTTP with TLS",
+        (RouteProtocol::Tcp, false) => "TCP",
+        (RouteProtocol::Tcp, true) => "TCP with TLS",
     }
 }
 
-fn what(route: &Route, host: &str) -> String {
+fn describe_route(route: &ClaimedRoute, host: &str) -> String {
     match (route.protocol, host) {
-        (Protocol::Tcp, _) => format!("port {}", route.listen),
-        (Protocol::Http, "") => format!("`{}` for any host", route.url("*")),
-        (Protocol::Http, host) => format!("`{}`", route.url(host)),
+        (RouteProtocol::Tcp, _) => format!("port {}", route.listen),
+        (RouteProtocol::Http, "") => format!("`{}` for any host", route.url("*")),
+        (RouteProtocol::Http, host) => format!("`{}`", route.url(host)),
     }
 }

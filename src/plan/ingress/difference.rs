@@ -237,7 +237,7 @@ fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<
         .collect()
 }
 
-fn described(claim: &Claim, route: &super::Route) -> String {
+fn described(claim: &Claim, route: &super::ClaimedRoute) -> String {
     let hosts = match route.hosts.is_empty() {
         true => route.url("*"),
         false => route

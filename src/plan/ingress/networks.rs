@@ -12,7 +12,7 @@ use hoist_engine::models;
 
 /// Returns the name of the network on which the routers reach the replicas of a project.
 pub fn network_of(project: &str) -> String {
-    // Swarm allows 63 characters. The digest keeps names apart that are cut.
+    // Swarm allows 63 characters. The digest distinguishes truncated names.
     let stem: String = project.chars().take(32).collect();
     let digest: String = digest::of(&project).chars().take(16).collect();
     format!("{NAME}_{stem}_{digest}")

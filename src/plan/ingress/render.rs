@@ -10,7 +10,7 @@ use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, syntax::SyntaxConfig};
 
 use super::NAME;
-use super::claims::{Claim, Protocol, Route};
+use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 
 /// The healthcheck script of the ingress containers. For its text, the same applies as for that of
 /// `listener.cfg.j2`.
@@ -53,7 +53,7 @@ pub(super) fn monitor(listens: &[u16]) -> u16 {
 /// Renders the configuration of the routers. `claims`: valid and without conflicts. `nodes`: number
 /// of hosts in the cluster, and so of the replicas of a global service.
 pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
-    let routes: Vec<(&Claim, usize, &Route)> = claims
+    let routes: Vec<(&Claim, usize, &ClaimedRoute)> = claims
         .iter()
         .flat_map(|claim| {
             claim
@@ -71,15 +71,17 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
         .iter()
         .map(|port| {
             let here = || routes.iter().filter(|(_, _, route)| route.listen == *port);
-            let protocol = here().next().map_or(Protocol::Http, |(_, _, route)| route.protocol);
+            let protocol = here()
+                .next()
+                .map_or(RouteProtocol::Http, |(_, _, route)| route.protocol);
             let mut certificates: Vec<String> = here().filter_map(|(_, _, route)| route.certificate.clone()).collect();
             certificates.sort();
             certificates.dedup();
-            let mut rules: Vec<Rule> = here()
+            let mut rules: Vec<RoutingRule> = here()
                 .flat_map(|(claim, index, route)| rules(claim, *index, route))
                 .collect();
             rules.sort();
-            let rules: Vec<Value> = rules.iter().map(Rule::value).collect();
+            let rules: Vec<Value> = rules.iter().map(RoutingRule::value).collect();
             context! { port, protocol => protocol.as_str(), certificates, routes => rules }
         })
         .collect();
@@ -114,22 +116,27 @@ pub(super) fn listener(port: u16) -> String {
 
 /// Returns whether a service that replaces this one has the same route. One backend then serves the
 /// route for both.
-fn has_successor_with_route(claims: &[Claim], claim: &Claim, route: &Route) -> bool {
+fn has_successor_with_route(claims: &[Claim], claim: &Claim, route: &ClaimedRoute) -> bool {
     let mut before = claims.iter().filter(|other| other.takes_precedence_over(claim));
-    before.any(|other| other.routes.iter().any(|same| same.is_for_the_same_as(route)))
+    before.any(|other| other.routes.iter().any(|same| same.matches_same_requests(route)))
 }
 
 /// Returns the services whose replicas serve a route in addition to those of this claim.
 fn also_serving<'a>(
     claims: &'a [Claim],
     claim: &'a Claim,
-    route: &'a Route,
-) -> impl Iterator<Item = (&'a Claim, &'a Route)> {
+    route: &'a ClaimedRoute,
+) -> impl Iterator<Item = (&'a Claim, &'a ClaimedRoute)> {
     let others = claims.iter().filter(|other| claim.takes_precedence_over(other));
-    others.filter_map(|other| Some((other, other.routes.iter().find(|same| same.is_for_the_same_as(route))?)))
+    others.filter_map(|other| {
+        Some((
+            other,
+            other.routes.iter().find(|same| same.matches_same_requests(route))?,
+        ))
+    })
 }
 
-fn others(claims: &[Claim], claim: &Claim, route: &Route, nodes: u64) -> Vec<Value> {
+fn others(claims: &[Claim], claim: &Claim, route: &ClaimedRoute, nodes: u64) -> Vec<Value> {
     let others = also_serving(claims, claim, route).map(|(other, route)| {
         let slots = slots(other.replicas.unwrap_or(nodes));
         context! { service => other.name.as_str(), port => route.port, slots }
@@ -156,7 +163,7 @@ fn slots(replicas: u64) -> u64 {
 }
 
 /// Returns the host name for health checks. A replica may reject requests for other names.
-fn health_host(route: &Route) -> &str {
+fn health_host(route: &ClaimedRoute) -> &str {
     route
         .hosts
         .iter()
@@ -168,7 +175,7 @@ fn health_host(route: &Route) -> &str {
 /// A routing rule of a listening port. The sort order is the order of evaluation: the most specific
 /// rule first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Rule<'a> {
+struct RoutingRule<'a> {
     /// 0 for a host name, 1 for a pattern, 2 for any host.
     width: u8,
     /// Longer ones come first.
@@ -178,9 +185,9 @@ struct Rule<'a> {
     backend: String,
 }
 
-fn rules<'a>(claim: &Claim, index: usize, route: &'a Route) -> Vec<Rule<'a>> {
+fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute) -> Vec<RoutingRule<'a>> {
     let path = route.path.as_deref().unwrap_or_default();
-    let rule = |width: u8, host: &'a str| Rule {
+    let rule = |width: u8, host: &'a str| RoutingRule {
         width,
         // Among patterns the longer one is more specific. Then the longer path comes first.
         shortness: std::cmp::Reverse(host.len() * 10_000 * usize::from(width == 1) + path.len()),
@@ -200,7 +207,7 @@ fn rules<'a>(claim: &Claim, index: usize, route: &'a Route) -> Vec<Rule<'a>> {
     }
 }
 
-impl Rule<'_> {
+impl RoutingRule<'_> {
     fn value(&self) -> Value {
         let domain: Option<Vec<String>> = self
             .host

@@ -1,13 +1,13 @@
 //! Tests the rendered configurations and the conflicts between routes.
 
 use super::render;
-use super::{Claim, Protocol, Route, system};
+use super::{Claim, ClaimedRoute, RouteProtocol, system};
 
-fn route(port: u16, listen: u16) -> Route {
-    Route {
+fn route(port: u16, listen: u16) -> ClaimedRoute {
+    ClaimedRoute {
         port,
         listen,
-        protocol: Protocol::Http,
+        protocol: RouteProtocol::Http,
         hosts: Vec::new(),
         path: None,
         sticky: false,
@@ -17,7 +17,7 @@ fn route(port: u16, listen: u16) -> Route {
     }
 }
 
-fn claim(project: &str, service: &str, routes: Vec<Route>) -> Claim {
+fn claim(project: &str, service: &str, routes: Vec<ClaimedRoute>) -> Claim {
     Claim {
         project: project.to_owned(),
         service: service.to_owned(),
@@ -29,8 +29,8 @@ fn claim(project: &str, service: &str, routes: Vec<Route>) -> Claim {
     }
 }
 
-fn at(host: &str, path: Option<&str>, route: Route) -> Route {
-    Route {
+fn at(host: &str, path: Option<&str>, route: ClaimedRoute) -> ClaimedRoute {
+    ClaimedRoute {
         hosts: vec![host.to_owned()],
         path: path.map(str::to_owned),
         ..route
@@ -39,27 +39,27 @@ fn at(host: &str, path: Option<&str>, route: Route) -> Route {
 
 /// Returns claims that use every branch of the templates.
 fn everything() -> Vec<Claim> {
-    let shop = Route {
+    let shop = ClaimedRoute {
         certificate: Some("shop_web-ingress-0_0a1b2c3d4e5f".to_owned()),
         health: Some("/up?full=1".to_owned()),
         sticky: true,
         ..at("shop.example.org", None, route(8000, 443))
     };
-    let cart = Route {
+    let cart = ClaimedRoute {
         certificate: Some("shop_cart-ingress-0_5f4e3d2c1b0a".to_owned()),
         ..at("shop.example.org", Some("/cart"), route(8001, 443))
     };
-    let tenants = Route {
+    let tenants = ClaimedRoute {
         certificate: Some("shop_web-ingress-0_0a1b2c3d4e5f".to_owned()),
         ..at("*.example.org", None, route(8000, 443))
     };
-    let database = Route {
-        protocol: Protocol::Tcp,
+    let database = ClaimedRoute {
+        protocol: RouteProtocol::Tcp,
         sticky: true,
         ..route(5432, 5432)
     };
-    let queue = Route {
-        protocol: Protocol::Tcp,
+    let queue = ClaimedRoute {
+        protocol: RouteProtocol::Tcp,
         ..route(5672, 8404)
     };
     vec![
@@ -130,7 +130,7 @@ fn route_without_conditions_receives_all_requests() {
 
 #[test]
 fn most_specific_route_is_matched_first() {
-    let hosts = |hosts: &[&str], path: Option<&str>| Route {
+    let hosts = |hosts: &[&str], path: Option<&str>| ClaimedRoute {
         hosts: hosts.iter().map(|host| (*host).to_owned()).collect(),
         path: path.map(str::to_owned),
         ..route(80, 80)
@@ -229,7 +229,7 @@ fn special_characters_in_paths_are_escaped() {
     let claims = [claim(
         "shop",
         "web",
-        vec![Route {
+        vec![ClaimedRoute {
             path: Some(path.to_owned()),
             ..route(80, 80)
         }],
@@ -339,8 +339,8 @@ fn upgrade_routes_requests_to_both_services() {
 
 #[test]
 fn tcp_port_allows_only_one_service_and_protocol() {
-    let tcp = |port| Route {
-        protocol: Protocol::Tcp,
+    let tcp = |port| ClaimedRoute {
+        protocol: RouteProtocol::Tcp,
         ..route(port, 5432)
     };
     let claims = [
@@ -404,7 +404,7 @@ fn each_listener_publishes_one_port_and_routers_none() {
 #[test]
 fn values_are_escaped_even_without_validation() {
     let hostile = "a } #$x";
-    let route = Route {
+    let route = ClaimedRoute {
         certificate: Some(hostile.to_owned()),
         health: Some(hostile.to_owned()),
         ..at(hostile, None, route(80, 80))

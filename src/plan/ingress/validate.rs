@@ -1,7 +1,7 @@
 //! Validates claims. They are read from labels, which Hoist may not have written, and the routers
 //! serve all projects.
 
-use super::claims::{Claim, Protocol, Route, certificate_name, claims};
+use super::claims::{Claim, ClaimedRoute, RouteProtocol, certificate_name, claims};
 use super::error::IngressError;
 use super::render::word;
 use crate::plan::swarm::service_spec;
@@ -61,8 +61,8 @@ pub(super) fn check(claim: &Claim) -> Result<(), IngressError> {
 }
 
 /// Returns the first key of a route whose value is invalid.
-fn invalid_key(claim: &Claim, index: usize, route: &Route) -> Option<&'static str> {
-    let http = route.protocol == Protocol::Http;
+fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'static str> {
+    let http = route.protocol == RouteProtocol::Http;
     let is_host = |host: &String| http && hoist_compose::is_ingress_host(host);
     let is_path =
         |path: &String| http && path.starts_with('/') && !path.contains(char::is_whitespace) && word(path).is_some();

@@ -17,7 +17,7 @@ use hoist_engine::{Observation, labels};
 
 /// Options of `down`.
 #[derive(Debug, Clone, Default)]
-pub struct DownOptions {
+pub struct DownPlanOptions {
     /// Only these services. Empty: all services.
     pub services: Vec<String>,
     /// `-v`: also remove volumes.
@@ -32,7 +32,7 @@ pub struct DownOptions {
     pub keep_resources: bool,
 }
 
-impl DownOptions {
+impl DownPlanOptions {
     /// Returns whether the command names this service, or none.
     pub fn is_chosen(&self, service: &str) -> bool {
         self.services.is_empty() || self.services.iter().any(|chosen| chosen == service)
@@ -66,7 +66,7 @@ impl DownOptions {
     }
 
     /// Returns whether no other services than the selected ones use a resource.
-    fn is_theirs(&self, project: &Project, uses: impl Fn(&Service) -> bool) -> bool {
+    fn is_exclusive(&self, project: &Project, uses: impl Fn(&Service) -> bool) -> bool {
         let mut users = project.services.values().filter(|service| uses(service));
         self.services.is_empty() || users.all(|service| self.is_chosen(&service.name))
     }
@@ -74,7 +74,7 @@ impl DownOptions {
     /// Returns the names of the networks that the file defines for the selected services.
     fn networks<'a>(&self, project: &'a Project) -> BTreeSet<&'a str> {
         let own = project.networks.iter().filter(|(key, network)| {
-            !network.external && self.is_theirs(project, |service| service.networks.contains_key(*key))
+            !network.external && self.is_exclusive(project, |service| service.networks.contains_key(*key))
         });
         own.map(|(_, network)| network.name.as_str()).collect()
     }
@@ -83,7 +83,7 @@ impl DownOptions {
     fn volumes<'a>(&self, project: &Project, observed: &'a Observation) -> BTreeSet<&'a str> {
         let own = project.volumes.iter().filter(|(key, volume)| {
             let mounts_it = |service: &Service| volumes::mounted(service).contains(&key.as_str());
-            !volume.external && self.is_theirs(project, mounts_it)
+            !volume.external && self.is_exclusive(project, mounts_it)
         });
         let found = own.flat_map(|(key, _)| volumes::instances(project, key, observed));
         found.map(|volume| volume.name.as_str()).collect()
@@ -91,12 +91,12 @@ impl DownOptions {
 }
 
 /// Returns the names of the services that keep running after `down`.
-pub fn left_running<'a>(project: &Project, observed: &'a Observation, options: &DownOptions) -> BTreeSet<&'a str> {
+pub fn left_running<'a>(project: &Project, observed: &'a Observation, options: &DownPlanOptions) -> BTreeSet<&'a str> {
     LeftRunning::of(observed, |own| !options.takes(project, own)).names()
 }
 
 /// Plans `down`. The file also determines the order and the stop grace periods.
-pub fn down(project: &Project, observed: &Observation, options: &DownOptions) -> Plan {
+pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions) -> Plan {
     let left = LeftRunning::of(observed, |own| !options.takes(project, own));
     let mut plan = Plan::default();
     services(&mut plan, project, observed, options);
@@ -164,7 +164,7 @@ fn remove_unless_used(plan: &mut Plan, kind: &str, name: &str, user: Option<&str
 }
 
 /// Adds the steps that remove services, each after those of its dependents.
-fn services(plan: &mut Plan, project: &Project, observed: &Observation, options: &DownOptions) {
+fn services(plan: &mut Plan, project: &Project, observed: &Observation, options: &DownPlanOptions) {
     let mut by_service: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for service in observed
         .services
@@ -291,7 +291,7 @@ fn push(plan: &mut Plan, action: Action, after: Vec<usize>) -> usize {
 ///
 /// Those of services that the file does not define are kept, as in `docker compose`. The cluster
 /// itself removes the anonymous volumes of its replicas.
-fn remove_anonymous_volumes(plan: &mut Plan, project: &Project, observed: &Observation, options: &DownOptions) {
+fn remove_anonymous_volumes(plan: &mut Plan, project: &Project, observed: &Observation, options: &DownPlanOptions) {
     let (mut removals, mut ids) = (Vec::new(), BTreeSet::new());
     for (index, step) in plan.steps.iter().enumerate() {
         if let Action::RemoveContainer { id, service, .. } = &step.action {

@@ -12,13 +12,13 @@ use hoist_engine::{ImageName, labels};
 /// The effects of draining one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Draining {
-    pub moves: Vec<Move>,
-    pub stays: Vec<Stay>,
+    pub moves: Vec<ServiceMove>,
+    pub stays: Vec<ImmovableWorkload>,
 }
 
 /// A service whose replicas move to other hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Move {
+pub struct ServiceMove {
     /// Id of the service in the cluster.
     pub id: String,
     /// `PROJECT_SERVICE`, the name in the cluster.
@@ -43,7 +43,7 @@ pub struct Move {
 
 /// Something that runs on the host and cannot run on any other.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Stay {
+pub struct ImmovableWorkload {
     /// `service shop_db`, `container shop-web-1`.
     pub what: String,
     pub why: String,
@@ -86,12 +86,12 @@ pub fn draining(
             continue;
         };
         match fitting(service, &others) {
-            Err(why) => draining.stays.push(Stay {
+            Err(why) => draining.stays.push(ImmovableWorkload {
                 what: format!("service {}", service.name),
                 why,
                 stops: true,
             }),
-            Ok(fitting) => draining.moves.push(Move {
+            Ok(fitting) => draining.moves.push(ServiceMove {
                 id: service.id.clone(),
                 service: service.name.clone(),
                 replicas,
@@ -105,13 +105,13 @@ pub fn draining(
                     replicas if replicas.completed > 0 => {
                         Err("its replicas run to completion and would do their work twice".to_owned())
                     }
-                    _ => room(&service.spec, &fitting, on, here),
+                    _ => check_capacity(&service.spec, &fitting, on, here),
                 },
             }),
         }
     }
     let placed = containers.into_iter().filter(|container| container.state == "running");
-    draining.stays.extend(placed.map(|container| Stay {
+    draining.stays.extend(placed.map(|container| ImmovableWorkload {
         what: format!("container {}", container.name),
 why: match container.is_one_off() { true => "it is a one-off container".to_owned(), false => format!(
             "the cluster does not move containers; the next `hoist up` of its project recreates it on another host{}",
@@ -175,7 +175,7 @@ fn fitting<'a>(service: &ObservedService, others: &[&'a ObservedNode]) -> Result
 }
 
 /// Checks whether the hosts have capacity for `more` replicas in addition to the running ones.
-fn room(
+fn check_capacity(
     spec: &ServiceSpec,
     fitting: &[&ObservedNode],
     on: impl Fn(&ObservedNode) -> usize,

@@ -1,5 +1,5 @@
-//! Removes what still runs of a service on its previous runtime (Swarm service or containers) after
-//! the runtime changed.
+//! Removes the remaining replicas of a service on its previous runtime (Swarm service or
+//! containers) after the runtime changed.
 
 use std::collections::BTreeMap;
 
@@ -13,27 +13,27 @@ use hoist_compose::model::Service;
 use hoist_engine::labels;
 
 /// Removals that are not in the plan yet.
-pub(in crate::plan) struct Former {
+pub(in crate::plan) struct PendingRemovals {
     actions: Vec<Action>,
     reason: &'static str,
 }
 
-/// Finds what runs of a service on its previous runtime. Plans the removal first if the service
+/// Finds the replicas of a service on its previous runtime. Plans the removal first if the service
 /// needs a port or volume that the old replicas use.
-pub(in crate::plan) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &Runtime) -> Former {
+pub(in crate::plan) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &Runtime) -> PendingRemovals {
     let observed = builder.situation.observed;
     let own = |labels: &BTreeMap<String, String>| {
         labels.get(labels::SERVICE) == Some(&service.name) && !labels::is_one_off(labels)
     };
     let mut former = match runtime {
-        Runtime::Container { .. } => Former {
+        Runtime::Container { .. } => PendingRemovals {
             actions: (observed.services.iter())
                 .filter(|found| own(&found.labels))
                 .map(orphans::service_removal)
                 .collect(),
             reason: "now runs as containers",
         },
-        Runtime::Service => Former {
+        Runtime::Service => PendingRemovals {
             actions: (observed.containers.iter().chain(&observed.set_aside))
                 .filter(|found| own(&found.labels))
                 .map(|found| container_changes::removal(found, service.stop_grace_period))
@@ -44,12 +44,16 @@ pub(in crate::plan) fn find(builder: &mut PlanBuilder<'_>, service: &Service, ru
     let publishes = service.ports.iter().any(|port| port.published.is_some());
     if publishes || !volumes::local_volumes(builder.project, service).is_empty() {
         let steps = former.remove(builder, service, &[]);
-        builder.room.entry(service.name.clone()).or_default().extend(steps);
+        builder
+            .freeing_steps
+            .entry(service.name.clone())
+            .or_default()
+            .extend(steps);
     }
     former
 }
 
-impl Former {
+impl PendingRemovals {
     /// Plans the remaining removals, after the steps that start the service.
     pub(in crate::plan) fn remove_last(mut self, builder: &mut PlanBuilder<'_>, service: &Service) {
         let after = builder.services.get(&service.name).cloned().unwrap_or_default();

@@ -1,7 +1,6 @@
-//! Orders services of the file that take over something from each other: a published port, a
-//! container name or an address.
+//! Orders services that hand over a published port, a container name or an address to each other.
 //!
-//! The service that gives it up changes first. If it cannot, because it waits for the other one, it
+//! The service that releases the resource changes first. If it depends on the other service, it
 //! stops before both change.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,24 +13,24 @@ use crate::plan::{Intent, order};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::Observation;
 
-/// What services take over from each other.
+/// The handovers of ports, names and addresses between services.
 #[derive(Debug, Default)]
 pub(in crate::plan) struct Handovers {
-    /// The services that must change first, by the name of the service that needs something of them.
+    /// The services that must change first, by the name of the service that needs their resources.
     pub before: BTreeMap<String, BTreeSet<String>>,
     /// Services that must stop first.
-    stops: Vec<Stop>,
+    stops: Vec<HandoverStop>,
 }
 
 #[derive(Debug)]
-struct Stop {
+struct HandoverStop {
     service: String,
     /// The service that needs something of it.
     taker: String,
     because: String,
 }
 
-/// Finds the services that need what another running service of the file gives up.
+/// Finds the services that need a resource that another running service of the file releases.
 pub(in crate::plan) fn find(project: &Project, observed: &Observation, intent: &Intent) -> Handovers {
     let mut found = Handovers::default();
     if intent.keeps_definitions() {
@@ -49,7 +48,7 @@ pub(in crate::plan) fn find(project: &Project, observed: &Observation, intent: &
                 continue;
             };
             if waits_for(project, &found.before, &giver.name, &taker.name) {
-                found.stops.push(Stop {
+                found.stops.push(HandoverStop {
                     service: giver.name.clone(),
                     taker: taker.name.clone(),
                     because: format!("`{}` takes over its {what}", taker.name),
@@ -63,7 +62,7 @@ pub(in crate::plan) fn find(project: &Project, observed: &Observation, intent: &
     found
 }
 
-/// Returns what a running service has, no longer wants, and the other one needs.
+/// Returns the resource that a running service releases and the other service needs.
 fn given_up(project: &Project, observed: &Observation, giver: &Service, taker: &Service) -> Option<String> {
     let running = RunningService::of(observed, &giver.name);
     let port = rolling::shared_port(project, taker, observed, &running).map(|shared| shared.port);
@@ -113,11 +112,15 @@ impl Handovers {
     pub(in crate::plan) fn stop_first(&self, builder: &mut PlanBuilder<'_>) {
         for stop in &self.stops {
             let steps = recreated::stop_service(builder, &stop.service, &stop.because);
-            builder.room.entry(stop.taker.clone()).or_default().extend(steps);
+            builder
+                .freeing_steps
+                .entry(stop.taker.clone())
+                .or_default()
+                .extend(steps);
         }
     }
 
-    /// Makes a service wait for the services that give something up for it.
+    /// Makes a service wait for the services that release a resource for it.
     pub(in crate::plan) fn wait(&self, builder: &mut PlanBuilder<'_>, service: &Service) {
         let givers = self.before.get(&service.name).into_iter().flatten();
         let steps: Vec<usize> = givers
@@ -125,6 +128,10 @@ impl Handovers {
             .flatten()
             .copied()
             .collect();
-        builder.room.entry(service.name.clone()).or_default().extend(steps);
+        builder
+            .freeing_steps
+            .entry(service.name.clone())
+            .or_default()
+            .extend(steps);
     }
 }

@@ -36,7 +36,7 @@ pub fn turns<'a>(hosts: &[&'a str], nodes: &[ObservedNode], pace: &HostUpdates) 
 }
 
 /// Returns why the engines of the group `turn` must not stop now. `None` if they can.
-pub fn objection(turn: &[&str], nodes: &[ObservedNode], pace: &HostUpdates) -> Option<String> {
+pub fn blocker(turn: &[&str], nodes: &[ObservedNode], pace: &HostUpdates) -> Option<String> {
     let stops = |node: &&ObservedNode| turn.contains(&node.host_name());
     let down: Vec<&ObservedNode> = nodes.iter().filter(|node| !node.ready && !stops(node)).collect();
     let names: Vec<String> = down.iter().map(|node| format!("`{}`", node.host_name())).collect();
@@ -175,7 +175,7 @@ mod tests {
                 max_unavailable: most,
                 ..HostUpdates::default()
             };
-            objection(&[turn], &nodes(text), &pace).is_none()
+            blocker(&[turn], &nodes(text), &pace).is_none()
         };
         assert!(allowed("a* b+ c+", "b", None));
         assert!(allowed("a*", "a", None));

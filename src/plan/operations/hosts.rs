@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use indexmap::IndexMap;
 
 use crate::hosts::groups::HostDifference;
-use crate::hosts::{Change, Host, ProviderKind, ResourceChange};
-use crate::plan::resources::host_data::{Held, why_removed};
+use crate::hosts::{Host, ProviderKind, ResourceAction, ResourceChange};
+use crate::plan::resources::host_data::{RetainedHost, why_removed};
 use crate::plan::resources::images;
 use crate::plan::{Action, Note, Plan, Reason, Step};
 use hoist_engine::Observation;
@@ -24,9 +24,9 @@ pub struct HostsSituation<'a> {
     /// Current and desired number of managers. `None` if they are equal.
     pub managers: Option<(usize, usize)>,
     /// Surplus hosts that are kept because of their data.
-    pub held: &'a [Held],
+    pub held: &'a [RetainedHost],
     /// Hosts that differ from the file but are not replaced because of their data.
-    pub not_replaced: &'a [Held],
+    pub not_replaced: &'a [RetainedHost],
     /// `--replace-hosts`: replace hosts that differ from the file.
     pub replace: bool,
 }
@@ -43,7 +43,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     };
     let resources = |removed: bool| {
         let resources = situation.resources.iter();
-        let wanted = resources.filter(move |resource| (resource.change == Change::Remove) == removed);
+        let wanted = resources.filter(move |resource| (resource.change == ResourceAction::Remove) == removed);
         wanted.map(|resource| {
             let action = Action::ChangeResource {
                 resource: resource.clone(),
@@ -51,14 +51,14 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
             step(action, resource.why.clone())
         })
     };
-    let make = difference.make.iter().map(|request| {
+    let create = difference.create.iter().map(|request| {
         let provider = ProviderKind::of(&request.settings).as_str();
         if difference.stopped.contains(&request.name) {
             let host = request.name.clone();
             return step(Action::StartHost { host }, "stopped, will be started".into());
         }
         step(
-            Action::MakeHost {
+            Action::CreateHost {
                 host: request.name.clone(),
                 group: request.group.clone(),
                 provider,
@@ -101,7 +101,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
         .iter()
         .map(|(from, to)| step(Action::ChangeManagers { to: *to }, format!("{from} → {to}").into()));
     resources(false)
-        .chain(make)
+        .chain(create)
         .chain(bootstrap)
         .chain(managers)
         .chain(remove)
@@ -123,14 +123,14 @@ pub fn notes(situation: &HostsSituation<'_>) -> Vec<Note> {
             "host `{0}` {1} but is kept: {2} (`hoist hosts rm --force {0}` removes it)",
             held.host,
             held.reason.in_full(),
-            held.objection
+            held.blocker
         ))
     });
     let not_replaced = situation.not_replaced.iter().filter(|_| situation.replace).map(|held| {
         note(format!(
             "host `{0}` differs from the file ({1}) and is not replaced: {2} (`hoist volumes move` takes \
              volumes to another host; `hoist hosts rm --force {0}` removes it anyway, and the next `hoist up` recreates it)",
-            held.host, held.reason.in_full(), held.objection
+            held.host, held.reason.in_full(), held.blocker
         ))
     });
     held.chain(not_replaced).chain(later(situation)).collect()
@@ -166,7 +166,7 @@ fn later(situation: &HostsSituation<'_>) -> Vec<Note> {
 pub fn nodes_after_start(nodes: &[ObservedNode], difference: &HostDifference) -> Vec<ObservedNode> {
     let kept = (difference.keep.iter()).filter_map(|host| ObservedNode::of_host(nodes, &host.name).cloned());
     let started = difference
-        .make
+        .create
         .iter()
         .map(|host| match ObservedNode::of_host(nodes, &host.name) {
             Some(node) if difference.stopped.contains(&host.name) => ObservedNode {
@@ -189,7 +189,7 @@ pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifferenc
         .keep
         .iter()
         .map(|host| (&host.name, &host.labels))
-        .chain(difference.make.iter().map(|request| (&request.name, &request.labels)));
+        .chain(difference.create.iter().map(|request| (&request.name, &request.labels)));
     let wanted: BTreeMap<&String, &BTreeMap<String, String>> = wanted.collect();
     let missing: Vec<ObservedNode> = wanted
         .iter()

@@ -37,7 +37,7 @@ impl InService {
 
 /// The state of a Swarm service before an upgrade in place, kept for a rollback.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Before {
+pub struct PreUpgradeState {
     /// The previous specification. Its image has a digest.
     pub spec: models::ServiceSpec,
     /// Update settings of the new specification as in the file, without the operator's pace for
@@ -45,7 +45,7 @@ pub struct Before {
     pub update_config: Option<models::ServiceSpecUpdateConfig>,
 }
 
-impl Before {
+impl PreUpgradeState {
     /// Returns the previous specification for a rollback, with the pace of its `rollback_config`.
     pub fn at_rollback_pace(&self) -> models::ServiceSpec {
         let default = models::ServiceSpecRollbackConfig::default();
@@ -72,7 +72,7 @@ impl Before {
 
 /// State of an unconfirmed upgrade in place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum State {
+pub enum UpgradeState {
     /// Replicas are being replaced.
     Upgrading,
     /// New replicas failed, and the cluster paused the upgrade.
@@ -87,16 +87,16 @@ pub enum State {
     RollbackPaused,
 }
 
-impl State {
+impl UpgradeState {
     /// Returns the text that `ps` shows.
     pub fn as_str(self) -> &'static str {
         match self {
-            State::Upgrading => "upgrading",
-            State::Paused => "upgrade paused",
-            State::Cancelled => "upgrade cancelled",
-            State::Upgraded => "upgraded, not confirmed",
-            State::RollingBack => "rolling back",
-            State::RollbackPaused => "rollback paused",
+            UpgradeState::Upgrading => "upgrading",
+            UpgradeState::Paused => "upgrade paused",
+            UpgradeState::Cancelled => "upgrade cancelled",
+            UpgradeState::Upgraded => "upgraded, not confirmed",
+            UpgradeState::RollingBack => "rolling back",
+            UpgradeState::RollbackPaused => "rollback paused",
         }
     }
 
@@ -104,12 +104,12 @@ impl State {
     pub fn next_commands(self, service: &str) -> String {
         let rollback = format!("`hoist rollback {service}` to restore the previous version");
         match self {
-            State::Upgrading => format!("run `hoist cancel {service}` to stop the upgrade, or {rollback}"),
-            State::Paused | State::Cancelled => {
+            UpgradeState::Upgrading => format!("run `hoist cancel {service}` to stop the upgrade, or {rollback}"),
+            UpgradeState::Paused | UpgradeState::Cancelled => {
                 format!("run `hoist resume {service}` to continue the upgrade, or {rollback}")
             }
-            State::Upgraded => format!("run `hoist confirm {service}` to make the upgrade final, or {rollback}"),
-            State::RollingBack | State::RollbackPaused => {
+            UpgradeState::Upgraded => format!("run `hoist confirm {service}` to make the upgrade final, or {rollback}"),
+            UpgradeState::RollingBack | UpgradeState::RollbackPaused => {
                 format!("run `hoist rollback {service}` to continue the rollback")
             }
         }
@@ -141,30 +141,30 @@ impl Decision {
     }
 
     /// Returns whether the decision is possible in this state.
-    pub fn fits(self, state: State) -> bool {
+    pub fn fits(self, state: UpgradeState) -> bool {
         match self {
-            Decision::Confirm => matches!(state, State::Upgraded | State::Upgrading),
+            Decision::Confirm => matches!(state, UpgradeState::Upgraded | UpgradeState::Upgrading),
             Decision::RollBack => true,
-            Decision::Cancel => matches!(state, State::Upgrading | State::RollingBack),
-            Decision::Resume => matches!(state, State::Paused | State::Cancelled),
+            Decision::Cancel => matches!(state, UpgradeState::Upgrading | UpgradeState::RollingBack),
+            Decision::Resume => matches!(state, UpgradeState::Paused | UpgradeState::Cancelled),
         }
     }
 }
 
 /// Returns the state of a Swarm service. `None` if it has no unconfirmed upgrade.
-pub fn state(service: &ObservedService) -> Option<State> {
+pub fn state(service: &ObservedService) -> Option<UpgradeState> {
     let has = |label| service.labels.contains_key(label);
     if !has(labels::UPGRADED) {
         return None;
     }
     let update = service.update_state.as_deref().unwrap_or_default();
     Some(match (has(labels::ROLLING_BACK), update) {
-        (true, "paused" | "rollback_paused") => State::RollbackPaused,
-        (true, _) => State::RollingBack,
-        (false, _) if has(labels::CANCELLED) => State::Cancelled,
-        (false, "paused" | "rollback_paused") => State::Paused,
-        (false, "updating") => State::Upgrading,
-        (false, _) => State::Upgraded,
+        (true, "paused" | "rollback_paused") => UpgradeState::RollbackPaused,
+        (true, _) => UpgradeState::RollingBack,
+        (false, _) if has(labels::CANCELLED) => UpgradeState::Cancelled,
+        (false, "paused" | "rollback_paused") => UpgradeState::Paused,
+        (false, "updating") => UpgradeState::Upgrading,
+        (false, _) => UpgradeState::Upgraded,
     })
 }
 
@@ -172,14 +172,14 @@ pub fn state(service: &ObservedService) -> Option<State> {
 ///
 /// Hoist itself upgrades services that run as containers. Their intermediate states are never
 /// observed.
-pub fn states(observed: &Observation) -> BTreeMap<String, State> {
+pub fn states(observed: &Observation) -> BTreeMap<String, UpgradeState> {
     let services = observed.services.iter().filter_map(|service| {
         let name = service.labels.get(labels::SERVICE)?;
         Some((name.clone(), state(service)?))
     });
     let aside = observed.set_aside.iter().filter_map(|container| {
         let name = container.labels.get(labels::SERVICE)?;
-        Some((name.clone(), State::Upgraded))
+        Some((name.clone(), UpgradeState::Upgraded))
     });
     aside.chain(services).collect()
 }
@@ -209,21 +209,21 @@ mod tests {
         let upgraded = labels::UPGRADED;
         let of = |labels: &[&str], update| state(&service(labels, update));
         assert_eq!(of(&[], Some("updating")), None);
-        assert_eq!(of(&[upgraded], Some("updating")), Some(State::Upgrading));
-        assert_eq!(of(&[upgraded], Some("paused")), Some(State::Paused));
-        assert_eq!(of(&[upgraded], Some("completed")), Some(State::Upgraded));
-        assert_eq!(of(&[upgraded], None), Some(State::Upgraded));
+        assert_eq!(of(&[upgraded], Some("updating")), Some(UpgradeState::Upgrading));
+        assert_eq!(of(&[upgraded], Some("paused")), Some(UpgradeState::Paused));
+        assert_eq!(of(&[upgraded], Some("completed")), Some(UpgradeState::Upgraded));
+        assert_eq!(of(&[upgraded], None), Some(UpgradeState::Upgraded));
         assert_eq!(
             of(&[upgraded, labels::CANCELLED], Some("updating")),
-            Some(State::Cancelled)
+            Some(UpgradeState::Cancelled)
         );
         assert_eq!(
             of(&[upgraded, labels::ROLLING_BACK], Some("updating")),
-            Some(State::RollingBack)
+            Some(UpgradeState::RollingBack)
         );
         assert_eq!(
             of(&[upgraded, labels::ROLLING_BACK], Some("paused")),
-            Some(State::RollbackPaused)
+            Some(UpgradeState::RollbackPaused)
         );
     }
 
@@ -243,7 +243,7 @@ mod tests {
             rollback_config: Some(rollback),
             ..Default::default()
         };
-        let before = Before {
+        let before = PreUpgradeState {
             spec,
             update_config: None,
         };

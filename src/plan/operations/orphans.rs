@@ -64,7 +64,11 @@ pub(in crate::plan) fn remove_blocking_orphans(builder: &mut PlanBuilder<'_>, ch
         for (service, reason) in blocked {
             let message = format!("`{name}` stops before `{}` starts: {reason}", service.name);
             builder.note(message, Some(format!("services.{}", service.name)));
-            builder.room.entry(service.name.clone()).or_default().extend(&steps);
+            builder
+                .freeing_steps
+                .entry(service.name.clone())
+                .or_default()
+                .extend(&steps);
         }
     }
 }

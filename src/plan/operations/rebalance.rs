@@ -15,14 +15,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub use off_host::{Off, excludes_node, off, without_exclusion};
-pub use running::{Running, RunsAs, everything, running};
+pub use off_host::{ExcludedNode, excludes_node, off, without_exclusion};
+pub use running::{MovableService, RunsAs, everything, running};
 
-use crate::plan::placement::{Count, Demand, HostAffinity, Placer};
+use crate::plan::placement::{HostAffinity, PlacementRequest, Placer, ReplicaCount};
 
 /// The move of one replica to another host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Move {
+pub struct ReplicaMove {
     /// Name of the service in the Compose file.
     pub service: String,
     /// The replica's number, from 1.
@@ -33,16 +33,16 @@ pub struct Move {
 
 /// Returns the moves of these services, in their order, then by replica number. `placer` must have
 /// counted everything on the hosts, including the replicas of these services.
-pub fn moves(placer: &mut Placer<'_>, services: &[Running]) -> Vec<Move> {
-    let mut places: Vec<BTreeMap<u64, String>> = services.iter().map(|service| service.at.clone()).collect();
-    for (service, places) in services.iter().zip(&mut places) {
-        if let Some(even) = evened(placer, service, places) {
-            *places = even;
+pub fn moves(placer: &mut Placer<'_>, services: &[MovableService]) -> Vec<ReplicaMove> {
+    let mut assignments: Vec<BTreeMap<u64, String>> = services.iter().map(|service| service.at.clone()).collect();
+    for (service, assignments) in services.iter().zip(&mut assignments) {
+        if let Some(even) = even_spread(placer, service, assignments) {
+            *assignments = even;
         }
     }
     let hosts = placer.hosts();
-    while let Some((index, number, to)) = lighter(placer, services, &places, &hosts) {
-        let from = places[index].insert(number, to.clone());
+    while let Some((index, number, to)) = next_balancing_move(placer, services, &assignments, &hosts) {
+        let from = assignments[index].insert(number, to.clone());
         placer.vacate(
             &from.unwrap_or_default(),
             &services[index].reserved,
@@ -50,14 +50,14 @@ pub fn moves(placer: &mut Placer<'_>, services: &[Running]) -> Vec<Move> {
         );
         placer.occupy(&to, &services[index].reserved, &services[index].ports);
     }
-    let of_service = services.iter().zip(&places).flat_map(|(service, places)| {
+    let of_service = services.iter().zip(&assignments).flat_map(|(service, assignments)| {
         let changed = service
             .at
             .iter()
-            .filter_map(|(number, from)| Some((number, from, places.get(number)?)));
+            .filter_map(|(number, from)| Some((number, from, assignments.get(number)?)));
         changed
             .filter(|(_, from, to)| from != to)
-            .map(|(number, from, to)| Move {
+            .map(|(number, from, to)| ReplicaMove {
                 service: service.service.clone(),
                 number: *number,
                 from: from.clone(),
@@ -72,13 +72,17 @@ pub fn moves(placer: &mut Placer<'_>, services: &[Running]) -> Vec<Move> {
 ///
 /// Afterwards `placer` counts the replicas on the returned hosts. For `None`, it counts them on
 /// their current hosts.
-fn evened(placer: &mut Placer<'_>, service: &Running, places: &BTreeMap<u64, String>) -> Option<BTreeMap<u64, String>> {
+fn even_spread(
+    placer: &mut Placer<'_>,
+    service: &MovableService,
+    assignments: &BTreeMap<u64, String>,
+) -> Option<BTreeMap<u64, String>> {
     // The numbers may have gaps, because Swarm can give up a slot. Placement needs numbers from 1.
-    let numbers: Vec<u64> = places.keys().copied().collect();
-    let present: BTreeMap<u64, String> = (1..).zip(places.values().cloned()).collect();
-    let demand = Demand {
+    let numbers: Vec<u64> = assignments.keys().copied().collect();
+    let present: BTreeMap<u64, String> = (1..).zip(assignments.values().cloned()).collect();
+    let demand = PlacementRequest {
         service: &service.service,
-        count: Count::Replicas(numbers.len() as u64),
+        count: ReplicaCount::Replicas(numbers.len() as u64),
         constraints: &service.constraints,
         spread: &service.spread,
         most_per_host: service.most_per_host,
@@ -88,13 +92,13 @@ fn evened(placer: &mut Placer<'_>, service: &Running, places: &BTreeMap<u64, Str
         present: &present,
         affinity: HostAffinity::default(),
     };
-    for host in places.values() {
+    for host in assignments.values() {
         placer.vacate(host, &service.reserved, &service.ports);
     }
     match placer.level(&demand) {
         Ok(hosts) => Some(numbers.into_iter().zip(hosts).collect()),
         Err(_) => {
-            for host in places.values() {
+            for host in assignments.values() {
                 placer.occupy(host, &service.reserved, &service.ports);
             }
             None
@@ -106,10 +110,10 @@ fn evened(placer: &mut Placer<'_>, service: &Running, places: &BTreeMap<u64, Str
 /// stays evenly spread. Checks the fullest hosts first, and the emptiest targets first.
 ///
 /// The result is the service's index, the replica's number, and the new host.
-fn lighter(
+fn next_balancing_move(
     placer: &mut Placer<'_>,
-    services: &[Running],
-    places: &[BTreeMap<u64, String>],
+    services: &[MovableService],
+    assignments: &[BTreeMap<u64, String>],
     hosts: &[String],
 ) -> Option<(usize, u64, String)> {
     let mut by_load: Vec<(u64, &String)> = hosts.iter().map(|host| (placer.load(host), host)).collect();
@@ -118,13 +122,13 @@ fn lighter(
         for (empty, to) in by_load.iter().take_while(|(empty, _)| *empty + 2 <= *full) {
             debug_assert!(empty < full);
             for (index, service) in services.iter().enumerate() {
-                let here = places[index].iter().filter(|(_, host)| host == from);
+                let here = assignments[index].iter().filter(|(_, host)| host == from);
                 let Some(number) = here.map(|(number, _)| *number).next_back() else {
                     continue;
                 };
-                let mut moved = places[index].clone();
+                let mut moved = assignments[index].clone();
                 moved.insert(number, (*to).clone());
-                if stays_even(placer, service, &places[index], &moved) {
+                if stays_even(placer, service, &assignments[index], &moved) {
                     return Some((index, number, (*to).clone()));
                 }
             }
@@ -137,7 +141,7 @@ fn lighter(
 /// `placer` are unchanged afterwards.
 fn stays_even(
     placer: &mut Placer<'_>,
-    service: &Running,
+    service: &MovableService,
     now: &BTreeMap<u64, String>,
     then: &BTreeMap<u64, String>,
 ) -> bool {
@@ -148,7 +152,7 @@ fn stays_even(
             .for_each(|host| placer.occupy(host, &service.reserved, &service.ports));
     };
     count(placer, now, then);
-    let even = evened(placer, service, then);
+    let even = even_spread(placer, service, then);
     let same = even.as_ref() == Some(then);
     count(placer, even.as_ref().unwrap_or(then), now);
     same

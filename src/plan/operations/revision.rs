@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-pub use difference::{Change, Section, Side, differences};
+pub use difference::{DiffSection, Side, ValueChange, differences};
 pub use failed::{FailedChange, FailedResult};
 pub use prune::{Obsolete, obsolete};
 pub use redaction::Redaction;
@@ -138,7 +138,7 @@ pub struct Digests<'a> {
     pub secrets: &'a BTreeMap<String, String>,
 }
 
-/// Returns what is applied now.
+/// Returns the currently applied state.
 ///
 /// `taken`: whether this run applied a service from the file. The definition of any other service
 /// comes from the newest of the `kept` revisions that has it, preferably with the same digest.
@@ -157,7 +157,7 @@ pub fn applied(
     let mut services = running(observed);
     let (configs, secrets) = object_names(project, digests);
     let text = project.canonical.loadable_yaml();
-    let present = Origin {
+    let present = SourceProject {
         document: plain_yaml("the project", &text)?,
         configs: &configs,
         secrets: &secrets,
@@ -174,8 +174,8 @@ pub fn applied(
             secrets,
         });
     }
-    let before = kept.iter().map(Origin::of).collect::<Result<Vec<_>, _>>()?;
-    let mut merged = Merged::over(before.last().unwrap_or(&present));
+    let before = kept.iter().map(SourceProject::of).collect::<Result<Vec<_>, _>>()?;
+    let mut merged = MergedProject::over(before.last().unwrap_or(&present));
     if project.services.keys().any(is_taken) {
         merged.define_all(&present);
     }
@@ -200,15 +200,15 @@ pub fn applied(
 }
 
 /// A project that service definitions come from.
-struct Origin<'a> {
+struct SourceProject<'a> {
     document: Value,
     configs: &'a BTreeMap<String, String>,
     secrets: &'a BTreeMap<String, String>,
 }
 
-impl<'a> Origin<'a> {
+impl<'a> SourceProject<'a> {
     fn of(revision: &'a Revision) -> Result<Self, String> {
-        Ok(Origin {
+        Ok(SourceProject {
             document: plain_yaml("revision", &revision.applied.project)?,
             configs: &revision.applied.configs,
             secrets: &revision.applied.secrets,
@@ -221,19 +221,19 @@ impl<'a> Origin<'a> {
 }
 
 /// A project with services from several others.
-struct Merged {
+struct MergedProject {
     document: Map<String, Value>,
     services: Map<String, Value>,
     configs: BTreeMap<String, String>,
     secrets: BTreeMap<String, String>,
 }
 
-impl Merged {
+impl MergedProject {
     /// Starts with a copy of a project without its services.
-    fn over(before: &Origin<'_>) -> Merged {
+    fn over(before: &SourceProject<'_>) -> MergedProject {
         let mut document = before.document.as_object().cloned().unwrap_or_default();
         document.remove("services");
-        Merged {
+        MergedProject {
             document,
             services: Map::new(),
             configs: BTreeMap::new(),
@@ -242,7 +242,7 @@ impl Merged {
     }
 
     /// Adds everything except the services of another project, and replaces existing entries.
-    fn define_all(&mut self, present: &Origin<'_>) {
+    fn define_all(&mut self, present: &SourceProject<'_>) {
         for (kind, value) in present.document.as_object().into_iter().flatten() {
             if kind != "services" {
                 self.define(kind, value, true);
@@ -266,7 +266,7 @@ impl Merged {
     }
 
     /// Adds a service and the resources that it uses. Returns whether `origin` has the service.
-    fn take(&mut self, origin: &Origin<'_>, name: &str) -> bool {
+    fn take(&mut self, origin: &SourceProject<'_>, name: &str) -> bool {
         let Some(service) = origin.service(name) else {
             return false;
         };

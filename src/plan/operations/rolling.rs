@@ -56,7 +56,8 @@ pub struct Rolling {
 ///
 /// This applies only if the file has both services, the replacement has replicas and keeps them,
 /// and the operator does not name this service. It does not apply if requests to this service are
-/// served only by an orphan that this run removes. Otherwise this service runs as the file says.
+/// served only by an orphan that this run removes. Otherwise this service runs as the file defines
+/// it.
 pub fn replaced_by(project: &Project, observed: &Observation, intent: &Intent, service: &str) -> Option<String> {
     let named = intent.named().contains(&service) || intent.replicas(service).is_some();
     if named || RunningService::of(observed, service).replicas() > 0 {
@@ -93,7 +94,7 @@ pub enum UpgradeError {
     Global { service: String },
     #[error("`{service}` is a job: it has no replicas that can be replaced one by one")]
     Job { service: String },
-    #[error("`{old}` and `{new}` both publish host port {port}: together they need {needed} hosts (suitable: {hosts})")]
+    #[error("`{old}` and `{new}` both publish host port {port}: together they need {needed} hosts (eligible: {hosts})")]
     HostPort {
         old: String,
         new: String,
@@ -178,8 +179,8 @@ pub fn begin(
         new: new.replicas(),
     };
     let first = first.unwrap_or(now.old);
-    let said = upgrade.scale.map(NonZeroU64::get);
-    let last = said.or(last).or(service.deploy.replicas).unwrap_or(first).max(1);
+    let given = upgrade.scale.map(NonZeroU64::get);
+    let last = given.or(last).or(service.deploy.replicas).unwrap_or(first).max(1);
     let mut notes = Vec::new();
     let earlier = match resumed {
         true => new.replaced_earlier(),

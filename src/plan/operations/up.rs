@@ -56,7 +56,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         definitions: BTreeMap::new(),
         ingress: None,
         orphans: BTreeMap::new(),
-        room: BTreeMap::new(),
+        freeing_steps: BTreeMap::new(),
         placer: situation
             .observed
             .cluster
@@ -88,8 +88,8 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     }
     let encrypt = cluster.is_some_and(|cluster| encryption::is_on(project, &cluster.nodes));
     let scope = match cluster {
-        Some(_) => networks::Scope::Cluster { encrypt },
-        None => networks::Scope::Engine(crate::plan::containers::container_changes::only_engine(
+        Some(_) => networks::NetworkScope::Cluster { encrypt },
+        None => networks::NetworkScope::Engine(crate::plan::containers::container_changes::only_engine(
             situation.observed,
         )),
     };
@@ -105,11 +105,11 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         .filter(|service| intent.involves(project, service))
         .collect();
     match networks::steps(&mut builder, &involved, scope, &removed) {
-        Ok(made) => builder.networks = made,
+        Ok(created) => builder.networks = created,
         Err(error) => errors.push(error),
     }
     // In a cluster, only a service gives a volume its host.
-    if let networks::Scope::Engine(engine) = scope
+    if let networks::NetworkScope::Engine(engine) = scope
         && intent.has(|options| options.all_resources)
     {
         for key in project.volumes.keys() {
@@ -187,7 +187,8 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     Ok(builder.plan)
 }
 
-/// Plans a service on its runtime in a cluster, and removes what still runs on the other runtime.
+/// Plans a service on its runtime in a cluster, and removes its remaining replicas on the other
+/// runtime.
 fn on_cluster(
     builder: &mut PlanBuilder<'_>,
     cluster: &Cluster,

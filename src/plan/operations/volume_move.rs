@@ -31,10 +31,10 @@ pub struct VolumeMove {
 impl VolumeMove {
     /// Returns whether all volumes are already on the new host. Then only the services may still
     /// have to start there.
-    pub fn is_through(&self) -> bool {
+    pub fn is_complete(&self) -> bool {
         self.volumes
             .iter()
-            .all(|moving_volume| moving_volume.stage == Stage::There)
+            .all(|moving_volume| moving_volume.stage == Stage::OnTarget)
     }
 }
 
@@ -59,7 +59,7 @@ pub enum Stage {
     /// The data is on the new host. Host `unfinished` has an incomplete copy of it.
     Return { unfinished: String },
     /// The data is only on the new host.
-    There,
+    OnTarget,
 }
 
 /// Why a volume cannot move.
@@ -88,7 +88,7 @@ pub enum VolumeMoveError {
     )]
     Unconfirmed { service: String },
     #[error("service `{service}` is a running job: stopping it would discard its work")]
-    AtWork { service: String },
+    JobRunning { service: String },
     #[error("host `{host}` {reason}")]
     HostUnfit { host: String, reason: String },
     #[error("service `{service}` cannot run on `{host}`: {rule}")]
@@ -123,7 +123,7 @@ impl VolumeMoveError {
             VolumeMoveError::Unconfirmed { service } => {
                 format!("run `hoist confirm {service}` or `hoist rollback {service}` first")
             }
-            VolumeMoveError::AtWork { .. } => "move the volume once the job has completed (`hoist ps --all`)".into(),
+            VolumeMoveError::JobRunning { .. } => "move the volume once the job has completed (`hoist ps --all`)".into(),
             VolumeMoveError::Excluded { .. } => "change `deploy.placement.constraints`, or add a matching label to the host".into(),
             VolumeMoveError::InUse { .. } => "remove that container first".into(),
             VolumeMoveError::Differs { .. } => "make sure that nothing else writes to the volume, and run the same command again".into(),
@@ -196,7 +196,7 @@ pub fn volume_move(
             });
         }
         if replicas::is_unfinished_job(observed, &service.name) {
-            return Err(VolumeMoveError::AtWork {
+            return Err(VolumeMoveError::JobRunning {
                 service: service.name.clone(),
             });
         }
@@ -342,16 +342,16 @@ fn stage(
             is(labels::MOVED_FROM, from) && is(labels::MOVED_TO, to)
         })
     };
-    let (there, elsewhere): (Vec<&ObservedVolume>, Vec<&ObservedVolume>) =
+    let (on_target, elsewhere): (Vec<&ObservedVolume>, Vec<&ObservedVolume>) =
         holders.iter().copied().partition(|holder| holder.host == to);
-    match (there.as_slice(), elsewhere.as_slice()) {
+    match (on_target.as_slice(), elsewhere.as_slice()) {
         ([], []) => Err(VolumeMoveError::Nowhere { volume: key.to_owned() }),
-        ([_], []) => Ok(Stage::There),
+        ([_], []) => Ok(Stage::OnTarget),
         ([], [from]) => Ok(Stage::Copy {
             from: from.host.clone(),
             discard: false,
         }),
-        ([there], [from]) if volumes::is_copy(there, from) => Ok(match marked(&from.host, to) {
+        ([on_target], [from]) if volumes::is_copy(on_target, from) => Ok(match marked(&from.host, to) {
             true => Stage::Copied {
                 from: from.host.clone(),
             },
@@ -361,7 +361,7 @@ fn stage(
             },
         }),
         // An earlier move in the opposite direction.
-        ([there], [other]) if volumes::is_copy(other, there) => Ok(match marked(to, &other.host) {
+        ([on_target], [other]) if volumes::is_copy(other, on_target) => Ok(match marked(to, &other.host) {
             true => Stage::Copy {
                 from: other.host.clone(),
                 discard: true,

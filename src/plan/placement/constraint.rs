@@ -57,14 +57,14 @@ pub(super) fn attribute<'a>(node: &'a ObservedNode, name: &str) -> Option<&'a st
     }
 }
 
-/// Returns whether an address equals `said`, or belongs to it if `said` is a network
+/// Returns whether an address equals `pattern`, or belongs to it if `pattern` is a network
 /// (`10.0.0.0/8`).
-fn is_address_in(address: &str, said: &str) -> bool {
+fn is_address_in(address: &str, pattern: &str) -> bool {
     let Ok(address) = address.parse::<IpAddr>() else {
         return false;
     };
-    let Some((network, bits)) = said.split_once('/') else {
-        return said.parse::<IpAddr>().is_ok_and(|said| said == address);
+    let Some((network, bits)) = pattern.split_once('/') else {
+        return pattern.parse::<IpAddr>().is_ok_and(|pattern| pattern == address);
     };
     let (Ok(network), Ok(bits)) = (network.parse::<IpAddr>(), bits.parse::<u32>()) else {
         return false;

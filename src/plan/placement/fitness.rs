@@ -85,7 +85,12 @@ pub fn fitting<'a>(service: &Service, nodes: &'a [ObservedNode]) -> Result<Vec<&
 /// # Errors
 ///
 /// [`PlanError::TooFewHostsForPort`] if there are fewer hosts than replicas.
-pub fn room_for_port(service: &Service, port: Option<u16>, replicas: u64, hosts: usize) -> Result<(), PlanError> {
+pub fn check_hosts_for_port(
+    service: &Service,
+    port: Option<u16>,
+    replicas: u64,
+    hosts: usize,
+) -> Result<(), PlanError> {
     match port {
         Some(port) if replicas > hosts as u64 => Err(PlanError::TooFewHostsForPort {
             service: service.name.clone(),

@@ -9,16 +9,16 @@ use std::rc::Rc;
 
 use super::fitness::{Fitness, node_fits, parsed};
 use super::reservation::Reservation;
-use super::spread::{Group, Rank};
+use super::spread::{Rank, SpreadGroup};
 use crate::plan::error::PlanError;
 use hoist_engine::observation::ObservedNode;
 
 /// A host port that a replica publishes: number and protocol.
-pub type Port = (u16, String);
+pub type ClaimedPort = (u16, String);
 
 /// The number of replicas of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Count {
+pub enum ReplicaCount {
     Replicas(u64),
     /// One on every host that fits.
     EveryHost,
@@ -26,16 +26,16 @@ pub enum Count {
 
 /// The placement requirements of one service.
 #[derive(Debug, Clone)]
-pub struct Demand<'a> {
+pub struct PlacementRequest<'a> {
     pub service: &'a str,
-    pub count: Count,
+    pub count: ReplicaCount,
     /// Placement constraints as in the file.
     pub constraints: &'a [String],
     /// Node attributes to spread over, the most important first.
     pub spread: &'a [String],
     pub most_per_host: Option<u64>,
     pub reserved: Reservation,
-    pub ports: &'a [Port],
+    pub ports: &'a [ClaimedPort],
     /// The only possible host, because the service's data is there, or containers that it shares
     /// something with.
     pub only: Option<&'a str>,
@@ -58,7 +58,7 @@ pub struct HostAffinity {
 
 /// Why not all replicas of a service got a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Refusal {
+pub enum PlacementFailure {
     /// A placement constraint has invalid syntax.
     Unreadable(PlanError),
     /// `placed`: number of replicas that have a host. `reasons`: why each host takes no more
@@ -71,23 +71,23 @@ pub enum Refusal {
 
 /// Which existing replicas stay on their hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Stay {
+enum Retention {
     WhereAllowed,
     /// As many as an even spread allows.
     WhereEven,
 }
 
 /// A host and its current load.
-struct Host<'a> {
+struct HostLoad<'a> {
     node: &'a ObservedNode,
     replicas: u64,
     reserved: Reservation,
-    ports: BTreeSet<Port>,
+    ports: BTreeSet<ClaimedPort>,
 }
 
 /// Assigns replicas to hosts and tracks the load of each host.
 pub struct Placer<'a> {
-    hosts: Vec<Host<'a>>,
+    hosts: Vec<HostLoad<'a>>,
     by_name: HashMap<&'a str, usize>,
     /// Fitness of every host by constraints. Cached, because services of one file often have the
     /// same constraints.
@@ -97,13 +97,13 @@ pub struct Placer<'a> {
 impl<'a> Placer<'a> {
     /// Starts with empty hosts, in the pool's order.
     pub fn new(nodes: impl IntoIterator<Item = &'a ObservedNode>) -> Self {
-        let host = |node| Host {
+        let host = |node| HostLoad {
             node,
             replicas: 0,
             reserved: Reservation::default(),
             ports: BTreeSet::new(),
         };
-        let hosts: Vec<Host<'a>> = nodes.into_iter().map(host).collect();
+        let hosts: Vec<HostLoad<'a>> = nodes.into_iter().map(host).collect();
         let names = hosts.iter().enumerate();
         Placer {
             by_name: names.map(|(index, host)| (host.node.host_name(), index)).collect(),
@@ -113,14 +113,14 @@ impl<'a> Placer<'a> {
     }
 
     /// Counts a replica that is already on a host. Ignores unknown hosts.
-    pub fn occupy(&mut self, host: &str, reserved: &Reservation, ports: &[Port]) {
+    pub fn occupy(&mut self, host: &str, reserved: &Reservation, ports: &[ClaimedPort]) {
         if let Some(index) = self.index(host) {
             self.add(index, reserved, ports);
         }
     }
 
     /// Removes a replica that was counted on a host.
-    pub fn vacate(&mut self, host: &str, reserved: &Reservation, ports: &[Port]) {
+    pub fn vacate(&mut self, host: &str, reserved: &Reservation, ports: &[ClaimedPort]) {
         if let Some(index) = self.index(host) {
             self.remove(index, reserved, ports);
         }
@@ -145,42 +145,47 @@ impl<'a> Placer<'a> {
     /// # Errors
     ///
     /// As [`Placer::place`].
-    pub fn level(&mut self, demand: &Demand<'_>) -> Result<Vec<String>, Refusal> {
+    pub fn level(&mut self, demand: &PlacementRequest<'_>) -> Result<Vec<String>, PlacementFailure> {
         match demand.count {
-            Count::EveryHost => self.place(demand),
-            Count::Replicas(count) => {
+            ReplicaCount::EveryHost => self.place(demand),
+            ReplicaCount::Replicas(count) => {
                 let (open, against) = self.open(demand)?;
-                self.replicas(demand, count, &open, against, Stay::WhereEven)
+                self.replicas(demand, count, &open, against, Retention::WhereEven)
             }
         }
     }
 
-    /// Returns a host for each replica, by number from 1. For [`Count::EveryHost`], returns the
-    /// names of the hosts in the pool's order.
+    /// Returns a host for each replica, by number from 1. For [`ReplicaCount::EveryHost`], returns
+    /// the names of the hosts in the pool's order.
     ///
     /// # Errors
     ///
-    /// [`Refusal`] with the reasons of the hosts. In this case nothing is counted.
-    pub fn place(&mut self, demand: &Demand<'_>) -> Result<Vec<String>, Refusal> {
+    /// [`PlacementFailure`] with the reasons of the hosts. In this case nothing is counted.
+    pub fn place(&mut self, demand: &PlacementRequest<'_>) -> Result<Vec<String>, PlacementFailure> {
         let (open, against) = self.open(demand)?;
         match demand.count {
-            Count::EveryHost => self.on_every_host(demand, &open, against),
-            Count::Replicas(count) => self.replicas(demand, count, &open, against, Stay::WhereAllowed),
+            ReplicaCount::EveryHost => self.on_every_host(demand, &open, against),
+            ReplicaCount::Replicas(count) => self.replicas(demand, count, &open, against, Retention::WhereAllowed),
         }
     }
 
     /// Returns the hosts that the service's rules allow, regardless of their load, and the reasons
     /// against the others.
-    fn open(&mut self, demand: &Demand<'_>) -> Result<(Vec<usize>, BTreeMap<usize, String>), Refusal> {
+    fn open(
+        &mut self,
+        demand: &PlacementRequest<'_>,
+    ) -> Result<(Vec<usize>, BTreeMap<usize, String>), PlacementFailure> {
         let fitness = self.fitness_of(demand)?;
         let mut against: BTreeMap<usize, String> = BTreeMap::new();
         let mut open: Vec<usize> = Vec::new();
         for (index, fits) in fitness.iter().enumerate() {
             let elsewhere = demand.only.filter(|only| self.hosts[index].node.host_name() != *only);
-            let shunned = self.shunned(demand, index);
+            let affinity_conflict = self.affinity_conflict(demand, index);
             match (fits, elsewhere) {
                 (Err(rule), _) => drop(against.insert(index, rule.clone())),
-                (Ok(()), None) if shunned.is_some() => drop(against.insert(index, shunned.unwrap_or_default())),
+                (Ok(()), None) if affinity_conflict.is_some() => {
+                    drop(against.insert(index, affinity_conflict.unwrap_or_default()))
+                }
                 (_, Some(only)) => drop(against.insert(index, format!("the service must run on {only}"))),
                 _ => open.push(index),
             }
@@ -190,7 +195,7 @@ impl<'a> Placer<'a> {
 
     /// Returns the affinity rule that excludes a host. `None` if the host already has a replica of
     /// the service.
-    fn shunned(&self, demand: &Demand<'_>, index: usize) -> Option<String> {
+    fn affinity_conflict(&self, demand: &PlacementRequest<'_>, index: usize) -> Option<String> {
         if demand.affinity.never.is_empty() {
             return None;
         }
@@ -202,13 +207,13 @@ impl<'a> Placer<'a> {
 
     fn on_every_host(
         &mut self,
-        demand: &Demand<'_>,
+        demand: &PlacementRequest<'_>,
         open: &[usize],
         mut against: BTreeMap<usize, String>,
-    ) -> Result<Vec<String>, Refusal> {
+    ) -> Result<Vec<String>, PlacementFailure> {
         let mut chosen = Vec::new();
         for index in open {
-            match self.room(*index, 0, demand) {
+            match self.check_capacity(*index, 0, demand) {
                 Ok(()) => chosen.push(*index),
                 Err(rule) => drop(against.insert(*index, rule)),
             }
@@ -226,20 +231,20 @@ impl<'a> Placer<'a> {
 
     fn replicas(
         &mut self,
-        demand: &Demand<'_>,
+        demand: &PlacementRequest<'_>,
         count: u64,
         open: &[usize],
         mut against: BTreeMap<usize, String>,
-        stay: Stay,
-    ) -> Result<Vec<String>, Refusal> {
+        stay: Retention,
+    ) -> Result<Vec<String>, PlacementFailure> {
         let mut own: HashMap<usize, u64> = HashMap::new();
         let mut placed: BTreeMap<u64, usize> = BTreeMap::new();
         // Replicas that may stay on their host, if the spread decides about that.
-        let mut there: HashMap<usize, u64> = HashMap::new();
+        let mut current_counts: HashMap<usize, u64> = HashMap::new();
         for (number, host) in demand.present.range(..=count) {
-            if stay == Stay::WhereEven {
+            if stay == Retention::WhereEven {
                 if let Some(index) = self.index(host) {
-                    *there.entry(index).or_default() += 1;
+                    *current_counts.entry(index).or_default() += 1;
                 }
                 continue;
             }
@@ -247,7 +252,7 @@ impl<'a> Placer<'a> {
                 continue;
             };
             let taken = own.entry(index).or_default();
-            if self.room(index, *taken, demand).is_ok() {
+            if self.check_capacity(index, *taken, demand).is_ok() {
                 *taken += 1;
                 placed.insert(*number, index);
                 self.add(index, &demand.reserved, demand.ports);
@@ -256,20 +261,23 @@ impl<'a> Placer<'a> {
         let mut candidates = Vec::new();
         for index in open {
             let taken = own.get(index).copied().unwrap_or(0);
-            match self.room(*index, taken, demand) {
-                Ok(()) => candidates.push((self.rank(demand, *index, taken, &there), self.hosts[*index].node)),
+            match self.check_capacity(*index, taken, demand) {
+                Ok(()) => candidates.push((
+                    self.rank(demand, *index, taken, &current_counts),
+                    self.hosts[*index].node,
+                )),
                 Err(rule) => drop(against.insert(*index, rule)),
             }
         }
-        let mut groups = Group::new(&candidates, demand.spread);
+        let mut groups = SpreadGroup::new(&candidates, demand.spread);
         let mut chosen: Vec<usize> = Vec::new();
         for _ in placed.len() as u64..count {
             let taken = groups.take(&mut |index| {
                 self.add(index, &demand.reserved, demand.ports);
                 let taken = own.entry(index).or_default();
                 *taken += 1;
-                match self.room(index, *taken, demand) {
-                    Ok(()) => Some(self.rank(demand, index, *taken, &there)),
+                match self.check_capacity(index, *taken, demand) {
+                    Ok(()) => Some(self.rank(demand, index, *taken, &current_counts)),
                     Err(rule) => {
                         against.insert(index, rule);
                         None
@@ -284,7 +292,7 @@ impl<'a> Placer<'a> {
             };
             chosen.push(index);
         }
-        if stay == Stay::WhereEven {
+        if stay == Retention::WhereEven {
             self.leave(demand, count, &mut chosen, &mut placed);
         }
         let mut chosen = chosen.into_iter();
@@ -299,7 +307,13 @@ impl<'a> Placer<'a> {
     }
 
     /// Leaves replicas on their current hosts, as far as these are among the chosen ones.
-    fn leave(&self, demand: &Demand<'_>, count: u64, chosen: &mut Vec<usize>, placed: &mut BTreeMap<u64, usize>) {
+    fn leave(
+        &self,
+        demand: &PlacementRequest<'_>,
+        count: u64,
+        chosen: &mut Vec<usize>,
+        placed: &mut BTreeMap<u64, usize>,
+    ) {
         for (number, host) in demand.present.range(..=count) {
             let at = self
                 .index(host)
@@ -310,7 +324,13 @@ impl<'a> Placer<'a> {
         }
     }
 
-    fn rank(&self, demand: &Demand<'_>, index: usize, own: u64, there: &HashMap<usize, u64>) -> Rank {
+    fn rank(
+        &self,
+        demand: &PlacementRequest<'_>,
+        index: usize,
+        own: u64,
+        current_counts: &HashMap<usize, u64>,
+    ) -> Rank {
         let broken = &demand.affinity.broken;
         Rank {
             broken: match broken.is_empty() {
@@ -318,7 +338,9 @@ impl<'a> Placer<'a> {
                 false => broken.get(self.hosts[index].node.host_name()).copied().unwrap_or(0),
             },
             own,
-            comes: there.get(&index).is_none_or(|there| *there <= own),
+            comes: current_counts
+                .get(&index)
+                .is_none_or(|current_counts| *current_counts <= own),
             all: self.hosts[index].replicas,
             host: index,
         }
@@ -326,26 +348,26 @@ impl<'a> Placer<'a> {
 
     /// Returns whether the host can take one more replica. `own`: how many replicas of the service
     /// it has.
-    fn room(&self, index: usize, own: u64, demand: &Demand<'_>) -> Fitness {
+    fn check_capacity(&self, index: usize, own: u64, demand: &PlacementRequest<'_>) -> Fitness {
         let host = &self.hosts[index];
         if let Some(most) = demand.most_per_host.filter(|most| own >= *most) {
             return Err(format!("`max_replicas_per_node: {most}` is reached"));
         }
-        host.reserved.leaves_room(host.node, &demand.reserved)?;
+        host.reserved.check_capacity(host.node, &demand.reserved)?;
         match demand.ports.iter().find(|port| host.ports.contains(*port)) {
             Some((port, protocol)) => Err(format!("port {port}/{protocol} is taken")),
             None => Ok(()),
         }
     }
 
-    fn add(&mut self, index: usize, reserved: &Reservation, ports: &[Port]) {
+    fn add(&mut self, index: usize, reserved: &Reservation, ports: &[ClaimedPort]) {
         let host = &mut self.hosts[index];
         host.replicas += 1;
         host.reserved.add(reserved);
         host.ports.extend(ports.iter().cloned());
     }
 
-    fn remove(&mut self, index: usize, reserved: &Reservation, ports: &[Port]) {
+    fn remove(&mut self, index: usize, reserved: &Reservation, ports: &[ClaimedPort]) {
         let host = &mut self.hosts[index];
         host.replicas = host.replicas.saturating_sub(1);
         host.reserved.remove(reserved);
@@ -354,20 +376,20 @@ impl<'a> Placer<'a> {
         }
     }
 
-    fn fitness_of(&mut self, demand: &Demand<'_>) -> Result<Rc<Vec<Fitness>>, Refusal> {
+    fn fitness_of(&mut self, demand: &PlacementRequest<'_>) -> Result<Rc<Vec<Fitness>>, PlacementFailure> {
         if let Some(known) = self.fitness.get(demand.constraints) {
             return Ok(Rc::clone(known));
         }
-        let constraints = parsed(demand.service, demand.constraints).map_err(Refusal::Unreadable)?;
+        let constraints = parsed(demand.service, demand.constraints).map_err(PlacementFailure::Unreadable)?;
         let fits = self.hosts.iter().map(|host| node_fits(host.node, &constraints));
         let fitness = Rc::new(fits.collect::<Vec<_>>());
         self.fitness.insert(demand.constraints.to_vec(), Rc::clone(&fitness));
         Ok(fitness)
     }
 
-    fn full(&self, placed: u64, against: &BTreeMap<usize, String>) -> Refusal {
+    fn full(&self, placed: u64, against: &BTreeMap<usize, String>) -> PlacementFailure {
         let reasons = against.iter().map(|(index, rule)| (self.name(*index), rule.clone()));
-        Refusal::Full {
+        PlacementFailure::Full {
             placed,
             reasons: reasons.collect(),
         }

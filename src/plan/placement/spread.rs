@@ -28,11 +28,11 @@ pub(super) struct Rank {
 
 /// Hosts that have the same values for the attributes of all levels above.
 #[derive(Debug)]
-pub(super) enum Group {
+pub(super) enum SpreadGroup {
     Hosts(BTreeSet<Rank>),
     /// Subgroups. `order` sorts them by their turn.
     Groups {
-        groups: Vec<Group>,
+        groups: Vec<SpreadGroup>,
         order: BTreeSet<Turn>,
     },
 }
@@ -50,11 +50,11 @@ fn turn(first: Rank, taken: u64, index: usize) -> Turn {
     (first.broken, taken, first.comes, first, index)
 }
 
-impl Group {
+impl SpreadGroup {
     /// Groups hosts by the attributes. Hosts without an attribute form a group of their own.
-    pub(super) fn new<'a>(hosts: &[(Rank, &'a ObservedNode)], attributes: &[String]) -> Group {
+    pub(super) fn new<'a>(hosts: &[(Rank, &'a ObservedNode)], attributes: &[String]) -> SpreadGroup {
         let Some((attribute, rest)) = attributes.split_first() else {
-            return Group::Hosts(hosts.iter().map(|(rank, _)| *rank).collect());
+            return SpreadGroup::Hosts(hosts.iter().map(|(rank, _)| *rank).collect());
         };
         let mut by_value: BTreeMap<&'a str, Vec<(Rank, &'a ObservedNode)>> = BTreeMap::new();
         for (rank, node) in hosts {
@@ -64,19 +64,19 @@ impl Group {
         let mut order = BTreeSet::new();
         let mut groups = Vec::new();
         for members in by_value.values() {
-            let group = Group::new(members, rest);
+            let group = SpreadGroup::new(members, rest);
             let taken = members.iter().map(|(rank, _)| rank.own).sum();
             order.extend(group.first().map(|first| turn(first, taken, groups.len())));
             groups.push(group);
         }
-        Group::Groups { groups, order }
+        SpreadGroup::Groups { groups, order }
     }
 
     /// Returns the next host.
     fn first(&self) -> Option<Rank> {
         match self {
-            Group::Hosts(hosts) => hosts.first().copied(),
-            Group::Groups { order, .. } => order.first().map(|(.., first, _)| *first),
+            SpreadGroup::Hosts(hosts) => hosts.first().copied(),
+            SpreadGroup::Groups { order, .. } => order.first().map(|(.., first, _)| *first),
         }
     }
 
@@ -84,12 +84,12 @@ impl Group {
     /// rank, or `None` if the host takes no more replicas.
     pub(super) fn take(&mut self, again: &mut dyn FnMut(usize) -> Option<Rank>) -> Option<usize> {
         match self {
-            Group::Hosts(hosts) => {
+            SpreadGroup::Hosts(hosts) => {
                 let rank = hosts.pop_first()?;
                 hosts.extend(again(rank.host));
                 Some(rank.host)
             }
-            Group::Groups { groups, order } => {
+            SpreadGroup::Groups { groups, order } => {
                 let (_, taken, .., index) = order.pop_first()?;
                 let host = groups[index].take(again);
                 order.extend(groups[index].first().map(|first| turn(first, taken + 1, index)));

@@ -38,10 +38,10 @@ fn service(constraints: &[&str]) -> Service {
 }
 
 /// Returns a demand without any rules.
-fn demand(replicas: u64, present: &BTreeMap<u64, String>) -> Demand<'_> {
-    Demand {
+fn demand(replicas: u64, present: &BTreeMap<u64, String>) -> PlacementRequest<'_> {
+    PlacementRequest {
         service: "web",
-        count: Count::Replicas(replicas),
+        count: ReplicaCount::Replicas(replicas),
         constraints: &[],
         spread: &[],
         most_per_host: None,
@@ -107,7 +107,7 @@ fn replicas_spread_over_zones_before_hosts() {
         node("d", &[("zone", "south")]),
     ];
     let (none_present, spread) = (none_present(), ["node.labels.zone".to_owned()]);
-    let demand = Demand {
+    let demand = PlacementRequest {
         spread: &spread,
         ..demand(6, &none_present)
     };
@@ -146,7 +146,7 @@ fn reported_generic_resources_limit_placement() {
         ..Reservation::default()
     };
     placer.occupy("a", &reserved(1), &[]);
-    let one_each = |replicas| Demand {
+    let one_each = |replicas| PlacementRequest {
         reserved: reserved(1),
         ..demand(replicas, &none_present)
     };
@@ -155,7 +155,7 @@ fn reported_generic_resources_limit_placement() {
     let reasons = ["a", "b", "c"].map(|host| (host.to_owned(), "has 0 `gpu` left to reserve".to_owned()));
     assert_eq!(
         full,
-        Refusal::Full {
+        PlacementFailure::Full {
             placed: 0,
             reasons: reasons.to_vec()
         }
@@ -173,7 +173,7 @@ fn placement_error_lists_exhausted_resources() {
     let (none_present, ports) = (none_present(), [(80, "tcp".to_owned())]);
     let mut placer = Placer::new(&nodes);
     placer.occupy("c", &Reservation::default(), &ports);
-    let large = Demand {
+    let large = PlacementRequest {
         reserved: Reservation {
             nano_cpus: 600_000_000,
             memory: 600 << 20,
@@ -183,7 +183,7 @@ fn placement_error_lists_exhausted_resources() {
         ..demand(3, &none_present)
     };
     let reason = |host: &str, rule: &str| (host.to_owned(), rule.to_owned());
-    let full = Refusal::Full {
+    let full = PlacementFailure::Full {
         placed: 2,
         reasons: vec![
             reason("a", "has 424 MiB of memory left to reserve"),
@@ -193,8 +193,8 @@ fn placement_error_lists_exhausted_resources() {
     };
     assert_eq!(placer.place(&large), Err(full));
     // A failed placement is not counted.
-    let two = Demand {
-        count: Count::Replicas(2),
+    let two = PlacementRequest {
+        count: ReplicaCount::Replicas(2),
         ..large
     };
     assert_eq!(placer.place(&two).unwrap(), ["a", "b"]);
@@ -209,8 +209,8 @@ fn global_service_fails_if_a_matching_host_is_full() {
     ];
     let (none_present, constraints) = (none_present(), ["node.labels.tier == web".to_owned()]);
     let ports = [(53, "udp".to_owned())];
-    let everywhere = Demand {
-        count: Count::EveryHost,
+    let everywhere = PlacementRequest {
+        count: ReplicaCount::EveryHost,
         constraints: &constraints,
         ports: &ports,
         ..demand(0, &none_present)
@@ -219,7 +219,7 @@ fn global_service_fails_if_a_matching_host_is_full() {
     assert_eq!(placer.place(&everywhere).unwrap(), ["a", "c"]);
     assert!(matches!(
         placer.place(&everywhere),
-        Err(Refusal::Full { placed: 0, .. })
+        Err(PlacementFailure::Full { placed: 0, .. })
     ));
 }
 
@@ -227,40 +227,40 @@ fn global_service_fails_if_a_matching_host_is_full() {
 fn invalid_constraint_is_reported() {
     let nodes = [node("a", &[])];
     let (none_present, constraints) = (none_present(), ["node.role is manager".to_owned()]);
-    let demand = Demand {
+    let demand = PlacementRequest {
         constraints: &constraints,
         ..demand(1, &none_present)
     };
     let refusal = Placer::new(&nodes).place(&demand);
     assert!(matches!(
         refusal,
-        Err(Refusal::Unreadable(PlanError::Constraint { .. }))
+        Err(PlacementFailure::Unreadable(PlanError::Constraint { .. }))
     ));
 }
 
 /// A pool and services. They are small, so that every rule applies often.
 #[derive(Debug, Clone)]
-struct Case {
+struct PlacementCase {
     nodes: Vec<ObservedNode>,
-    services: Vec<Request>,
+    services: Vec<ServiceCase>,
 }
 
 #[derive(Debug, Clone)]
-struct Request {
+struct ServiceCase {
     replicas: u64,
     constraints: Vec<String>,
     spread: Vec<String>,
     most_per_host: Option<u64>,
     reserved: Reservation,
-    ports: Vec<Port>,
+    ports: Vec<ClaimedPort>,
     present: BTreeMap<u64, String>,
 }
 
-impl Request {
-    fn demand(&self) -> Demand<'_> {
-        Demand {
+impl ServiceCase {
+    fn demand(&self) -> PlacementRequest<'_> {
+        PlacementRequest {
             service: "any",
-            count: Count::Replicas(self.replicas),
+            count: ReplicaCount::Replicas(self.replicas),
             constraints: &self.constraints,
             spread: &self.spread,
             most_per_host: self.most_per_host,
@@ -273,7 +273,7 @@ impl Request {
     }
 }
 
-fn cases() -> impl Strategy<Value = Case> {
+fn cases() -> impl Strategy<Value = PlacementCase> {
     let host = (0..3u8, 0..2u8, any::<bool>(), prop::option::of(1..4i64));
     let request = (
         0..7u64,
@@ -297,7 +297,7 @@ fn cases() -> impl Strategy<Value = Case> {
             });
         let services =
             requests.into_iter().map(
-                |(replicas, disk, zones, most_per_host, nano_cpus, port, present)| Request {
+                |(replicas, disk, zones, most_per_host, nano_cpus, port, present)| ServiceCase {
                     replicas,
                     constraints: disk
                         .map(|disk| format!("node.labels.disk == {disk}"))
@@ -316,7 +316,7 @@ fn cases() -> impl Strategy<Value = Case> {
                         .collect(),
                 },
             );
-        Case {
+        PlacementCase {
             nodes: nodes.collect(),
             services: services.collect(),
         }
@@ -329,7 +329,7 @@ proptest! {
     fn placement_satisfies_all_rules(case in cases()) {
         let mut placer = Placer::new(&case.nodes);
         let mut cpus: BTreeMap<String, i64> = BTreeMap::new();
-        let mut ports: BTreeSet<(String, Port)> = BTreeSet::new();
+        let mut ports: BTreeSet<(String, ClaimedPort)> = BTreeSet::new();
         for request in &case.services {
             let Ok(hosts) = placer.place(&request.demand()) else { continue };
             prop_assert_eq!(hosts.len() as u64, request.replicas);
@@ -371,7 +371,7 @@ proptest! {
         let mut placer = Placer::new(&case.nodes);
         for (request, first) in case.services.iter().zip(first) {
             let Ok(first) = first else { continue };
-            let request = Request {
+            let request = ServiceCase {
                 present: (1..).zip(first.iter().cloned()).collect(),
                 ..request.clone()
             };

@@ -11,7 +11,7 @@ mod page;
 
 use std::collections::BTreeMap;
 
-use self::attributes::{Consequence, NETWORK_ATTRIBUTES, NewerAttribute, Release, SERVICE_ATTRIBUTES, Since};
+use self::attributes::{NETWORK_ATTRIBUTES, NewerAttribute, OldEngineEffect, Release, SERVICE_ATTRIBUTES, Since};
 use super::PreflightError;
 use crate::plan::placement;
 use crate::plan::plan_builder::PlanBuilder;
@@ -53,16 +53,16 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
                 otherwise: attribute.otherwise,
             };
             match attribute.consequence {
-                Consequence::Warned => errors.extend(super::warn(builder, service, error)),
-                Consequence::Refused => errors.push(error),
+                OldEngineEffect::Warned => errors.extend(super::warn(builder, service, error)),
+                OldEngineEffect::Refused => errors.push(error),
             }
         }
     }
     errors
 }
 
-/// Returns the attributes of a service that some of its engines ignore although the plan sends them.
-/// These engines never report them.
+/// Returns the attributes of a service that some of its engines ignore although the plan sends
+/// them. These engines never report them.
 pub(in crate::plan) fn ignored_attributes(
     builder: &PlanBuilder<'_>,
     service: &Service,
@@ -70,7 +70,7 @@ pub(in crate::plan) fn ignored_attributes(
 ) -> Vec<String> {
     let tuning = SERVICE_ATTRIBUTES
         .iter()
-        .filter(|attribute| attribute.consequence == Consequence::Warned);
+        .filter(|attribute| attribute.consequence == OldEngineEffect::Warned);
     let is_ignored = |attribute: &&NewerAttribute| {
         let since = if as_containers {
             attribute.containers
@@ -83,7 +83,7 @@ pub(in crate::plan) fn ignored_attributes(
     let names = tuning
         .filter(is_ignored)
         .map(|attribute| attribute.short_name().to_owned());
-    // Older engines have no field for `writable`, because they always behave that way.
+    // Older engines have no field for `writable`, because they always behave like that.
     let writable = service.mounts.iter().filter(|mount| {
         matches!(
             mount.kind,
@@ -112,7 +112,7 @@ fn older_hosts(
     let observed = builder.situation.observed;
     let Some(cluster) = &observed.cluster else {
         let version = observed.engine_version.iter();
-        let older = version.filter(|version| !version.speaks(since.api.0, since.api.1));
+        let older = version.filter(|version| !version.supports_api(since.api.0, since.api.1));
         let name = observed.engine.clone().unwrap_or_default();
         return older.map(|version| (name.clone(), version.version.clone())).collect();
     };

@@ -19,7 +19,7 @@ pub enum PreflightError {
         hosts: Vec<(String, String)>,
         /// Whether placement constraints can keep the service off these hosts.
         avoidable: bool,
-        /// What these engines do instead.
+        /// The behaviour of these engines instead.
         otherwise: &'static str,
     },
     /// The engines would create an empty volume instead.

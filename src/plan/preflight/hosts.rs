@@ -1,7 +1,7 @@
 //! Compares the requirements of a plan with what the hosts report.
 //!
-//! A finding is an error only if the change cannot succeed. Otherwise it is a note. What a host does
-//! not report is not checked.
+//! A finding is an error only if the change cannot succeed. Otherwise it is a note. Values that a
+//! host does not report are not checked.
 
 mod report;
 
@@ -36,7 +36,7 @@ impl Reports {
     }
 }
 
-struct Finding {
+struct HostFinding {
     error: PreflightError,
     /// Whether the change cannot succeed.
     certain: bool,
@@ -57,7 +57,7 @@ pub fn check(
     let platforms = required.images.iter().map(|image| platform(image, observed, reports));
     let disks = required.images.iter().map(|image| disk(image, reports));
     let (mut errors, mut notes) = (Vec::new(), Vec::new());
-    for Finding { error, certain } in ports.chain(platforms).chain(disks).flatten() {
+    for HostFinding { error, certain } in ports.chain(platforms).chain(disks).flatten() {
         match certain {
             true => errors.push(error.into()),
             false => notes.push((format!("{error}; {}", error.hint()), error.path())),
@@ -81,7 +81,7 @@ pub fn check(
     }
 }
 
-fn port_in_use(wanted: &RequiredPort, observed: &Observation, reports: &Reports) -> Option<Finding> {
+fn port_in_use(wanted: &RequiredPort, observed: &Observation, reports: &Reports) -> Option<HostFinding> {
     let holders = reports.of(&wanted.hosts).filter_map(|(host, report)| {
         let holder = container_on_port(wanted, report).or_else(|| {
             // The program may be a container of the project that the plan replaces.
@@ -96,7 +96,7 @@ fn port_in_use(wanted: &RequiredPort, observed: &Observation, reports: &Reports)
         })
     });
     let holders: Vec<String> = holders.collect();
-    (!holders.is_empty()).then(|| Finding {
+    (!holders.is_empty()).then(|| HostFinding {
         certain: holders.len() > wanted.spare_hosts,
         error: PreflightError::PortInUse {
             service: wanted.service.clone(),
@@ -170,10 +170,10 @@ fn architectures(machine: &str) -> Option<&'static [&'static str]> {
     })
 }
 
-fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -> Option<Finding> {
+fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -> Option<HostFinding> {
     let platforms = &reports.images.get(&wanted.image)?.platforms;
     let nodes = &observed.cluster.as_ref()?.nodes;
-    let unsuitable = reports.of(&wanted.hosts).filter_map(|(host, report)| {
+    let mismatched = reports.of(&wanted.hosts).filter_map(|(host, report)| {
         // The architecture of a host that `plan` only assumes is unknown.
         let node = ObservedNode::of_host(nodes, host).filter(|node| !node.id.is_empty())?;
         let own = architectures(&node.architecture)?.iter();
@@ -181,8 +181,8 @@ fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -
         let runs = report.emulates == Some(true) || own.iter().any(|own| platforms.contains(own));
         (!runs).then(|| (format!("{host} is {}", own[0]), report.emulates.is_some()))
     });
-    let (hosts, known): (Vec<String>, Vec<bool>) = unsuitable.unzip();
-    (!hosts.is_empty() && !platforms.is_empty()).then(|| Finding {
+    let (hosts, known): (Vec<String>, Vec<bool>) = mismatched.unzip();
+    (!hosts.is_empty() && !platforms.is_empty()).then(|| HostFinding {
         certain: known.into_iter().filter(|known| *known).count() > wanted.spare_hosts,
         error: PreflightError::Platform {
             service: wanted.service.clone(),
@@ -193,7 +193,7 @@ fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -
     })
 }
 
-fn disk(wanted: &RequiredImage, reports: &Reports) -> Option<Finding> {
+fn disk(wanted: &RequiredImage, reports: &Reports) -> Option<HostFinding> {
     let size = reports.images.get(&wanted.image).and_then(|image| image.size);
     let short = reports.of(&wanted.hosts).filter_map(|(host, report)| {
         let free = report.free_disk.filter(|free| *free < size.unwrap_or(USUAL_IMAGE))?;
@@ -209,7 +209,7 @@ fn disk(wanted: &RequiredImage, reports: &Reports) -> Option<Finding> {
     let (hosts, full): (Vec<String>, Vec<bool>) = short.unzip();
     // A copy fails if it fails on one host.
     let spare_hosts = if wanted.copied { 0 } else { wanted.spare_hosts };
-    (!hosts.is_empty()).then(|| Finding {
+    (!hosts.is_empty()).then(|| HostFinding {
         certain: full.into_iter().filter(|full| *full).count() > spare_hosts,
         error: PreflightError::DiskSpace {
             service: wanted.service.clone(),

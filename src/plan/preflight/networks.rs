@@ -1,5 +1,5 @@
-//! Checks the networks of a cluster: whether it can create them, and whether existing ones reach the
-//! hosts of a service.
+//! Checks the networks of a cluster: whether it can create them, and whether existing ones reach
+//! the hosts of a service.
 
 use super::{PreflightError, names};
 use crate::plan::plan_builder::PlanBuilder;
@@ -57,8 +57,8 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
     errors
 }
 
-/// Returns whether a service can use an existing network. `containers`: the hosts of its containers;
-/// `None` for a Swarm service.
+/// Returns whether a service can use an existing network. `containers`: the hosts of its
+/// containers; `None` for a Swarm service.
 fn reaches(name: &str, existing: &[&ObservedNetwork], containers: Option<&Vec<String>>) -> bool {
     let of_cluster = existing.iter().any(|found| found.host.is_none());
     let is_on = |host: &String| existing.iter().any(|found| found.host.as_ref() == Some(host));

@@ -1,8 +1,8 @@
 //! Checks placeholders such as `{{.Task.Slot}}`, which Swarm replaces in some attributes of its
 //! services: `hostname`, `environment` and mounts (swarmkit, `ExpandContainerSpec`).
 //!
-//! In the host name and the mounts of a container, a placeholder cannot be meant literally, so it is
-//! an error. In other texts it may be meant for the program, so there is only a note.
+//! In the host name and the mounts of a container, a placeholder cannot be meant literally, so it
+//! is an error. In other texts it may be meant for the program, so there is only a note.
 
 use super::PreflightError;
 use crate::plan::plan_builder::PlanBuilder;
@@ -24,7 +24,7 @@ pub(in crate::plan) fn first(text: &str) -> Option<&str> {
     None
 }
 
-/// Returns whether Swarm can make `name` of a text. Without placeholders, both must be equal.
+/// Returns whether Swarm can expand a text to `name`. Without placeholders, both must be equal.
 pub(in crate::plan) fn expands_to(text: &str, name: &str) -> bool {
     let Some((before, after)) = first(text).and_then(|placeholder| text.split_once(placeholder)) else {
         return text == name;

@@ -1,4 +1,4 @@
-//! Checks what depends on the number and the hosts of a service's replicas.
+//! Checks the settings that depend on the number and the hosts of a service's replicas.
 
 use super::{PreflightError, placeholders};
 use crate::plan::containers::shared_host;

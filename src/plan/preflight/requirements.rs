@@ -1,4 +1,4 @@
-//! Lists what a plan newly needs from the hosts: ports, subnets and images.
+//! Lists the new requirements of a plan on the hosts: ports, subnets and images.
 //!
 //! Hosts are queried only for these, so a plan that needs nothing new causes no further calls.
 
@@ -14,7 +14,7 @@ use crate::plan::{Action, Intent, placement};
 use hoist_compose::model::{Cidr, PortMode};
 use hoist_engine::{ImageName, Observation, labels};
 
-/// What a plan newly needs from the hosts.
+/// The new requirements of a plan on the hosts.
 #[derive(Debug, Clone, Default)]
 pub struct Requirements {
     pub ports: Vec<RequiredPort>,

@@ -70,7 +70,8 @@ fn changed_range(builder: &PlanBuilder<'_>) -> Option<PreflightError> {
     })
 }
 
-/// Returns the address pools of a network. `None` if its drivers have other rules than the usual ones.
+/// Returns the address pools of a network. `None` if its drivers have other rules than the usual
+/// ones.
 fn pools(network: &NetworkCreateRequest) -> Option<&[IpamConfig]> {
     let ipam = network.ipam.as_ref();
     let usual = matches!(network.driver.as_deref(), Some("bridge" | "overlay"))

@@ -36,8 +36,8 @@ pub(super) fn is_encrypted(network: &NetworkCreateRequest) -> bool {
         .is_some_and(|options| options.contains_key(OPTION))
 }
 
-/// Adds a note for each existing network that stays without the pool's encryption. `removed` has the
-/// keys of the networks that are recreated.
+/// Adds a note for each existing network that stays without the pool's encryption. `removed` has
+/// the keys of the networks that are recreated.
 ///
 /// # Errors
 ///

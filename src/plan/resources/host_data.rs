@@ -33,7 +33,7 @@ impl HostData {
     }
 
     /// Returns why the host should not be removed. `None` if it has no data.
-    pub fn objection(&self, provider: ProviderKind) -> Option<String> {
+    pub fn blocker(&self, provider: ProviderKind) -> Option<String> {
         match self {
             HostData::Volumes(names) if names.is_empty() => None,
             HostData::Volumes(names) => {
@@ -52,11 +52,11 @@ impl HostData {
 
 /// A host that stays although the file requires its removal.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Held {
+pub struct RetainedHost {
     pub host: String,
     /// Why the host should be removed: ``exceeds `count` of its group``.
     pub reason: Reason,
-    pub objection: String,
+    pub blocker: String,
 }
 
 /// Returns why the file requires the removal of a host.
@@ -75,18 +75,18 @@ pub fn why_removed(host: &Host) -> Reason {
 pub fn keep_hosts_with_data(
     difference: &mut HostDifference,
     data: &BTreeMap<String, HostData>,
-) -> (Vec<Held>, Vec<Held>) {
-    let objection = |host: &Host| data.get(&host.name)?.objection(host.provider);
+) -> (Vec<RetainedHost>, Vec<RetainedHost>) {
+    let blocker = |host: &Host| data.get(&host.name)?.blocker(host.provider);
     let mut surplus = Vec::new();
     let (stay, go): (Vec<Host>, Vec<Host>) = std::mem::take(&mut difference.remove)
         .into_iter()
-        .partition(|host| objection(host).is_some());
+        .partition(|host| blocker(host).is_some());
     difference.remove = go;
     for host in stay {
-        surplus.extend(objection(&host).map(|objection| Held {
+        surplus.extend(blocker(&host).map(|blocker| RetainedHost {
             host: host.name.clone(),
             reason: why_removed(&host),
-            objection,
+            blocker,
         }));
         // A host that does not run cannot be reached.
         if host.running {
@@ -95,10 +95,10 @@ pub fn keep_hosts_with_data(
     }
     let mut replaced = Vec::new();
     difference.replace.retain(|replacement| {
-        let held = objection(&replacement.host).map(|objection| Held {
+        let held = blocker(&replacement.host).map(|blocker| RetainedHost {
             host: replacement.host.name.clone(),
             reason: replacement.why.clone(),
-            objection,
+            blocker,
         });
         let goes = held.is_none();
         replaced.extend(held);

@@ -42,7 +42,7 @@ pub(in crate::plan) fn add(
         else {
             continue;
         };
-        // Only the host of a replica knows the path that Swarm makes of a placeholder.
+        // Only the host of a replica knows the path to which Swarm expands a placeholder.
         if concerns(*create)
             && project_files::source(builder.project, mount).is_none()
             && placeholders::first(source).is_none()

@@ -14,19 +14,19 @@ use hoist_engine::{labels, models};
 
 /// Where networks are created.
 #[derive(Debug, Clone, Copy)]
-pub(in crate::plan) enum Scope<'a> {
+pub(in crate::plan) enum NetworkScope<'a> {
     /// Overlay networks. `encrypt`: encrypt their traffic.
     Cluster { encrypt: bool },
     /// Bridges of the engine with this name.
     Engine(&'a str),
 }
 
-impl<'a> Scope<'a> {
+impl<'a> NetworkScope<'a> {
     /// Returns the engine of the networks. `None`: networks of the cluster.
     pub(super) fn host(self) -> Option<&'a str> {
         match self {
-            Scope::Cluster { .. } => None,
-            Scope::Engine(name) => Some(name),
+            NetworkScope::Cluster { .. } => None,
+            NetworkScope::Engine(name) => Some(name),
         }
     }
 }
@@ -42,18 +42,18 @@ impl<'a> Scope<'a> {
 pub(in crate::plan) fn steps(
     builder: &mut PlanBuilder<'_>,
     chosen: &[&Service],
-    scope: Scope<'_>,
+    scope: NetworkScope<'_>,
     removed: &BTreeMap<String, usize>,
 ) -> Result<HashMap<String, usize>, PlanError> {
     let (project, observed) = (builder.project, builder.situation.observed);
     let all = builder.intent.has(|options| options.all_resources);
     let used =
         |key: &str| all || removed.contains_key(key) || chosen.iter().any(|service| service.networks.contains_key(key));
-    let mut made = HashMap::new();
+    let mut created = HashMap::new();
     for (key, network) in project.networks.iter().filter(|(key, _)| used(key)) {
         let before = removed.get(key);
-        let there = before.is_none() && observed.networks.iter().any(|found| found.name == network.name);
-        if network.external && !there {
+        let exists = before.is_none() && observed.networks.iter().any(|found| found.name == network.name);
+        if network.external && !exists {
             return Err(PlanError::ExternalMissing {
                 kind: "network",
                 key: key.clone(),
@@ -63,7 +63,7 @@ pub(in crate::plan) fn steps(
         if !network.external && scope.host().is_some() {
             check_owner(builder, key, &network.name)?;
         }
-        if network.external || there {
+        if network.external || exists {
             continue;
         }
         let host = scope.host().map(str::to_owned);
@@ -73,7 +73,7 @@ pub(in crate::plan) fn steps(
             Action::RemoveNetwork { id, .. } => Some(id.clone()),
             _ => None,
         });
-        made.insert(key.clone(), steps.len());
+        created.insert(key.clone(), steps.len());
         steps.push(Step {
             action: Action::CreateNetwork {
                 network: Box::new(NetworkPlan {
@@ -87,7 +87,7 @@ pub(in crate::plan) fn steps(
             reason: if before.is_some() { "recreated" } else { "new" }.into(),
         });
     }
-    Ok(made)
+    Ok(created)
 }
 
 /// Fails if an existing network with this name was created for something else. As in Compose,
@@ -135,7 +135,7 @@ pub(super) fn request(
     project: &Project,
     key: &str,
     network: &Network,
-    scope: Scope<'_>,
+    scope: NetworkScope<'_>,
 ) -> models::NetworkCreateRequest {
     let mut all = crate::plan::engine_types::project_labels(project);
     all.extend(network.labels.clone());
@@ -143,7 +143,7 @@ pub(super) fn request(
     all.extend(compose_labels(service_hash::of_network(project, key)));
     let mut options: HashMap<String, String> = network.driver_opts.clone().into_iter().collect();
     let driver = match scope {
-        Scope::Cluster { encrypt } => {
+        NetworkScope::Cluster { encrypt } => {
             // `docker stack ls` counts resources with this label.
             all.insert(labels::STACK_NAMESPACE.to_owned(), project.name.clone());
             if encrypt {
@@ -156,7 +156,7 @@ pub(super) fn request(
                 .filter(|driver| driver != "bridge")
                 .unwrap_or_else(|| "overlay".to_owned())
         }
-        Scope::Engine(_) => network.driver.clone().unwrap_or_else(|| "bridge".to_owned()),
+        NetworkScope::Engine(_) => network.driver.clone().unwrap_or_else(|| "bridge".to_owned()),
     };
     let pools = network.ipam.iter().map(|pool| models::IpamConfig {
         subnet: pool.subnet.clone(),
@@ -170,7 +170,7 @@ pub(super) fn request(
         driver: Some(driver.clone()),
         internal: network.internal.then_some(true),
         // Containers that Hoist places join the same networks.
-        attachable: Some(matches!(scope, Scope::Cluster { .. }) || network.attachable),
+        attachable: Some(matches!(scope, NetworkScope::Cluster { .. }) || network.attachable),
         enable_ipv4: network.enable_ipv4,
         enable_ipv6: network.enable_ipv6.then_some(true),
         options: (!options.is_empty()).then_some(options),

@@ -1,4 +1,5 @@
-//! Decides which sources of bind mounts are copied to the hosts of a pool, and where they are there.
+//! Decides which sources of bind mounts are copied to the hosts of a pool, and their paths on the
+//! hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};

@@ -1,12 +1,12 @@
 //! Plans the recreation of networks and volumes that differ from the Compose file. An engine cannot
 //! change them, so their users stop first.
 //!
-//! A network is recreated without being asked for. A volume is not, because its data would be lost:
-//! that needs `--recreate-volumes`.
+//! A network is recreated automatically. A volume needs `--recreate-volumes`, because its data
+//! would be lost.
 
 use std::collections::BTreeMap;
 
-use super::networks::{self, Scope};
+use super::networks::{self, NetworkScope};
 use super::{encryption, volumes};
 use crate::plan::comparison;
 use crate::plan::containers::container_changes;
@@ -19,14 +19,14 @@ use hoist_compose::model::{Service, Volume};
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedContainer, ObservedNetwork, ObservedVolume};
 
-/// Plans the removal of the networks that differ from the file. Returns the removal steps by network
-/// key.
+/// Plans the removal of the networks that differ from the file. Returns the removal steps by
+/// network key.
 ///
 /// A network stays as it is if a service uses it that this run does not change.
 pub(in crate::plan) fn remove_networks(
     builder: &mut PlanBuilder<'_>,
     chosen: &[&Service],
-    scope: Scope<'_>,
+    scope: NetworkScope<'_>,
 ) -> BTreeMap<String, usize> {
     let (project, observed) = (builder.project, builder.situation.observed);
     let mut removed = BTreeMap::new();
@@ -44,7 +44,7 @@ pub(in crate::plan) fn remove_networks(
         };
         // The default for encryption alone never stops services.
         let scope = match scope {
-            Scope::Cluster { .. } if project.pool.encrypt.is_none() => Scope::Cluster {
+            NetworkScope::Cluster { .. } if project.pool.encrypt.is_none() => NetworkScope::Cluster {
                 encrypt: encryption::is_encrypted(&found.definition),
             },
             other => other,
@@ -91,7 +91,7 @@ pub(in crate::plan) fn remove_networks(
 
 /// Plans the removal of networks that have another name in the file now, after all services use the
 /// new ones.
-pub(in crate::plan) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>, scope: Scope<'_>) {
+pub(in crate::plan) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>, scope: NetworkScope<'_>) {
     let (project, observed) = (builder.project, builder.situation.observed);
     if builder.intent.keeps_definitions() || !builder.intent.named().is_empty() {
         return;
@@ -142,7 +142,8 @@ fn connects(running: &RunningService<'_>, network: &ObservedNetwork) -> bool {
         || containers.any(|container| container.networks.contains_key(&network.name))
 }
 
-/// Returns the running services of the project that match, including those that are not in the file.
+/// Returns the running services of the project that match, including those that are not in the
+/// file.
 fn users(builder: &PlanBuilder<'_>, uses: impl Fn(&RunningService<'_>) -> bool) -> Vec<String> {
     let observed = builder.situation.observed;
     let services = observed.services.iter().map(|found| &found.labels);
@@ -155,8 +156,8 @@ fn users(builder: &PlanBuilder<'_>, uses: impl Fn(&RunningService<'_>) -> bool) 
     names
 }
 
-/// Plans the recreation of volumes that differ from the file, if the operator asked for it. Otherwise
-/// adds a note for each.
+/// Plans the recreation of volumes that differ from the file, if the operator asked for it.
+/// Otherwise adds a note for each.
 pub(in crate::plan) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
     let (project, observed) = (builder.project, builder.situation.observed);
     if builder.intent.keeps_definitions() {
@@ -220,7 +221,7 @@ fn has_placeholders(volume: &Volume) -> bool {
     texts.any(|text| placeholders::first(text).is_some())
 }
 
-/// Returns the definition of a volume with the values that Swarm made of its placeholders.
+/// Returns the definition of a volume with its placeholders as Swarm expanded them.
 fn as_expanded(volume: &Volume, found: &ObservedVolume) -> Volume {
     let mut expanded = volume.clone();
     for (wanted, has) in [
@@ -250,8 +251,8 @@ fn stop_users(builder: &mut PlanBuilder<'_>, key: &str, volume: &str) -> Vec<usi
     steps.collect()
 }
 
-/// Plans the removal of everything that runs of a service, once, and returns the steps. Later steps
-/// start it again.
+/// Plans the removal of all replicas of a service, once, and returns the steps. Later steps start
+/// it again.
 pub(in crate::plan) fn stop_service(builder: &mut PlanBuilder<'_>, service: &str, because: &str) -> Vec<usize> {
     let mut steps = stop(builder, service, because);
     for container in RunningService::of(builder.situation.observed, service).containers {

@@ -60,8 +60,8 @@ pub(in crate::plan) fn instances<'a>(
 ///
 /// # Errors
 ///
-/// [`PlanError::VolumesApart`], [`PlanError::VolumeElsewhere`], [`PlanError::VolumeHalfway`], and
-/// those of [`placement::fitting`].
+/// [`PlanError::VolumesApart`], [`PlanError::VolumeElsewhere`],
+/// [`PlanError::VolumeMoveInterrupted`], and those of [`placement::fitting`].
 pub fn pinned_host(
     project: &Project,
     service: &Service,
@@ -82,8 +82,8 @@ pub fn pinned_host(
         }
         let holders = instances(project, key, observed);
         let remembered = running.and_then(|running| running.labels.get(labels::PINNED_TO));
-        if let Some((from, to)) = halfway(&holders, observed, remembered) {
-            return Err(PlanError::VolumeHalfway {
+        if let Some((from, to)) = interrupted_move(&holders, observed, remembered) {
+            return Err(PlanError::VolumeMoveInterrupted {
                 service: service.name.clone(),
                 volume: (*key).to_owned(),
                 from,
@@ -100,7 +100,8 @@ pub fn pinned_host(
             (None, Some(host)) => found.push(((*key).to_owned(), host.clone())),
             (None, None) => {}
         }
-        // Swarm cannot pin single replicas, so one whose volume is elsewhere would get an empty one.
+        // Swarm cannot pin single replicas, so one whose volume is elsewhere would get an empty
+        // one.
         if let (Some(holder), None) = (holder, remembered) {
             let is_there = |name: &str| {
                 holders
@@ -155,16 +156,20 @@ pub fn pinned_host(
 ///
 /// An unreachable source may still have the original, unless the service is already pinned to the
 /// host of the copy.
-fn halfway(holders: &[&ObservedVolume], observed: &Observation, bound_to: Option<&String>) -> Option<(String, String)> {
+fn interrupted_move(
+    holders: &[&ObservedVolume],
+    observed: &Observation,
+    bound_to: Option<&String>,
+) -> Option<(String, String)> {
     let copies = holders
         .iter()
         .filter_map(|copy| Some((copy.labels.get(labels::COPIED_FROM)?, &copy.host, copy)));
-    let mut halfway = copies.filter(|(from, to, copy)| {
+    let mut interrupted_move = copies.filter(|(from, to, copy)| {
         let has_it = holders.iter().any(|original| is_copy(copy, original));
         let silent = observed.unreachable.iter().any(|(host, _)| host == *from);
         from != to && (has_it || (silent && bound_to != Some(to)))
     });
-    halfway.next().map(|(from, to, _)| (from.clone(), to.clone()))
+    interrupted_move.next().map(|(from, to, _)| (from.clone(), to.clone()))
 }
 
 /// Returns whether a volume is a copy of this one, and not of an earlier volume with the same name.

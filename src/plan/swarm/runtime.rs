@@ -25,7 +25,7 @@ pub enum Runtime {
 /// [`PlanError::RuntimeImpossible`] if the file has `x-runtime: service` and an attribute that
 /// Swarm services do not support.
 pub fn of(project: &Project, service: &Service) -> Result<Runtime, PlanError> {
-    match (service.runtime, beyond_swarm(service)) {
+    match (service.runtime, unsupported_by_swarm(service)) {
         (Some(RuntimeChoice::Container), _) => Ok(Runtime::Container { because: None }),
         (Some(RuntimeChoice::Service), Some(attribute)) => Err(PlanError::RuntimeImpossible {
             service: service.name.clone(),
@@ -47,7 +47,7 @@ pub fn of(project: &Project, service: &Service) -> Result<Runtime, PlanError> {
 }
 
 /// Returns the first attribute in use that the Engine API's `ServiceSpec` has no field for.
-fn beyond_swarm(service: &Service) -> Option<&'static str> {
+fn unsupported_by_swarm(service: &Service) -> Option<&'static str> {
     let scheduling = &service.scheduling;
     let memory = &service.memory_use;
     let networks = || service.networks.values();

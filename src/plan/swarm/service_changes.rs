@@ -41,14 +41,14 @@ pub(in crate::plan) fn plan(
     let running = resumed.as_ref().or(running);
     let ipvs = placement::every_kernel_has(&cluster.nodes, labels::IPVS);
     let pinned_to = volumes::pinned_host(project, service, observed, running, &cluster.nodes, &mut builder.pins)?;
-    builder.say_kept_replicas(service, running.and_then(replicas_wanted));
+    builder.note_kept_replicas(service, running.and_then(replicas_wanted));
     let replicas = builder.replicas(service, running.and_then(replicas_wanted));
     let mut fitting = placement::fitting(service, &cluster.nodes)?;
     if let Some(host) = &pinned_to {
         fitting.retain(|node| node.host_name() == host);
     }
     let must_be = readiness(project, service);
-    let room = update_order::Capacity {
+    let capacity = update_order::Capacity {
         volume: (pinned_to.as_ref()).and_then(|_| {
             volumes::local_volumes(project, service)
                 .first()
@@ -58,7 +58,7 @@ pub(in crate::plan) fn plan(
         replicas,
         hosts: fitting.len() as u64,
     };
-    let apart = update_order::blocker(service, &room);
+    let apart = update_order::blocker(service, &capacity);
     check_host_ports(service, ipvs, replicas, fitting.len())?;
     let standing = builder.standing(service, running.map(|running| &running.labels));
     let claim = match running.filter(|_| builder.intent.keeps_definitions()) {
@@ -111,7 +111,7 @@ pub(in crate::plan) fn plan(
     };
     let spec = &mut definition.spec;
     spec.labels.get_or_insert_default().extend(standing);
-    let asked = running.and_then(|running| builder.why_replace_anyhow(&service.name, &running.labels));
+    let asked = running.and_then(|running| builder.why_force_replace(&service.name, &running.labels));
     let force = asked.is_some() || again.is_some();
     // A service that is removed first starts again from the beginning.
     let is_removed = builder.stopped.contains_key(&service.name);
@@ -178,7 +178,7 @@ pub(in crate::plan) fn plan(
             .or(again.map(Reason::from)),
     };
     if change.is_some() {
-        say_what_differs(builder, service, ipvs, pinned_to.as_deref());
+        note_host_limitations(builder, service, ipvs, pinned_to.as_deref());
         if builder.intent.in_service().is_some() && running.is_some() && planned.in_service.is_none() {
             let message = format!(
                 "service `{}` cannot be rolled back on its own: Hoist keeps no previous version of a job or after a change of mode",
@@ -201,7 +201,7 @@ pub(in crate::plan) fn plan(
         // Swarm does not create missing folders for bind mounts. Paths with `create_host_path` are
         // added even for an unchanged service: a replica may move to a new host.
         let changes = change.is_some();
-        host_paths::add(builder, service, &hosts, |may_be_made| may_be_made || changes);
+        host_paths::add(builder, service, &hosts, |may_be_created| may_be_created || changes);
     }
     if no_start {
         planned.spec = stopped::without_replicas(planned.spec);
@@ -298,7 +298,7 @@ fn differences(
     let mut found: Vec<Difference> = images::difference(running, planned, local_image_id)
         .into_iter()
         .collect();
-    let wanted = comparison::service::Wanted {
+    let wanted = comparison::service::DesiredService {
         project: builder.project,
         service: &planned.service,
         definition,
@@ -445,11 +445,11 @@ fn check_host_ports(service: &Service, ipvs: bool, replicas: u64, hosts: usize) 
     if service.deploy.mode != DeployMode::Replicated {
         return Ok(());
     }
-    placement::room_for_port(service, service_spec::host_port(service, ipvs), replicas, hosts)
+    placement::check_hosts_for_port(service, service_spec::host_port(service, ipvs), replicas, hosts)
 }
 
 /// Adds notes where the hosts' capabilities lead to a different result than the file suggests.
-fn say_what_differs(builder: &mut PlanBuilder<'_>, service: &Service, ipvs: bool, pinned_to: Option<&str>) {
+fn note_host_limitations(builder: &mut PlanBuilder<'_>, service: &Service, ipvs: bool, pinned_to: Option<&str>) {
     for attribute in runtime::ignored_attributes(service) {
         builder.note(
             format!(

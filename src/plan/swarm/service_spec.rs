@@ -49,7 +49,7 @@ pub fn name(project: &str, service: &str) -> String {
     format!("{project}_{service}")
 }
 
-/// Returns how a port is published: as the file says, or on the host if the routing mesh is not
+/// Returns how a port is published: as in the file, or on the host if the routing mesh is not
 /// available for it.
 pub(in crate::plan) fn port_mode(service: &Service, port: &Port, ipvs: bool) -> PortMode {
     let round_robin = service.deploy.endpoint_mode == Some(EndpointMode::DnsRoundRobin);
@@ -70,8 +70,8 @@ pub(in crate::plan) fn host_port(service: &Service, ipvs: bool) -> Option<u16> {
 #[derive(Debug, Clone)]
 pub(in crate::plan) struct Specification {
     pub spec: models::ServiceSpec,
-    /// The update settings of the file. `spec` has others if the next update needs them, for example
-    /// because no replica runs any more.
+    /// The update settings of the file. `spec` has others if the next update needs them, for
+    /// example because no replica runs any more.
     pub update_config: Option<models::ServiceSpecUpdateConfig>,
     pub rollback_config: Option<models::ServiceSpecRollbackConfig>,
 }

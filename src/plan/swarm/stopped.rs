@@ -34,7 +34,7 @@ pub(super) fn resumed(service: &ObservedService) -> Option<ObservedService> {
     Some(resumed)
 }
 
-/// Returns a definition in its stopped form.
+/// Returns the stopped variant of a definition.
 pub(super) fn without_replicas(mut spec: ServiceSpec) -> ServiceSpec {
     let before = match replicas(&mut spec) {
         Some(replicas) => replicas.replace(0).unwrap_or(1).to_string(),

@@ -1,6 +1,6 @@
 //! Cuts out the source lines that a finding shows: the marked line and one line on each side.
 //!
-//! Long lines are cut to a part around the marked place. miette formats widths as `u16`, so it must
+//! Long lines are cut to a part around the marked span. miette formats widths as `u16`, so it must
 //! never receive a longer line. The cut also keeps several hundred findings in one very long line
 //! cheap.
 
@@ -24,14 +24,14 @@ pub struct Excerpt {
     text: String,
     /// The line number of the first of these lines, from 0.
     first_line: usize,
-    /// The column of the marked place in its file, in characters, from 0.
+    /// The column of the marked span in its file, in characters, from 0.
     column: usize,
     /// The marked part of `text`, in bytes.
     pub marked: Range<usize>,
 }
 
 impl Excerpt {
-    /// Returns the lines around a place, none with more than `width` columns. If the place covers
+    /// Returns the lines around a span, none with more than `width` columns. If the span covers
     /// several lines, only the first one is marked.
     pub fn of(place: &Place, width: usize) -> Self {
         let text = &place.source.text;
@@ -87,11 +87,11 @@ impl SourceCode for Excerpt {
 }
 
 /// Replaces characters that could affect the terminal: control, bidirectional and invisible ones.
-pub fn harmless(text: &str) -> String {
+pub fn sanitized(text: &str) -> String {
     text.chars().map(shown).collect()
 }
 
-/// Returns the bytes to underline, limited to the source. If the place covers several lines, only
+/// Returns the bytes to underline, limited to the source. If the span covers several lines, only
 /// the first one counts.
 fn marked(place: &Place) -> Range<usize> {
     let text = &place.source.text;
@@ -114,24 +114,24 @@ fn content<'a>(text: &'a str, line: &Range<usize>) -> &'a str {
     line.strip_suffix('\r').unwrap_or(line)
 }
 
-/// Returns the line, or the part of at most `width` columns around the marked place, with `…` for
-/// omitted text. Also returns the position of the marked place in the result.
+/// Returns the line, or the part of at most `width` columns around the marked span, with `…` for
+/// omitted text. Also returns the position of the span in the result.
 fn window(line: &str, marked: Range<usize>, width: usize) -> (String, Range<usize>) {
     let (before, all_before) = columns(line[..marked.start].chars().rev(), width);
     let (after, all_after) = columns(line[marked.start..].chars(), width);
     let fits = all_before && all_after && before + after <= width;
-    let (room_before, room_after) = if fits {
+    let (width_before, width_after) = if fits {
         (width, width)
     } else {
         // Two columns are reserved for the ellipses.
         let width = width.saturating_sub(2);
         let (marks, _) = columns(line[marked.clone()].chars(), width);
         let wanted_after = after.min(marks.clamp(width / 2, width * 3 / 4));
-        let room_before = before.min(width - wanted_after);
-        (room_before, width - room_before)
+        let width_before = before.min(width - wanted_after);
+        (width_before, width - width_before)
     };
-    let start = marked.start - bytes(line[..marked.start].chars().rev(), room_before);
-    let end = marked.start + bytes(line[marked.start..].chars(), room_after);
+    let start = marked.start - bytes(line[..marked.start].chars().rev(), width_before);
+    let end = marked.start + bytes(line[marked.start..].chars(), width_after);
 
     let mut cut = String::new();
     if start > 0 {
@@ -162,7 +162,7 @@ fn window(line: &str, marked: Range<usize>, width: usize) -> (String, Range<usiz
 fn columns(characters: impl Iterator<Item = char>, most: usize) -> (usize, bool) {
     let mut sum = 0;
     for character in characters {
-        sum += room(character);
+        sum += display_width(character);
         if sum > most {
             return (sum, false);
         }
@@ -174,8 +174,8 @@ fn columns(characters: impl Iterator<Item = char>, most: usize) -> (usize, bool)
 fn bytes(characters: impl Iterator<Item = char>, columns: usize) -> usize {
     let mut left = columns;
     let fitting = characters.take_while(|character| {
-        let fits = room(*character) <= left;
-        left = left.saturating_sub(room(*character));
+        let fits = display_width(*character) <= left;
+        left = left.saturating_sub(display_width(*character));
         fits
     });
     fitting.map(char::len_utf8).sum()
@@ -183,7 +183,7 @@ fn bytes(characters: impl Iterator<Item = char>, columns: usize) -> usize {
 
 /// Returns the number of columns of a character. Combining characters count as one column, because
 /// a thousand of them on one letter are long too.
-fn room(character: char) -> usize {
+fn display_width(character: char) -> usize {
     match character {
         '\t' => TAB_WIDTH,
         _ => shown(character).width().unwrap_or(1).max(1),
@@ -205,7 +205,7 @@ fn shown(character: char) -> char {
 }
 
 fn shortened_name(name: &str) -> String {
-    let name = harmless(name).replace(['\n', '\t'], "?");
+    let name = sanitized(name).replace(['\n', '\t'], "?");
     let length = name.chars().count();
     if length <= LONGEST_NAME {
         return name;

@@ -1,5 +1,5 @@
-//! Renders findings of the Compose loader as text. A finding has a message, its place, the
-//! underlined source line, the places that led there, and a hint.
+//! Renders findings of the Compose loader as text. A finding has a message, its location, the
+//! underlined source line, the locations that led there, and a hint.
 //!
 //! The length of every part is limited, so a finding takes at most 128 KiB for any input.
 
@@ -17,7 +17,7 @@ const FRAME: usize = 12;
 /// Maximum length of a message in characters. A message may quote a value of any length.
 const LONGEST_MESSAGE: usize = 1000;
 const LONGEST_LABEL: usize = 200;
-/// Maximum number of places that led to a finding.
+/// Maximum number of locations that led to a finding.
 const LONGEST_TRAIL: usize = 10;
 /// Maximum number of findings that are shown in full.
 const MOST: usize = 200;
@@ -84,16 +84,16 @@ fn render_one(handler: &GraphicalReportHandler, diagnostic: &Diagnostic, width: 
         Severity::Warning => miette::Severity::Warning,
     };
     let place = diagnostic.place.as_ref();
-    let report = Report::new(severity, &diagnostic.message, place, diagnostic.label.as_deref(), width);
+    let report = MietteReport::new(severity, &diagnostic.message, place, diagnostic.label.as_deref(), width);
     let mut rendered = written(handler, &report);
     for (message, place) in diagnostic.trail.iter().take(LONGEST_TRAIL) {
-        let report = Report::new(miette::Severity::Advice, message, Some(place), None, width);
+        let report = MietteReport::new(miette::Severity::Advice, message, Some(place), None, width);
         rendered.push_str(&written(handler, &report));
     }
     let more = diagnostic.trail.len().saturating_sub(LONGEST_TRAIL);
     if more > 0 {
         let message = format!("{} not shown", plural::count(more, "place"));
-        let report = Report::new(miette::Severity::Advice, &message, None, None, width);
+        let report = MietteReport::new(miette::Severity::Advice, &message, None, None, width);
         rendered.push_str(&written(handler, &report));
     }
     // miette's own help would appear before the trail, and with another label than all other hints.
@@ -103,11 +103,11 @@ fn render_one(handler: &GraphicalReportHandler, diagnostic: &Diagnostic, width: 
     rendered
 }
 
-fn written(handler: &GraphicalReportHandler, report: &Report) -> String {
+fn written(handler: &GraphicalReportHandler, report: &MietteReport) -> String {
     let mut rendered = String::new();
     match handler.render_report(&mut rendered, report) {
         Ok(()) => rendered,
-        // The place does not match its text. Show the message without the source line.
+        // The location does not match its text. Show the message without the source line.
         Err(std::fmt::Error) => format!("  {report}\n"),
     }
 }
@@ -128,7 +128,7 @@ fn hint_text(hint: &str, width: usize, colour: bool) -> String {
 fn bounded(text: &str, most: usize) -> String {
     let mut characters = text.chars();
     let kept: String = characters.by_ref().take(most).collect();
-    let kept = excerpt::harmless(&kept).replace('\t', " ");
+    let kept = excerpt::sanitized(&kept).replace('\t', " ");
     if characters.next().is_some() {
         format!("{kept}…")
     } else {
@@ -159,16 +159,16 @@ fn handler(width: usize, colour: bool) -> GraphicalReportHandler {
         .tab_width(excerpt::TAB_WIDTH)
 }
 
-/// One message at one place, in the form that miette reads.
+/// One message at one location, in the structure that miette reads.
 #[derive(Debug)]
-struct Report {
+struct MietteReport {
     severity: miette::Severity,
     message: String,
     excerpt: Option<Excerpt>,
     label: Option<LabeledSpan>,
 }
 
-impl Report {
+impl MietteReport {
     fn new(
         severity: miette::Severity,
         message: &str,
@@ -177,7 +177,7 @@ impl Report {
         width: usize,
     ) -> Self {
         let excerpt = place.map(|place| Excerpt::of(place, width - FRAME));
-        Report {
+        MietteReport {
             severity,
             message: bounded(message, LONGEST_MESSAGE),
             label: excerpt.as_ref().map(|excerpt| {
@@ -189,15 +189,15 @@ impl Report {
     }
 }
 
-impl std::fmt::Display for Report {
+impl std::fmt::Display for MietteReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Report {}
+impl std::error::Error for MietteReport {}
 
-impl miette::Diagnostic for Report {
+impl miette::Diagnostic for MietteReport {
     fn severity(&self) -> Option<miette::Severity> {
         Some(self.severity)
     }

@@ -327,7 +327,7 @@ mod bounds {
 
     use super::*;
 
-    /// Maximum size of a finding in bytes: eleven places with their messages, all in four-byte
+    /// Maximum size of a finding in bytes: eleven locations with their messages, all in four-byte
     /// characters and with colour.
     const LONGEST: usize = 128 * 1024;
 
@@ -356,9 +356,9 @@ mod bounds {
     }
 
     /// Shortens the `Debug` output, because the texts may have hundreds of kilobytes.
-    struct Case(Diagnostic);
+    struct FindingCase(Diagnostic);
 
-    impl std::fmt::Debug for Case {
+    impl std::fmt::Debug for FindingCase {
         fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
             let start: String = self.0.message.chars().take(20).collect();
             let at = self.0.place.as_ref().map(|place| (place.start, place.length));
@@ -366,13 +366,13 @@ mod bounds {
         }
     }
 
-    fn diagnostic() -> impl Strategy<Value = Case> {
+    fn diagnostic() -> impl Strategy<Value = FindingCase> {
         let words = || prop::option::of(text());
         let trail = prop::collection::vec((text(), place()), 0..12);
         (text(), prop::option::of(place()), words(), words(), trail).prop_map(|(message, place, label, hint, trail)| {
             let mut found = Diagnostic::error(message, place);
             (found.label, found.hint, found.trail) = (label, hint, trail);
-            Case(found)
+            FindingCase(found)
         })
     }
 
@@ -380,7 +380,7 @@ mod bounds {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn rendered_finding_size_is_bounded(Case(found) in diagnostic(), width in 0..400_usize, colour: bool) {
+        fn rendered_finding_size_is_bounded(FindingCase(found) in diagnostic(), width in 0..400_usize, colour: bool) {
             let rendered = render(std::slice::from_ref(&found), width, colour);
             prop_assert!(rendered.len() <= LONGEST, "{} bytes", rendered.len());
             let plain = anstream::adapter::strip_str(&rendered).to_string();

@@ -247,7 +247,7 @@ fn display_is_shorter_than_the_terminal() {
 fn notes_are_printed_at_once_and_summary_at_the_end() {
     let mut board = Board::default();
     let note = Event::Note {
-        message: "said".to_owned(),
+        message: "text".to_owned(),
         place: None,
     };
     assert!(board.apply(&note, Duration::ZERO).is_some());
@@ -271,12 +271,12 @@ fn short_command_draws_only_the_final_display() {
 fn end_leaves_final_display_and_restores_cursor() {
     let (output, _, err) = captured(terminal(80, 24), false);
     let live = Live::start(&output);
-    let tell = live.reader();
-    tell(service("web", ServiceProgress::Creating));
+    let report = live.reader();
+    report(service("web", ServiceProgress::Creating));
     std::thread::sleep(Duration::from_millis(350));
-    tell(service("web", ServiceProgress::Completed));
+    report(service("web", ServiceProgress::Completed));
     drop(live);
-    tell(service("late", ServiceProgress::Completed));
+    report(service("late", ServiceProgress::Completed));
     let text = err.text();
     assert!(text.starts_with("\x1b[?25lservices 0/1\x1b[K\n"), "{text:?}");
     assert!(text.contains("creating"), "{text:?}");

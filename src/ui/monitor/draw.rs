@@ -7,8 +7,8 @@ use ratatui::style::{Color, Modifier, Style};
 use ratatui::text::Line;
 use ratatui::widgets::{Block, Borders, Paragraph, Row, Table};
 
-use super::{Mode, View};
-use crate::deploy::commands::monitor::Measured;
+use super::{InputMode, View};
+use crate::deploy::commands::monitor::MeasuredReplica;
 use crate::ui::measure::{binary_size, decimal_size};
 use crate::visible;
 use hoist_engine::observation::Health;
@@ -19,7 +19,7 @@ impl View {
     /// Draws the whole screen.
     pub fn draw(&mut self, frame: &mut Frame<'_>) {
         let [body, message, keys] = Layout::vertical([Fill(1), Length(1), Length(1)]).areas(frame.area());
-        if let Mode::Logs(service) = &self.mode {
+        if let InputMode::Logs(service) = &self.mode {
             let height = usize::from(body.height.saturating_sub(1));
             let hidden = self.log.len().saturating_sub(height);
             self.scrolled = self.scrolled.min(hidden);
@@ -29,17 +29,17 @@ impl View {
         } else {
             self.draw_tables(frame, body);
         }
-        let said = match (&self.failure, &self.snapshot) {
+        let notice = match (&self.failure, &self.snapshot) {
             (Some(reason), _) => format!("out of date: {reason}"),
             (None, None) => "measuring".to_owned(),
             (None, Some(_)) => self.message.clone(),
         };
-        frame.render_widget(Line::styled(said, Color::Yellow), message);
+        frame.render_widget(Line::styled(notice, Color::Yellow), message);
         let help = match &self.mode {
-            Mode::List => "↑↓ select   / filter   l logs   r restart   q quit".to_owned(),
-            Mode::Filter => format!("Filter: {}_   Enter keep   Esc clear", self.filter),
-            Mode::Confirm(service) => format!("Restart service {service}? y yes   any other key no"),
-            Mode::Logs(_) => "↑↓ scroll   End follow   Esc back   q quit".to_owned(),
+            InputMode::List => "↑↓ select   / filter   l logs   r restart   q quit".to_owned(),
+            InputMode::Filter => format!("Filter: {}_   Enter keep   Esc clear", self.filter),
+            InputMode::Confirm(service) => format!("Restart service {service}? y yes   any other key no"),
+            InputMode::Logs(_) => "↑↓ scroll   End follow   Esc back   q quit".to_owned(),
         };
         frame.render_widget(Line::styled(visible::line(&help), BOLD), keys);
     }
@@ -57,7 +57,7 @@ impl View {
         let position = replica.and_then(|one| snapshot.hosts.iter().position(|(host, _)| *host == one.host));
         let skipped = (position.unwrap_or(0) + 3).saturating_sub(usize::from(height));
         let hosts = snapshot.hosts.iter().skip(skipped).map(|(host, state)| {
-            let replicas: Vec<&Measured> = snapshot
+            let replicas: Vec<&MeasuredReplica> = snapshot
                 .services
                 .values()
                 .flatten()
@@ -114,14 +114,14 @@ fn table(title: &str, first: [&'static str; 2], rows: Vec<Row<'static>>) -> Tabl
         .row_highlight_style(Modifier::REVERSED)
 }
 
-fn running(replicas: &[&Measured]) -> String {
+fn running(replicas: &[&MeasuredReplica]) -> String {
     let running = replicas.iter().filter(|one| one.state == "running").count();
     format!("{running}/{} up", replicas.len())
 }
 
 /// Returns a row with the sums of these replicas and their worst health.
-fn row(first: [&str; 3], replicas: &[&Measured], style: Style) -> Row<'static> {
-    let sum = |value: fn(&Measured) -> u64| replicas.iter().copied().map(value).sum::<u64>();
+fn row(first: [&str; 3], replicas: &[&MeasuredReplica], style: Style) -> Row<'static> {
+    let sum = |value: fn(&MeasuredReplica) -> u64| replicas.iter().copied().map(value).sum::<u64>();
     let (health, colour) = [
         (Health::Unhealthy, ("unhealthy", Color::Red)),
         (Health::Starting, ("starting", Color::Yellow)),
@@ -129,7 +129,7 @@ fn row(first: [&str; 3], replicas: &[&Measured], style: Style) -> Row<'static> {
     ]
     .into_iter()
     .find(|(health, _)| replicas.iter().any(|one| one.health == Some(*health)))
-    .map_or(("-", Color::Reset), |(_, look)| look);
+    .map_or(("-", Color::Reset), |(_, appearance)| appearance);
     let measured = [
         health.to_owned(),
         format!("{:.1}%", replicas.iter().fold(0.0, |sum, one| sum + one.cpu_percent)),

@@ -120,11 +120,11 @@ fn full_disk_is_an_error() {
 fn live_region_is_redrawn_below_new_messages() {
     let (output, _, err) = captured(terminal(20, 10), false);
     output.draw(&["one".to_owned(), "two".to_owned()]);
-    output.message("said");
+    output.message("note");
     output.settle(&["done".to_owned()]);
     assert_eq!(
         err.text(),
-        "\x1b[?25lone\x1b[K\ntwo\x1b[K\n\x1b[J\x1b[1A\r\x1b[2K\x1b[1A\r\x1b[2Ksaid\none\ntwo\n\x1b[1A\r\x1b[2K\x1b[1A\r\x1b[2Kdone\n\x1b[?25h"
+        "\x1b[?25lone\x1b[K\ntwo\x1b[K\n\x1b[J\x1b[1A\r\x1b[2K\x1b[1A\r\x1b[2Knote\none\ntwo\n\x1b[1A\r\x1b[2K\x1b[1A\r\x1b[2Kdone\n\x1b[?25h"
     );
 }
 

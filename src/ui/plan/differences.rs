@@ -13,7 +13,7 @@ pub(super) fn listed(reason: &Reason) -> &[Difference] {
     }
 }
 
-/// Says what happens to the replicas of a service that differs from the file.
+/// Describes the effect on the replicas of a service that differs from the file.
 pub(super) fn consequence(reason: &Reason) -> Option<&'static str> {
     let all = reason.differences.iter().map(|difference| difference.consequence);
     Some(match all.max()? {
@@ -23,8 +23,8 @@ pub(super) fn consequence(reason: &Reason) -> Option<&'static str> {
     })
 }
 
-/// Returns a difference as a JSON object: `path`, `consequence`, and the old and new value unless they
-/// may be secret.
+/// Returns a difference as a JSON object: `path`, `consequence`, and the old and new value unless
+/// they may be secret.
 pub(in crate::ui) fn json(difference: &Difference) -> Value {
     let mut object = serde_json::json!({"path": difference.path, "consequence": difference.consequence});
     match &difference.values {

@@ -11,7 +11,7 @@ fn plain(plan: &Plan) -> String {
     anstream::adapter::strip_str(&render(plan)).to_string()
 }
 
-/// Returns the place of `true` in a small file.
+/// Returns the location of `true` in a small file.
 fn place() -> Place {
     let text = "services:\n  gpu:\n    image: gpu\n    privileged: true\n";
     Place {
@@ -87,7 +87,7 @@ fn every_step() -> Plan {
     let lab = |number: u8| format!("lab-{number}");
     let steps = vec![
         step(
-            Action::MakeHost {
+            Action::CreateHost {
                 host: lab(2),
                 group: "lab".to_owned(),
                 provider: "local",
@@ -297,7 +297,7 @@ fn empty_plan_reports_nothing_to_do() {
     let plan = Plan {
         unchanged: vec!["web".to_owned(), "db".to_owned()],
         notes: vec![Note {
-            message: "said once".to_owned(),
+            message: "some text".to_owned(),
             path: None,
             place: None,
             differences: Vec::new(),
@@ -305,7 +305,7 @@ fn empty_plan_reports_nothing_to_do() {
         ..Plan::default()
     };
     insta::assert_snapshot!(plain(&plan), @"
-    note: said once
+    note: some text
 
     nothing to do: 2 services up to date
     ");

@@ -4,7 +4,7 @@
 
 use hoist_compose::tree::Node;
 
-use super::{Comparison, Values, at, bare, entries, pairs, resolved, texts};
+use super::{ImportComparison, VariableValues, at, bare, entries, pairs, resolved, texts};
 
 /// Properties of a server, each with its key in `x-openstack`.
 const SERVER: [(&str, &str); 8] = [
@@ -18,7 +18,7 @@ const SERVER: [(&str, &str); 8] = [
     ("AvailabilityZone", "availability_zone"),
 ];
 
-pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node]) {
+pub fn compare(comparison: &mut ImportComparison<'_>, template: &Node, sources: &[Node]) {
     let values = |node: &Node| -> Option<String> {
         let Some(name) = node.get("get_param").or_else(|| node.get("Ref")) else {
             return node.scalar_text();
@@ -64,7 +64,7 @@ pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node
             .and_then(|group| either(group, "count", "desired_capacity"));
         if let Some((node, count)) = count.and_then(|node| Some((node, values(node)?))) {
             let copies = at(&found, copies).and_then(Node::scalar_text);
-            let holds = resolved(copies.as_deref().unwrap_or("1"), &Values::new()) == count;
+            let holds = resolved(copies.as_deref().unwrap_or("1"), &VariableValues::new()) == count;
             comparison.require(holds, &format!("count of {name}"), &node.place, node);
         }
         if !is_server {
@@ -79,7 +79,7 @@ pub fn compare(comparison: &mut Comparison<'_>, template: &Node, sources: &[Node
                 };
                 let found = at(&found, &["openstack", key]).or_else(|| at(&comparison.result, &["x-openstack", key]));
                 let found = found.and_then(Node::scalar_text).unwrap_or_default();
-                let holds = resolved(&found, &Values::new()) == value;
+                let holds = resolved(&found, &VariableValues::new()) == value;
                 comparison.require(holds, &format!("{property} of {name}"), &node.place, node);
             }
         }
@@ -95,14 +95,14 @@ fn either<'n>(node: &'n Node, one: &str, other: &str) -> Option<&'n Node> {
 type Evaluate<'v> = dyn Fn(&Node) -> Option<String> + 'v;
 
 /// Returns the host group for a server.
-fn group(comparison: &Comparison<'_>, server: &str) -> Option<Node> {
+fn group(comparison: &ImportComparison<'_>, server: &str) -> Option<Node> {
     let name = server.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     at(&comparison.result, &["x-hosts", name.trim_matches('-')]).cloned()
 }
 
-fn container(comparison: &mut Comparison<'_>, name: &str, properties: &Node, values: &Evaluate<'_>) {
+fn container(comparison: &mut ImportComparison<'_>, name: &str, properties: &Node, values: &Evaluate<'_>) {
     let found = comparison.service(name).cloned().expect("the caller found it");
-    let result = |text: &str| resolved(text, &Values::new());
+    let result = |text: &str| resolved(text, &VariableValues::new());
     if let Some((node, image)) = properties.get("image").and_then(|node| Some((node, values(node)?))) {
         let holds = found.get("image").and_then(Node::scalar_text).map(|text| result(&text)) == Some(image);
         comparison.require(holds, &format!("image of {name}"), &node.place, node);

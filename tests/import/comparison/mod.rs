@@ -12,10 +12,10 @@ mod heat;
 mod rancher;
 
 /// Values of variables by name.
-pub type Values = BTreeMap<String, String>;
+pub type VariableValues = BTreeMap<String, String>;
 
 /// The result of an import, with the differences found so far.
-pub struct Comparison<'c> {
+pub struct ImportComparison<'c> {
     result: Node,
     warnings: &'c [Diagnostic],
     differences: Vec<String>,
@@ -23,8 +23,8 @@ pub struct Comparison<'c> {
 
 /// Returns the differences between the source files and the resulting Compose file. `answers` has
 /// the values that the user gives for variables of the source.
-pub fn differences(sources: &[Node], result: Node, warnings: &[Diagnostic], answers: Values) -> Vec<String> {
-    let mut comparison = Comparison {
+pub fn differences(sources: &[Node], result: Node, warnings: &[Diagnostic], answers: VariableValues) -> Vec<String> {
+    let mut comparison = ImportComparison {
         result,
         warnings,
         differences: Vec::new(),
@@ -38,7 +38,7 @@ pub fn differences(sources: &[Node], result: Node, warnings: &[Diagnostic], answ
     comparison.differences
 }
 
-impl Comparison<'_> {
+impl ImportComparison<'_> {
     /// Returns a service of the result.
     fn service(&self, name: &str) -> Option<&Node> {
         self.result.get("services")?.get(name)
@@ -188,7 +188,7 @@ fn pairs(node: &Node) -> Vec<Pair<'_>> {
 }
 
 /// Returns a text with its variables replaced. A variable without a value becomes `<NAME>`.
-fn resolved(text: &str, values: &Values) -> String {
+fn resolved(text: &str, values: &VariableValues) -> String {
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
     let (mut output, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once('$') {

@@ -3,7 +3,7 @@
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Node};
 
-use super::{Comparison, Values, at, bare, entries, pairs, resolved, texts};
+use super::{ImportComparison, VariableValues, at, bare, entries, pairs, resolved, texts};
 
 /// Images of services that have no container in the result.
 const REPLACED: [&str; 4] = [
@@ -41,7 +41,7 @@ const IMPLIED: [&str; 3] = [
     "io.rancher.sidekicks",
 ];
 
-pub fn compare(comparison: &mut Comparison<'_>, sources: &[Node], mut answers: Values) {
+pub fn compare(comparison: &mut ImportComparison<'_>, sources: &[Node], mut answers: VariableValues) {
     // The last question for a variable applies.
     for question in sources.iter().flat_map(questions).rev() {
         let text = |key: &str| question.get(key).and_then(written);
@@ -63,7 +63,7 @@ pub fn compare(comparison: &mut Comparison<'_>, sources: &[Node], mut answers: V
             .map(|(_, entry)| entry)
             .collect();
         let image = all.iter().find_map(|entry| entry.value.get("image")?.scalar_text());
-        let service = Service {
+        let service = ServiceComparison {
             name,
             answers: &answers,
             is_named: all.iter().any(|entry| comparison.is_named(&entry.key, &bare(entry))),
@@ -127,21 +127,21 @@ fn written(node: &Node) -> Option<String> {
     }
 }
 
-struct Service<'s> {
+struct ServiceComparison<'s> {
     name: &'s str,
-    answers: &'s Values,
+    answers: &'s VariableValues,
     /// Whether a warning is about the whole service.
     is_named: bool,
 }
 
-impl Service<'_> {
+impl ServiceComparison<'_> {
     /// Returns a text of the source with its answers.
     fn source(&self, text: &str) -> String {
         // `$${stack_name}` is a variable of Rancher's scheduler.
         resolved(text, self.answers).replace("${stack_name}", "<COMPOSE_PROJECT_NAME>")
     }
 
-    fn compare(&self, comparison: &mut Comparison<'_>, found: &Node, key: &str, entry: &Entry) {
+    fn compare(&self, comparison: &mut ImportComparison<'_>, found: &Node, key: &str, entry: &Entry) {
         let node = &entry.value;
         let what = |part: &str| format!("{key} of {}: {part}", self.name);
         match key {
@@ -228,7 +228,7 @@ impl Service<'_> {
     }
 
     /// Returns whether the service reaches the target of a link by its alias.
-    fn links(&self, comparison: &Comparison<'_>, found: &Node, link: &str) -> bool {
+    fn links(&self, comparison: &ImportComparison<'_>, found: &Node, link: &str) -> bool {
         let (to, alias) = link.split_once(':').unwrap_or((link, ""));
         let (to, alias) = (to.trim(), alias.trim());
         if to.is_empty() {
@@ -266,7 +266,7 @@ impl Service<'_> {
             return true;
         }
         // A variable without a value is neither true nor false.
-        let says = |flag: bool| {
+        let matches_flag = |flag: bool| {
             !value.starts_with('<') && ["true", "yes", "on"].contains(&value.to_lowercase().as_str()) == flag
         };
         match (key.strip_prefix(AFFINITY), key.as_str()) {
@@ -293,9 +293,11 @@ impl Service<'_> {
                             .is_some_and(|kept| kept.contains(wanted.rsplit('/').next().unwrap_or(wanted)))
                 })
             }
-            (None, "io.rancher.scheduler.global") => says(text(&["deploy", "mode"]).as_deref() == Some("global")),
+            (None, "io.rancher.scheduler.global") => {
+                matches_flag(text(&["deploy", "mode"]).as_deref() == Some("global"))
+            }
             (None, "io.rancher.container.start_once") => {
-                says(text(&["deploy", "restart_policy", "condition"]).as_deref() == Some("none"))
+                matches_flag(text(&["deploy", "restart_policy", "condition"]).as_deref() == Some("none"))
             }
             (None, "io.rancher.container.pull_image") => text(&["pull_policy"]).as_deref() == Some(value.as_str()),
             (None, _) => false,
@@ -303,7 +305,7 @@ impl Service<'_> {
     }
 
     /// Checks that each published port of an older balancer leads to each linked service.
-    fn balanced_by_links(&self, comparison: &mut Comparison<'_>, balancer: &Node) {
+    fn balanced_by_links(&self, comparison: &mut ImportComparison<'_>, balancer: &Node) {
         let all = |key: &str| balancer.get(key).map(items).unwrap_or_default();
         for (port, port_node) in all("ports") {
             let port = self.source(&port);
@@ -326,7 +328,7 @@ impl Service<'_> {
     }
 
     /// Compares the port rules of a balancer with `x-ingress` of their services.
-    fn balanced(&self, comparison: &mut Comparison<'_>, config: &Node) {
+    fn balanced(&self, comparison: &mut ImportComparison<'_>, config: &Node) {
         let rules = config.get("port_rules").and_then(Node::as_list).unwrap_or_default();
         for rule in rules {
             let part = |key: &str| rule.get(key).and_then(Node::scalar_text).map(|text| self.source(&text));
@@ -368,7 +370,7 @@ fn route_part(route: &Node, key: &str) -> Option<String> {
 
 /// Returns a text of the result with the defaults of its variables.
 fn result(text: &str) -> String {
-    resolved(text, &Values::new())
+    resolved(text, &VariableValues::new())
 }
 
 fn result_texts(node: &Node) -> Vec<String> {
@@ -392,7 +394,7 @@ fn has_long(found: &Node, key: &str, item: &Node) -> bool {
 }
 
 /// Returns whether a service has a mount with the same source, target and options.
-fn mounts(comparison: &Comparison<'_>, found: &Node, mount: &str) -> bool {
+fn mounts(comparison: &ImportComparison<'_>, found: &Node, mount: &str) -> bool {
     let mounts = found.get("volumes").and_then(Node::as_list).unwrap_or_default();
     let Some((source, rest)) = mount.split_once(':') else {
         return mounts

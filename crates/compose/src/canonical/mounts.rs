@@ -13,7 +13,7 @@ pub fn canonical(node: &mut Node, written: bool, findings: &mut Findings) {
         let Some(text) = item.as_text().map(str::to_owned) else {
             continue;
         };
-        match Spec::parse(&text) {
+        match ShortMount::parse(&text) {
             Ok(spec) => item.value = Value::map(spec.long(&item.place, findings)),
             Err(_) if written => {}
             Err(why) => {
@@ -28,24 +28,24 @@ pub fn canonical(node: &mut Node, written: bool, findings: &mut Findings) {
 
 /// A parsed short form.
 #[derive(Debug, PartialEq, Eq)]
-struct Spec {
+struct ShortMount {
     source: Option<String>,
     target: String,
     options: Option<String>,
     /// Whether the text has one or two bytes. Such a text is always a target, even with a colon.
-    tiny: bool,
+    is_very_short: bool,
 }
 
-impl Spec {
-    fn parse(text: &str) -> Result<Spec, &'static str> {
+impl ShortMount {
+    fn parse(text: &str) -> Result<ShortMount, &'static str> {
         if text.len() <= 2 {
             return match text {
                 "" => Err("it is empty"),
-                _ => Ok(Spec {
+                _ => Ok(ShortMount {
                     source: None,
                     target: text.to_owned(),
                     options: None,
-                    tiny: true,
+                    is_very_short: true,
                 }),
             };
         }
@@ -63,11 +63,11 @@ impl Spec {
         if parts.next().is_some() {
             return Err("too many colons");
         }
-        Ok(Spec {
+        Ok(ShortMount {
             source: spec.0,
             target: spec.1,
             options,
-            tiny: false,
+            is_very_short: false,
         })
     }
 
@@ -128,7 +128,7 @@ impl Spec {
         if !bind.is_empty() {
             mount.put("bind", Node::new(Value::map(bind), place.clone()));
         }
-        if (!is_path && !self.tiny) || !volume.is_empty() {
+        if (!is_path && !self.is_very_short) || !volume.is_empty() {
             mount.put("volume", Node::new(Value::map(volume), place.clone()));
         }
         mount
@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<String, &'static str> {
-        let spec = Spec::parse(text)?;
+        let spec = ShortMount::parse(text)?;
         let part = |part: Option<String>| part.unwrap_or_else(|| "-".to_owned());
         Ok(format!("{} {} {}", part(spec.source), spec.target, part(spec.options)))
     }

@@ -97,9 +97,9 @@ fn short(text: &str, place: &Place) -> Result<Vec<Node>, String> {
     Ok(spread.into_iter().map(|(_, node)| node).collect())
 }
 
-type Ports = std::ops::RangeInclusive<u16>;
+type PortRange = std::ops::RangeInclusive<u16>;
 
-fn range(text: &str, least: u16) -> Result<Ports, String> {
+fn range(text: &str, least: u16) -> Result<PortRange, String> {
     let (first, last) = match text.split_once('-') {
         Some((first, last)) => (port(first, least)?, port(last, least)?),
         None => {

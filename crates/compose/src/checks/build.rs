@@ -1,12 +1,15 @@
 //! Checks `build` of a service for undefined references and contradictions.
 
-use super::Whole;
+use super::CheckedProject;
 use crate::findings::Findings;
 use crate::tree::Node;
 
-pub fn check(whole: &Whole<'_>, name: &str, service: &Node, findings: &mut Findings) {
+pub fn check(whole: &CheckedProject<'_>, name: &str, service: &Node, findings: &mut Findings) {
     let Some(build) = service.get("build") else { return };
-    if let (Some(_), Some(inline)) = (said(build, "dockerfile"), said(build, "dockerfile_inline")) {
+    if let (Some(_), Some(inline)) = (
+        non_empty_text(build, "dockerfile"),
+        non_empty_text(build, "dockerfile_inline"),
+    ) {
         let message = "`dockerfile` and `dockerfile_inline` are mutually exclusive";
         findings.error(message, &inline.place);
     }
@@ -31,7 +34,7 @@ pub fn check(whole: &Whole<'_>, name: &str, service: &Node, findings: &mut Findi
         }
     }
     let platforms = super::services::list(build, "platforms");
-    if let Some(platform) = said(service, "platform")
+    if let Some(platform) = non_empty_text(service, "platform")
         && !platforms.is_empty()
         && !platforms.iter().any(|node| node.as_text() == platform.as_text())
     {
@@ -41,7 +44,7 @@ pub fn check(whole: &Whole<'_>, name: &str, service: &Node, findings: &mut Findi
 }
 
 /// Returns an attribute if it is a non-empty string.
-fn said<'a>(node: &'a Node, key: &str) -> Option<&'a Node> {
+fn non_empty_text<'a>(node: &'a Node, key: &str) -> Option<&'a Node> {
     node.get(key)
         .filter(|node| node.as_text().is_some_and(|text| !text.is_empty()))
 }

@@ -1,10 +1,10 @@
 //! Checks a service for undefined references and contradictions.
 
-use super::Whole;
+use super::CheckedProject;
 use crate::findings::Findings;
 use crate::tree::{Entry, Node};
 
-pub fn check(whole: &Whole<'_>, name: &str, entry: &Entry, findings: &mut Findings) {
+pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &mut Findings) {
     let service = &entry.value;
     let mistyped = service
         .as_map()
@@ -52,7 +52,7 @@ pub fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
     node.get(key).and_then(Node::as_list).unwrap_or_default()
 }
 
-fn depends_on(whole: &Whole<'_>, service: &Node, findings: &mut Findings) {
+fn depends_on(whole: &CheckedProject<'_>, service: &Node, findings: &mut Findings) {
     let dependencies = service.get("depends_on").and_then(Node::as_map);
     let dependencies = dependencies.into_iter().flatten();
     for (dependency, entry) in dependencies.filter(|(_, entry)| !entry.value.is_invalid()) {
@@ -63,7 +63,7 @@ fn depends_on(whole: &Whole<'_>, service: &Node, findings: &mut Findings) {
     }
 }
 
-fn networks(whole: &Whole<'_>, service: &Node, findings: &mut Findings) {
+fn networks(whole: &CheckedProject<'_>, service: &Node, findings: &mut Findings) {
     let networks = service.get("networks").and_then(Node::as_map);
     for (network, entry) in networks.into_iter().flatten() {
         whole.defined("networks", "network", network, &entry.key, findings);
@@ -113,7 +113,7 @@ const BY_HAND: &str = "set it in `labels` of a group, or on a single host with `
 
 /// Checks placement constraints against the labels of the host groups. An unknown label is only a
 /// warning, because `hoist hosts label` can set it.
-fn constraints(whole: &Whole<'_>, service: &Node, findings: &mut Findings) {
+fn constraints(whole: &CheckedProject<'_>, service: &Node, findings: &mut Findings) {
     let Some(groups) = whole.section("x-hosts") else {
         return;
     };

@@ -7,8 +7,8 @@ use indexmap::IndexMap;
 
 use crate::findings::Findings;
 use crate::model::{
-    BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, MadeNetwork,
-    NamedBy, Openstack, ServerGroup, ServerGroupPolicy,
+    BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy, NewNetwork,
+    Openstack, ServerGroup, ServerGroupPolicy,
 };
 use crate::paths::Base;
 use crate::tree::{Mapping, Node, Value};
@@ -25,15 +25,15 @@ const LONGEST_METADATA: usize = 255;
 
 /// Merges the settings of a group over the defaults. Mappings merge key by key; other values
 /// replace the default.
-pub fn laid_over(defaults: Option<&Node>, own: &Node) -> Node {
+pub fn merged_over(defaults: Option<&Node>, own: &Node) -> Node {
     let mut laid = own.clone();
     if let (Some(defaults), Some(own)) = (defaults.and_then(Node::as_map), laid.as_map_mut()) {
-        lay(defaults, own);
+        merge_defaults(defaults, own);
     }
     laid
 }
 
-fn lay(defaults: &Mapping, own: &mut Mapping) {
+fn merge_defaults(defaults: &Mapping, own: &mut Mapping) {
     for (key, entry) in defaults {
         match own.get_mut(key) {
             None => {
@@ -41,7 +41,7 @@ fn lay(defaults: &Mapping, own: &mut Mapping) {
             }
             Some(there) => {
                 if let (Some(defaults), Some(own)) = (entry.value.as_map(), there.value.as_map_mut()) {
-                    lay(defaults, own);
+                    merge_defaults(defaults, own);
                 }
             }
         }
@@ -50,7 +50,7 @@ fn lay(defaults: &Mapping, own: &mut Mapping) {
 
 /// Converts checked settings to their typed form.
 pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openstack {
-    let mut reader = Reader { node, base, findings };
+    let mut reader = SettingsReader { node, base, findings };
     let usual = Openstack::default();
     Openstack {
         cloud: reader.text("cloud"),
@@ -119,13 +119,13 @@ fn has_invalid(node: &Node) -> bool {
     }
 }
 
-struct Reader<'a> {
+struct SettingsReader<'a> {
     node: &'a Node,
     base: &'a Base<'a>,
     findings: &'a mut Findings,
 }
 
-impl Reader<'_> {
+impl SettingsReader<'_> {
     fn text(&self, key: &str) -> Option<String> {
         self.node.get(key)?.as_text().map(str::to_owned)
     }
@@ -165,7 +165,7 @@ impl Reader<'_> {
             Some("soft-affinity") => ServerGroupPolicy::SoftAffinity,
             Some(_) => ServerGroupPolicy::SoftAntiAffinity,
         };
-        Some(ServerGroup::Made(policy))
+        Some(ServerGroup::New(policy))
     }
 
     fn boot_volume(&mut self) -> Option<BootVolume> {
@@ -237,7 +237,7 @@ impl Reader<'_> {
         let mapping = node.as_map()?;
         let there = ["id", "subnet"].into_iter().find(|key| mapping.contains_key(*key));
         let Some(there) = there else {
-            return Some(CloudNetwork::Made(self.made_network(node)));
+            return Some(CloudNetwork::New(self.new_network(node)));
         };
         for key in ["cidr", "dns", "router"] {
             if let Some(entry) = mapping.get(key) {
@@ -252,8 +252,8 @@ impl Reader<'_> {
         Some(CloudNetwork::Existing { network, subnet })
     }
 
-    fn made_network(&mut self, node: &Node) -> MadeNetwork {
-        MadeNetwork {
+    fn new_network(&mut self, node: &Node) -> NewNetwork {
+        NewNetwork {
             name: node.get("name").and_then(Node::as_text).map(str::to_owned),
             cidr: self.cidr(node).unwrap_or(USUAL_NETWORK),
             dns: self.addresses(node),
@@ -297,11 +297,13 @@ impl Reader<'_> {
     }
 
     fn router(&mut self, network: &Node) -> CloudRouter {
-        let made = CloudRouter::Made {
+        let new_router = CloudRouter::New {
             name: None,
             external: None,
         };
-        let Some(node) = network.get("router") else { return made };
+        let Some(node) = network.get("router") else {
+            return new_router;
+        };
         if matches!(node.value, Value::Bool(_)) {
             return CloudRouter::None;
         }
@@ -315,13 +317,13 @@ impl Reader<'_> {
             (Some(_), Some(_)) => {
                 let message = "`external` does not apply to an existing router (`id`)";
                 self.findings.error(message, &node.place);
-                made
+                new_router
             }
             (Some(id), None) => CloudRouter::Existing(CloudName {
                 text: id.to_owned(),
                 by: NamedBy::Id,
             }),
-            (None, _) => CloudRouter::Made {
+            (None, _) => CloudRouter::New {
                 name: node.get("name").and_then(Node::as_text).map(str::to_owned),
                 external,
             },

@@ -118,7 +118,7 @@ fn parse_ssh(line: &str) -> Result<SshHost, String> {
     })
 }
 
-/// Checks a host name. The name becomes an argument of `ssh`, so it must not look like an option.
+/// Checks a host name. The name becomes an argument of `ssh`, so it must not be read as an option.
 fn check_host(host: &str) -> Result<(), String> {
     if host.is_empty() {
         return Err("missing host".to_owned());

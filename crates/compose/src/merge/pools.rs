@@ -9,8 +9,8 @@ pub fn are_lists(base: &Node, over: &Node) -> bool {
     base.as_list().is_some() && over.as_list().is_some()
 }
 
-/// Merges two lists of pools. `lay` merges one pool over another.
-pub fn merge(base: &mut Node, over: Node, lay: &mut dyn FnMut(&mut Node, Node)) {
+/// Merges two lists of pools. `merge_pool` merges one pool over another.
+pub fn merge(base: &mut Node, over: Node, merge_pool: &mut dyn FnMut(&mut Node, Node)) {
     let (Value::List(earlier), Value::List(later)) = (&mut base.value, over.value) else {
         return;
     };
@@ -23,7 +23,7 @@ pub fn merge(base: &mut Node, over: Node, lay: &mut dyn FnMut(&mut Node, Node)) 
                 kept.push(other.clone());
                 continue;
             }
-            lay(&mut pool, other.clone());
+            merge_pool(&mut pool, other.clone());
             if let Some(at) = position {
                 kept[at] = pool.clone();
             }

@@ -14,7 +14,7 @@ pub struct Affinity {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AffinityRule {
     /// The other containers.
-    pub who: Who,
+    pub target: AffinityTarget,
     /// `true` asks for a host with one of the containers, `false` for a host without any.
     pub near: bool,
     /// Whether a host that violates the rule is excluded. Otherwise it only ranks lower.
@@ -23,7 +23,7 @@ pub struct AffinityRule {
 
 /// The containers of the project that a rule refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Who {
+pub enum AffinityTarget {
     /// The containers of a service.
     Service(String),
     /// The containers with this label.
@@ -37,12 +37,12 @@ pub enum Who {
     Name(String),
 }
 
-impl std::fmt::Display for Who {
+impl std::fmt::Display for AffinityTarget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Who::Service(service) => write!(f, "service `{service}`"),
-            Who::Label { key, value } => write!(f, "containers with the label `{key}={value}`"),
-            Who::Name(name) => write!(f, "container `{name}`"),
+            AffinityTarget::Service(service) => write!(f, "service `{service}`"),
+            AffinityTarget::Label { key, value } => write!(f, "containers with the label `{key}={value}`"),
+            AffinityTarget::Name(name) => write!(f, "container `{name}`"),
         }
     }
 }

@@ -82,7 +82,7 @@ pub struct Pool {
 /// `firewall`, `allow`, `publish_to` and `metadata_access` of `x-pool`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Firewall {
-    /// Whether hosts filter incoming traffic. `None`: the file does not say.
+    /// Whether hosts filter incoming traffic. `None`: the file does not set it.
     pub enabled: Option<bool>,
     /// The networks that can reach SSH and the Docker API.
     pub allow: Vec<Cidr>,
@@ -165,7 +165,7 @@ pub enum DockerInstall {
     Distro,
     /// The package of Docker (`docker-ce`).
     DockerCe,
-    /// Installs nothing. The host must have a suitable engine.
+    /// Installs nothing. The host must already have a supported engine.
     Never,
 }
 

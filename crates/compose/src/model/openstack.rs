@@ -116,7 +116,7 @@ pub struct CloudName {
 /// Whether a reference is a name or an id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NamedBy {
-    /// The file does not say which: an id if a resource has it, otherwise a name.
+    /// A plain string: an id if a resource has this id, otherwise a name.
     Either,
     /// `{name: …}`.
     Name,
@@ -145,7 +145,7 @@ pub enum CloudInterface {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ServerGroup {
     /// Hoist creates a server group with this policy for the host group.
-    Made(ServerGroupPolicy),
+    New(ServerGroupPolicy),
     /// Hoist adds the servers to this server group.
     Existing(CloudName),
 }
@@ -205,12 +205,12 @@ pub enum CloudNetwork {
         subnet: Option<CloudName>,
     },
     /// Hoist creates the network.
-    Made(MadeNetwork),
+    New(NewNetwork),
 }
 
 /// A network with one subnet that Hoist creates for the pool.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MadeNetwork {
+pub struct NewNetwork {
     /// The default is the name of the pool.
     pub name: Option<String>,
     /// The default is `10.20.0.0/24`.
@@ -229,7 +229,7 @@ pub enum CloudRouter {
     /// Hoist connects the network to this router.
     Existing(CloudName),
     /// Hoist creates the router. This is the default.
-    Made {
+    New {
         /// The default is the name of the pool.
         name: Option<String>,
         /// The network of the gateway. `None`: the network of the floating IPs, or else the only
@@ -314,7 +314,7 @@ impl Cidr {
     }
 
     /// Returns whether the network contains all addresses.
-    pub fn is_everybody(self) -> bool {
+    pub fn is_any(self) -> bool {
         self.prefix == 0
     }
 }

@@ -9,15 +9,15 @@ use super::hook::Hook;
 pub struct WatchRule {
     /// The absolute path of a file or folder on the operator's machine.
     pub path: PathBuf,
-    /// What a change leads to.
+    /// The action to run after a change.
     pub action: WatchAction,
-    /// The place of `path` in the containers, for actions that copy files.
+    /// The location of `path` in the containers, for actions that copy files.
     pub target: Option<String>,
     /// The command of `sync+exec`.
     pub exec: Option<Hook>,
-    /// Patterns of the files that count, relative to `path`. Empty: all files.
+    /// Patterns of the files to watch, relative to `path`. Empty: all files.
     pub include: Vec<String>,
-    /// Patterns of the files that do not count, relative to `path`.
+    /// Patterns of the files to ignore, relative to `path`.
     pub ignore: Vec<String>,
     /// Whether containers also get the files that have not changed.
     pub initial_sync: bool,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use super::graph::{Content, Graph, Id, RawNode, place};
 use super::scalar::{self, MERGE};
-use super::{DEPTH, Keys, Overridden};
+use super::{DEPTH, KeyTypes, Overridden};
 use crate::source::{Diagnostic, Place, Source};
 use crate::tree::{Entry, Mapping, Node, Tag, Value};
 
@@ -28,14 +28,14 @@ pub fn document(
     graph: &Graph,
     root: Id,
     source: &Arc<Source>,
-    keys: Keys,
+    keys: KeyTypes,
     overridden: &mut Vec<Overridden>,
 ) -> Decoded<Node> {
     let mut decoder = Decoder {
         graph,
         source: Arc::clone(source),
         keys,
-        made: 0,
+        node_count: 0,
         path: Vec::new(),
         followed: HashMap::new(),
         open: Vec::new(),
@@ -57,9 +57,9 @@ struct Decoder<'g> {
     graph: &'g Graph,
     /// The file. Inside an alias, it refers to the alias, so that findings show both places.
     source: Arc<Source>,
-    keys: Keys,
+    keys: KeyTypes,
     /// The number of nodes decoded so far.
-    made: usize,
+    node_count: usize,
     /// The keys and indexes from the root to the current node, without merge keys.
     path: Vec<String>,
     followed: HashMap<Id, Followed>,
@@ -84,8 +84,8 @@ impl<'g> Decoder<'g> {
 
     /// Counts a node and adds it to `open`.
     fn enter(&mut self, id: Id, raw: &RawNode) -> Decoded<()> {
-        self.made += 1;
-        if self.made > NODES + 10 * self.graph.nodes.len() || self.open.len() > 2 * DEPTH {
+        self.node_count += 1;
+        if self.node_count > NODES + 10 * self.graph.nodes.len() || self.open.len() > 2 * DEPTH {
             let message = "the file is too large or too deeply nested after its aliases are expanded";
             return Err(self.error(message, raw).into());
         }
@@ -106,7 +106,7 @@ impl<'g> Decoder<'g> {
         self.overriding += usize::from(tag.is_some());
         let value = match &raw.content {
             Content::Scalar(text) => match scalar::resolve(raw.tag.as_deref(), text) {
-                Ok(Value::Timestamp(_)) if self.keys == Keys::Scalars => Ok(Value::Text(text.clone())),
+                Ok(Value::Timestamp(_)) if self.keys == KeyTypes::Scalars => Ok(Value::Text(text.clone())),
                 resolved => resolved.map_err(|found| self.error(found, raw).into()),
             },
             Content::List(items) => self.list(items),
@@ -124,7 +124,7 @@ impl<'g> Decoder<'g> {
         self.through(id, |decoder| decoder.node(target))
     }
 
-    /// Decodes what an alias refers to.
+    /// Decodes the target of an alias.
     fn through<T>(&mut self, alias: Id, decode: impl FnOnce(&mut Self) -> T) -> T {
         // Of nested aliases, the outermost one is in the document itself.
         let outside = (self.aliases == 0).then(|| {
@@ -290,7 +290,7 @@ impl<'g> Decoder<'g> {
                 continue;
             };
             is_unique = false;
-            if self.keys == Keys::Texts {
+            if self.keys == KeyTypes::Texts {
                 let (line, _) = self.place(&self.graph.nodes[earlier]).line_column();
                 let found = self.error(format!("duplicate key `{name}`"), &self.graph.nodes[*key]);
                 return Err(Box::new(found.hint(format!("the first one is in line {line}"))));
@@ -366,7 +366,7 @@ impl<'g> Decoder<'g> {
             Value::Text(name) => Ok(Some(name)),
             Value::Null if merging => Ok(None),
             Value::Null => Err(self.no_key(&Value::Null, text, key, value)),
-            _ if merging || self.keys == Keys::Scalars => Ok(Some(text.clone())),
+            _ if merging || self.keys == KeyTypes::Scalars => Ok(Some(text.clone())),
             other => Err(self.no_key(&other, text, key, value)),
         }
     }

@@ -12,8 +12,8 @@ use libyaml_safer::{Event, EventData, MappingStyle, Mark, Parser, ScalarStyle, S
 
 use super::DEPTH;
 use super::colons::Colons;
-use super::fault::Fault;
 use super::scalar::{MERGE, STRING};
+use super::syntax_error::SyntaxError;
 use super::tags;
 use super::unfinished::{as_unfinished, finished};
 use crate::nearest::nearest;
@@ -72,12 +72,12 @@ pub fn graph(source: &Arc<Source>) -> Result<Graph, Box<Diagnostic>> {
     let mut colons = Colons::default();
     loop {
         let hidden = colons.hidden(&finished);
-        // Repeat this for every attempt: hiding a colon can turn the text behind it into a tag.
+        // Repeat this for every attempt: hiding a colon can turn the text after it into a tag.
         let readable = tags::readable(&hidden).map_err(|at| {
             let message = "not valid YAML: too many `!` before commas to distinguish them from tags";
             syntax(source, message.to_owned(), at, 1)
         })?;
-        let mut builder = Builder {
+        let mut builder = GraphBuilder {
             source,
             text: &readable,
             colons: &colons,
@@ -88,8 +88,8 @@ pub fn graph(source: &Arc<Source>) -> Result<Graph, Box<Diagnostic>> {
         };
         match builder.read() {
             Ok(()) => return Ok(builder.graph),
-            Err(Stop::Found(found)) => return Err(found),
-            Err(Stop::Library(error)) => {
+            Err(StopReason::Found(found)) => return Err(found),
+            Err(StopReason::Library(error)) => {
                 let found = builder.no_yaml(&error);
                 let at = error.problem_mark().and_then(|mark| usize::try_from(mark.index).ok());
                 if !at.is_some_and(|at| colons.take(&finished, at, error.problem())) {
@@ -101,19 +101,19 @@ pub fn graph(source: &Arc<Source>) -> Result<Graph, Box<Diagnostic>> {
 }
 
 /// The reason why parsing stopped.
-enum Stop {
+enum StopReason {
     Library(libyaml_safer::Error),
     Found(Box<Diagnostic>),
 }
 
 /// A collection whose end is not reached yet.
-struct Open {
+struct OpenCollection {
     id: Id,
     /// The key whose value comes next.
     key: Option<Id>,
 }
 
-struct Builder<'s> {
+struct GraphBuilder<'s> {
     source: &'s Arc<Source>,
     /// The text that the library parses, and the colons that are replaced in it.
     text: &'s str,
@@ -121,22 +121,22 @@ struct Builder<'s> {
     graph: Graph,
     /// Anchors are valid until the end of the file, also in later documents, as in docker compose.
     anchors: HashMap<String, Id>,
-    open: Vec<Open>,
+    open: Vec<OpenCollection>,
     /// The number of open brackets and braces.
     flow: usize,
 }
 
-impl Builder<'_> {
-    fn read(&mut self) -> Result<(), Stop> {
+impl GraphBuilder<'_> {
+    fn read(&mut self) -> Result<(), StopReason> {
         let mut bytes = self.text.as_bytes();
         let mut parser = Parser::new();
         parser.set_input_string(&mut bytes);
         loop {
-            let event = parser.parse().map_err(Stop::Library)?;
+            let event = parser.parse().map_err(StopReason::Library)?;
             if matches!(event.data, EventData::StreamEnd) {
                 return Ok(());
             }
-            self.take(event).map_err(Stop::Found)?;
+            self.take(event).map_err(StopReason::Found)?;
         }
     }
 
@@ -261,7 +261,7 @@ impl Builder<'_> {
         }
         let id = self.node(content, short(tag), start, start);
         self.place(id, anchor);
-        self.open.push(Open { id, key: None });
+        self.open.push(OpenCollection { id, key: None });
         Ok(())
     }
 
@@ -298,7 +298,7 @@ impl Builder<'_> {
         let mark = error.problem_mark().or(context_mark).unwrap_or_default();
         let scalar = self.graph.nodes.last();
         let scalar = scalar.filter(|node| matches!(node.content, Content::Scalar(_)));
-        let fault = Fault {
+        let syntax_error = SyntaxError {
             source: self.source,
             problem: error.problem(),
             at: self.byte(mark),
@@ -306,7 +306,7 @@ impl Builder<'_> {
             begin: context_mark.map(|mark| self.byte(mark)),
             scalar: scalar.map(|node| node.start..node.end),
         };
-        fault.explain()
+        syntax_error.explain()
     }
 }
 

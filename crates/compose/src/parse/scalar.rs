@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use super::timestamp;
 use crate::tree::Value;
 
-/// The short forms of YAML's standard tags.
+/// The abbreviations of YAML's standard tags.
 pub const STRING: &str = "!!str";
 const BOOLEAN: &str = "!!bool";
 const INTEGER: &str = "!!int";
@@ -33,13 +33,13 @@ pub fn resolve(tag: Option<&str>, text: &str) -> Result<Value, String> {
         STRING => Ok(string()),
         BINARY => binary(text),
         BOOLEAN | INTEGER | FLOAT | NULL | TIMESTAMP => {
-            let found = if tag == TIMESTAMP || !timestamp::looks_like(text) {
+            let found = if tag == TIMESTAMP || !timestamp::is_timestamp(text) {
                 plain(text)
             } else {
                 Value::Text(text.to_owned())
             };
             match found {
-                #[expect(clippy::cast_precision_loss, reason = "docker compose converts it in the same way")]
+                #[expect(clippy::cast_precision_loss, reason = "docker compose loses the same precision")]
                 Value::Integer(value) if tag == FLOAT => Ok(Value::Float(value as f64)),
                 found if tag_of(&found) == tag => Ok(found),
                 _ => Err(format!("`{text}` is not a valid `{tag}`")),

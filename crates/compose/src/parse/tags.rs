@@ -30,8 +30,8 @@ pub fn readable(text: &str) -> Result<Cow<'_, str>, usize> {
     while let Some(at) = text[from..].find('!').map(|found| from + found) {
         from = at + 1;
         let before = text[..at].chars().next_back();
-        let stretch = unreadable(text, at);
-        if stretch.is_empty() || before.is_some_and(char::is_alphanumeric) {
+        let tag_range = unreadable(text, at);
+        if tag_range.is_empty() || before.is_some_and(char::is_alphanumeric) {
             continue;
         }
         read += at;
@@ -39,9 +39,9 @@ pub fn readable(text: &str) -> Result<Cow<'_, str>, usize> {
             return Err(at);
         }
         if is_tag(&readable, at) {
-            from = stretch.end;
-            let plain: String = text[stretch.clone()].replace([',', '[', ']'], STAND_IN);
-            readable.to_mut().replace_range(stretch, &plain);
+            from = tag_range.end;
+            let plain: String = text[tag_range.clone()].replace([',', '[', ']'], STAND_IN);
+            readable.to_mut().replace_range(tag_range, &plain);
         }
     }
     Ok(readable)

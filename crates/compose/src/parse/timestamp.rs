@@ -2,14 +2,14 @@
 //! extensions keep them.
 
 /// Returns whether a text is a timestamp.
-pub fn looks_like(text: &str) -> bool {
+pub fn is_timestamp(text: &str) -> bool {
     parse(text).is_some()
 }
 
 /// Converts a timestamp to RFC 3339. Accepts `2001-1-1`, `2001-1-1 1:2:3.5`, `2001-1-1T1:2:3.5Z`
 /// and `2001-1-1t1:2:3+01:00`.
 pub fn parse(text: &str) -> Option<String> {
-    let mut reader = Reader { rest: text };
+    let mut reader = TimestampParser { rest: text };
     let year = reader.exactly(4)?;
     reader.literal('-')?;
     let month = reader.number(1, 12)?;
@@ -50,11 +50,11 @@ fn days(year: u32, month: u32) -> Option<u32> {
     }
 }
 
-struct Reader<'t> {
+struct TimestampParser<'t> {
     rest: &'t str,
 }
 
-impl Reader<'_> {
+impl TimestampParser<'_> {
     fn digits(&self) -> usize {
         self.rest.bytes().take_while(u8::is_ascii_digit).count()
     }
@@ -87,7 +87,7 @@ impl Reader<'_> {
     /// Parses a fraction and returns it as `.5`: at most nine digits, without trailing zeros.
     /// Returns an empty string if there is none.
     fn fraction(&mut self) -> String {
-        let after = Reader {
+        let after = TimestampParser {
             rest: self.rest.strip_prefix(['.', ',']).unwrap_or_default(),
         };
         let length = after.digits();

@@ -1,29 +1,29 @@
 //! Formats a scalar as Go's YAML encoder does: plain if it reads back as a string, otherwise
 //! quoted.
 
-use super::Readers;
+use super::YamlVariant;
 use crate::tree::float_text;
 
 /// Formats a string that is a value. The lines of a block scalar are indented by `indent`.
-pub fn text(text: &str, indent: usize, readers: Readers) -> String {
-    let shape = Analysis::of(text);
+pub fn text(text: &str, indent: usize, variant: YamlVariant) -> String {
+    let analysis = Analysis::of(text);
     if text.contains('\n') {
         // Blank lines that follow a block scalar in the file would become a part of it.
         let grows = text.ends_with("\n\n") || text == "\n";
-        if shape.block && !(grows && readers == Readers::All) {
-            return block(text, indent, readers);
+        if analysis.block && !(grows && variant == YamlVariant::All) {
+            return block(text, indent, variant);
         }
         return double(text);
     }
-    one_line(text, &shape, readers)
+    one_line(text, &analysis, variant)
 }
 
 /// Formats a string that is a key.
-pub fn key(text: &str, readers: Readers) -> String {
-    if text.contains('\n') || (text == "<<" && readers != Readers::Reference) {
+pub fn key(text: &str, variant: YamlVariant) -> String {
+    if text.contains('\n') || (text == "<<" && variant != YamlVariant::DockerCompose) {
         return double(text);
     }
-    one_line(text, &Analysis::of(text), readers)
+    one_line(text, &Analysis::of(text), variant)
 }
 
 pub fn number(number: &serde_json::Number) -> String {
@@ -33,12 +33,12 @@ pub fn number(number: &serde_json::Number) -> String {
     float_text(number.as_f64().unwrap_or_default())
 }
 
-fn one_line(text: &str, shape: &Analysis, readers: Readers) -> String {
-    if reads_as_something_else(text) || (readers == Readers::All && is_typed_in_yaml_1_1(text)) {
+fn one_line(text: &str, analysis: &Analysis, variant: YamlVariant) -> String {
+    if reads_as_something_else(text) || (variant == YamlVariant::All && is_typed_in_yaml_1_1(text)) {
         double(text)
-    } else if shape.plain {
+    } else if analysis.plain {
         text.to_owned()
-    } else if shape.single {
+    } else if analysis.single {
         format!("'{}'", text.replace('\'', "''"))
     } else {
         double(text)
@@ -218,10 +218,10 @@ fn has_the_form_of_a_date(text: &str) -> bool {
     matches!(lengths[..], [4, 1 | 2, 1 | 2]) && date.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-')
 }
 
-fn block(text: &str, indent: usize, readers: Readers) -> String {
+fn block(text: &str, indent: usize, variant: YamlVariant) -> String {
     let mut output = String::from("|");
     // A block scalar that begins with a tab needs an indentation indicator.
-    if text.starts_with([' ', '\n']) || (text.starts_with('\t') && readers != Readers::Reference) {
+    if text.starts_with([' ', '\n']) || (text.starts_with('\t') && variant != YamlVariant::DockerCompose) {
         output.push('2');
     }
     match text.strip_suffix('\n') {
@@ -327,7 +327,7 @@ mod tests {
             ("\n", "|2+\n"),
         ];
         for (input, expected) in cases {
-            assert_eq!(text(input, 2, Readers::Reference), expected, "{input:?}");
+            assert_eq!(text(input, 2, YamlVariant::DockerCompose), expected, "{input:?}");
         }
     }
 
@@ -345,8 +345,8 @@ mod tests {
             "2031-13-45T1:02:03",
         ];
         for input in quoted {
-            assert_eq!(text(input, 2, Readers::Reference), input);
-            assert_eq!(text(input, 2, Readers::All), format!("\"{input}\""));
+            assert_eq!(text(input, 2, YamlVariant::DockerCompose), input);
+            assert_eq!(text(input, 2, YamlVariant::All), format!("\"{input}\""));
         }
         for plain in [
             "==",
@@ -362,15 +362,15 @@ mod tests {
             "a\nb",
         ] {
             assert_eq!(
-                text(plain, 2, Readers::All),
-                text(plain, 2, Readers::Reference),
+                text(plain, 2, YamlVariant::All),
+                text(plain, 2, YamlVariant::DockerCompose),
                 "{plain:?}"
             );
         }
-        assert_eq!(text("a\n\n", 2, Readers::All), r#""a\n\n""#);
-        assert_eq!(text("\ta\nb", 2, Readers::Hoist), "|2-\n  \ta\n  b");
+        assert_eq!(text("a\n\n", 2, YamlVariant::All), r#""a\n\n""#);
+        assert_eq!(text("\ta\nb", 2, YamlVariant::Hoist), "|2-\n  \ta\n  b");
         assert_eq!(
-            [Readers::Reference, Readers::Hoist].map(|readers| key("<<", readers)),
+            [YamlVariant::DockerCompose, YamlVariant::Hoist].map(|variant| key("<<", variant)),
             ["<<", "\"<<\""]
         );
     }

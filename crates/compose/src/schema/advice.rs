@@ -1,18 +1,18 @@
 //! Suggests corrections for keys and values that the schema does not accept.
 
-use super::attribute::{Object, Shape};
+use super::attribute::{Object, Syntax};
 use super::resources::ROOT;
-use super::scalar::{Becomes, Kinds, Rule, Scalar};
+use super::scalar::{Scalar, ScalarKinds, ScalarRule, TargetType};
 use super::service::SERVICE;
 use crate::nearest;
 use crate::tree::{Entry, Mapping, Node, Value};
 
 /// The objects around a value, outermost first, each with the key that leads to the value.
-pub type Above = [(&'static Object, &'static str)];
+pub type Ancestors = [(&'static Object, &'static str)];
 
-/// The maximum number of places that a hint names for a misplaced key.
+/// The maximum number of valid parents that a hint names for a misplaced key.
 const MOST: usize = 3;
-/// The maximum depth at which a misplaced key is looked up.
+/// The maximum depth of the search for the parent of a misplaced key.
 const DEPTH: usize = 4;
 
 /// Keys of a service in version 1 of the file format, each with its replacement.
@@ -24,7 +24,7 @@ const VERSION_1: [(&str, &str); 4] = [
 ];
 
 /// Returns the hint for an unknown key of an object. `name` is the name of the object in messages.
-pub fn unknown(key: &str, entry: &Entry, object: &'static Object, name: &str, above: &Above) -> Option<String> {
+pub fn unknown(key: &str, entry: &Entry, object: &'static Object, name: &str, above: &Ancestors) -> Option<String> {
     if is_service(above) && ROOT.key(name.trim_matches('`')).is_some() {
         return Some(format!(
             "{name} is a service here: give it the indentation of `services`"
@@ -51,7 +51,7 @@ pub fn unknown(key: &str, entry: &Entry, object: &'static Object, name: &str, ab
     if let Some(near) = near.filter(|near| plain(near) == plain(key)) {
         return Some(format!("did you mean `{near}`?"));
     }
-    // People shorten `environment` to `env`.
+    // Users often shorten `environment` to `env`.
     let near = near.or_else(|| {
         let mut names = object.keys.iter().map(|key| key.name);
         names.find(|name| key.len() >= 3 && name.starts_with(key))
@@ -70,14 +70,14 @@ pub fn unknown(key: &str, entry: &Entry, object: &'static Object, name: &str, ab
     }
 }
 
-/// Returns a key without the parts that people often confuse: case, separators and the plural.
+/// Returns a key without the parts that users often confuse: case, separators and the plural.
 fn plain(key: &str) -> String {
     let key = key.to_lowercase().replace(['-', '_'], "");
     key.trim_end_matches('s').to_owned()
 }
 
 /// Returns whether the value is a service.
-fn is_service(above: &Above) -> bool {
+fn is_service(above: &Ancestors) -> bool {
     matches!(above, [(_, "services")])
 }
 
@@ -88,7 +88,7 @@ fn below(object: &'static Object, key: &str) -> Option<String> {
         let mut next = Vec::new();
         for (path, object) in level {
             for child in object.keys {
-                inner(&format!("{path}{}", child.name), &child.shape, &mut next);
+                inner(&format!("{path}{}", child.name), &child.syntax, &mut next);
             }
         }
         let owners = next.iter().filter(|(_, object)| object.key(key).is_some());
@@ -105,25 +105,25 @@ fn below(object: &'static Object, key: &str) -> Option<String> {
 }
 
 /// Adds the objects that a value can have, with their paths.
-fn inner(path: &str, shape: &'static Shape, objects: &mut Vec<(String, &'static Object)>) {
-    match shape {
-        Shape::Object(object) => objects.push((format!("{path}."), object)),
-        Shape::Map(_, shape) => inner(&format!("{path}.NAME"), shape, objects),
-        Shape::List(shape) | Shape::Set(shape) | Shape::Optional(shape) => inner(path, shape, objects),
-        Shape::Either(shapes) => shapes.iter().for_each(|shape| inner(path, shape, objects)),
-        Shape::Any | Shape::Scalar(_) => {}
+fn inner(path: &str, syntax: &'static Syntax, objects: &mut Vec<(String, &'static Object)>) {
+    match syntax {
+        Syntax::Object(object) => objects.push((format!("{path}."), object)),
+        Syntax::Map(_, syntax) => inner(&format!("{path}.NAME"), syntax, objects),
+        Syntax::List(syntax) | Syntax::Set(syntax) | Syntax::Optional(syntax) => inner(path, syntax, objects),
+        Syntax::Either(choices) => choices.iter().for_each(|syntax| inner(path, syntax, objects)),
+        Syntax::Any | Syntax::Scalar(_) => {}
     }
 }
 
 /// Returns the hint for a value of the wrong type. `name` is its name in messages.
-pub fn mismatch(node: &Node, shape: &'static Shape, name: &str, above: &Above) -> Option<String> {
+pub fn mismatch(node: &Node, syntax: &'static Syntax, name: &str, above: &Ancestors) -> Option<String> {
     let written = node
         .place
         .source
         .text
         .get(node.place.start..)?
         .get(..node.place.length)?;
-    if is_service(above) && matches!(shape, Shape::Object(_)) {
+    if is_service(above) && matches!(syntax, Syntax::Object(_)) {
         if SERVICE.key(name.trim_matches('`')).is_some() {
             return Some(format!(
                 "{name} is a key of a service: indent it deeper than the name of the service"
@@ -133,17 +133,17 @@ pub fn mismatch(node: &Node, shape: &'static Shape, name: &str, above: &Above) -
             return Some("indent the keys of a service deeper than its name".to_owned());
         }
     }
-    let accepts = |value: &Value| shape.accepts(value);
+    let accepts = |value: &Value| syntax.accepts(value);
     let takes_list = accepts(&Value::List(Vec::new()));
     let takes_map = accepts(&Value::map(Mapping::default()));
     match &node.value {
         Value::Bool(false) if name == "`restart`" => Some("write `\"no\"`".to_owned()),
         Value::Integer(_) | Value::Float(_) | Value::Bool(_) | Value::Timestamp(_) => {
             let is_number = matches!(node.value, Value::Integer(_) | Value::Float(_));
-            match text(shape).map(|scalar| (scalar.becomes, scalar.rule)) {
-                Some((Becomes::Duration, _)) if is_number => Some(format!("add a unit: `{written}s`")),
-                Some((Becomes::Bytes, _)) if is_number => Some(format!("add a unit: `{written}m`")),
-                Some((Becomes::Itself, Rule::Nothing)) if !accepts(&Value::Bool(false)) => {
+            match text(syntax).map(|scalar| (scalar.becomes, scalar.rule)) {
+                Some((TargetType::Duration, _)) if is_number => Some(format!("add a unit: `{written}s`")),
+                Some((TargetType::Bytes, _)) if is_number => Some(format!("add a unit: `{written}m`")),
+                Some((TargetType::Itself, ScalarRule::Nothing)) if !accepts(&Value::Bool(false)) => {
                     Some(format!("put it in quotes: `\"{written}\"`"))
                 }
                 None if takes_list && !takes_map => Some(format!("write a list: `- {written}`")),
@@ -153,10 +153,10 @@ pub fn mismatch(node: &Node, shape: &'static Shape, name: &str, above: &Above) -
         Value::Text(_) => match written.strip_prefix('-') {
             Some(entry) if takes_list => Some(format!("write a space after `-`: `- {}`", entry.trim_start())),
             _ if takes_list && written.is_ascii() => Some(format!("write a list: `- {written}`")),
-            _ => missing_level(written, shape, name).or_else(|| key_without_colon(written, shape)),
+            _ => missing_level(written, syntax, name).or_else(|| key_without_colon(written, syntax)),
         },
         Value::Map(mapping) if takes_list => short_form(mapping, name).map(|form| format!("write a list: `- {form}`")),
-        Value::Map(mapping) if text(shape).is_some() && name.starts_with("an entry of") => {
+        Value::Map(mapping) if text(syntax).is_some() && name.starts_with("an entry of") => {
             let (key, value) = only(mapping)?;
             Some(format!("write `{key}={value}`, or put text with `: ` in quotes"))
         }
@@ -164,34 +164,34 @@ pub fn mismatch(node: &Node, shape: &'static Shape, name: &str, above: &Above) -
     }
 }
 
-/// Returns the scalar of a shape that accepts strings.
-fn text(shape: &'static Shape) -> Option<&'static Scalar> {
-    match shape {
-        Shape::Scalar(scalar) if scalar.kinds.has(Kinds::TEXT) => Some(scalar),
-        Shape::Either(shapes) => shapes.iter().find_map(text),
-        Shape::Optional(shape) => text(shape),
+/// Returns the scalar of a syntax that accepts strings.
+fn text(syntax: &'static Syntax) -> Option<&'static Scalar> {
+    match syntax {
+        Syntax::Scalar(scalar) if scalar.kinds.has(ScalarKinds::TEXT) => Some(scalar),
+        Syntax::Either(choices) => choices.iter().find_map(text),
+        Syntax::Optional(syntax) => text(syntax),
         _ => None,
     }
 }
 
 /// Returns the hint for a key that is in place of a name, such as `condition` in `depends_on`.
-fn missing_level(written: &str, shape: &'static Shape, name: &str) -> Option<String> {
+fn missing_level(written: &str, syntax: &'static Syntax, name: &str) -> Option<String> {
     let key = name.trim_matches('`');
-    has_key(shape, key).then(|| format!("put it under a name: `NAME: {{{key}: {written}}}`"))
+    has_key(syntax, key).then(|| format!("put it under a name: `NAME: {{{key}: {written}}}`"))
 }
 
 /// Returns the hint for `image:nginx` or `image nginx` in place of an object.
-fn key_without_colon(written: &str, shape: &'static Shape) -> Option<String> {
+fn key_without_colon(written: &str, syntax: &'static Syntax) -> Option<String> {
     let separates = |character: char| character.is_whitespace() || matches!(character, ':' | '=');
     let key = written.split(separates).next()?;
     let value = written[key.len()..].trim_start_matches(separates);
-    has_key(shape, key).then(|| format!("write `{key}: {value}`, with a space after the colon"))
+    has_key(syntax, key).then(|| format!("write `{key}: {value}`, with a space after the colon"))
 }
 
 /// Returns whether the value can be an object with this key.
-fn has_key(shape: &'static Shape, key: &str) -> bool {
+fn has_key(syntax: &'static Syntax, key: &str) -> bool {
     let mut objects = Vec::new();
-    inner("", shape, &mut objects);
+    inner("", syntax, &mut objects);
     objects.iter().any(|(_, object)| object.key(key).is_some())
 }
 

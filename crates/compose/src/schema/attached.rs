@@ -1,22 +1,22 @@
 //! The schema of a service's attachments: networks, ports, mounts, configs, secrets, GPUs and
 //! models.
 
-use super::attribute::{By, Key, Object, Others, Printed, Shape, Type, key, object};
-use super::shape::{
+use super::attribute::{AdditionalKeys, Implementer, Key, Object, Printed, Syntax, Type, key, object};
+use super::syntax::{
     BOOLEAN, DEVICE_COUNT, DISTINCT_OR_MAP, DISTINCT_TEXTS, DRIVER_OPTIONS, FILE_MODE, INTEGER_OR_TEXT, NOT_EMPTY,
     NUMBER_OR_TEXT, STRICT_WHOLE, TEXT, TEXT_OR_INTEGER, TEXTS, WHOLE_BYTES, choice, unsigned,
 };
-use Shape::{Either, List, Map, Object as In};
+use Syntax::{Either, List, Map, Object as In};
 
 pub const SERVICE_NETWORK: Object = object(&[
     key("aliases", TEXTS),
     key("driver_opts", DRIVER_OPTIONS),
-    key("gw_priority", STRICT_WHOLE).by(By::Placed),
-    key("interface_name", TEXT).by(By::Placed),
+    key("gw_priority", STRICT_WHOLE).by(Implementer::Placed),
+    key("interface_name", TEXT).by(Implementer::Placed),
     key("ipv4_address", TEXT).containers("Swarm assigns the addresses of replicas"),
     key("ipv6_address", TEXT).containers("Swarm assigns the addresses of replicas"),
-    key("link_local_ips", TEXTS).by(By::Placed),
-    key("mac_address", TEXT).by(By::Placed),
+    key("link_local_ips", TEXTS).by(Implementer::Placed),
+    key("mac_address", TEXT).by(Implementer::Placed),
     key("priority", STRICT_WHOLE).containers("Swarm does not order the networks of a replica"),
 ]);
 
@@ -63,7 +63,7 @@ const MOUNT_BIND: Object = object(&[
         .approximated("has no effect: Hoist does not relabel files; relabel them on hosts with SELinux"),
     key("propagation", TEXT),
     key("create_host_path", BOOLEAN),
-    key("recursive", choice(&["enabled", "disabled", "writable", "readonly"])).by(By::Placed),
+    key("recursive", choice(&["enabled", "disabled", "writable", "readonly"])).by(Implementer::Placed),
 ]);
 
 const MOUNT_VOLUME: Object = object(&[
@@ -80,7 +80,7 @@ const MOUNT_TMPFS: Object = object(&[
 const MOUNT_IMAGE: Object = object(&[key("subpath", TEXT)]);
 
 /// A reference of a service to a config or secret.
-pub const CONFIG_USE: Shape = Either(&[TEXT, In(&CONFIG_USE_LONG)]);
+pub const CONFIG_USE: Syntax = Either(&[TEXT, In(&CONFIG_USE_LONG)]);
 
 const CONFIG_USE_LONG: Object = object(&[
     key("source", TEXT),
@@ -91,9 +91,9 @@ const CONFIG_USE_LONG: Object = object(&[
 ]);
 
 /// The Compose schema intends to forbid other keys here, but accepts them because of a mistake.
-pub const GPUS: Shape = Either(&[choice(&["all"]), List(&In(&GPU))]);
+pub const GPUS: Syntax = Either(&[choice(&["all"]), List(&In(&GPU))]);
 
-const GPU: Object = object(DEVICE_REQUEST.keys).others(Others::Ignored);
+const GPU: Object = object(DEVICE_REQUEST.keys).others(AdditionalKeys::Ignored);
 
 /// An entry of `deploy.resources.reservations.devices` (Compose Specification, *deploy*).
 pub const DEVICE_REQUEST: Object = object(&[
@@ -104,6 +104,6 @@ pub const DEVICE_REQUEST: Object = object(&[
     key("options", DISTINCT_OR_MAP),
 ])
 .requires(&["capabilities"])
-.others(Others::HiddenExtensions);
+.others(AdditionalKeys::HiddenExtensions);
 
 pub const MODEL_USE: Object = object(&[key("endpoint_var", TEXT), key("model_var", TEXT)]);

@@ -4,7 +4,7 @@
 //! printed, and how Hoist supports it. [`key`] derives the type, and when the attribute is printed,
 //! from the accepted values. An entry states them only if they differ.
 
-use super::scalar::{Becomes, Scalar};
+use super::scalar::{Scalar, TargetType};
 
 /// A mapping with known keys.
 #[derive(Debug)]
@@ -13,14 +13,14 @@ pub struct Object {
     pub keys: &'static [Key],
     /// The keys that must exist.
     pub required: &'static [&'static str],
-    pub others: Others,
+    pub others: AdditionalKeys,
     /// Whether the keys begin with a capital letter in JSON output, as in docker compose.
     pub capital_in_json: bool,
 }
 
 /// The additional keys that an object accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Others {
+pub enum AdditionalKeys {
     None,
     /// Keys that begin with `x-`. YAML output includes them.
     Extensions,
@@ -34,7 +34,7 @@ pub enum Others {
 pub struct Key {
     pub name: &'static str,
     /// The accepted values.
-    pub shape: Shape,
+    pub syntax: Syntax,
     /// The type in the loaded project.
     pub loaded: Type,
     pub printed: Printed,
@@ -42,26 +42,26 @@ pub struct Key {
     pub support: Option<Support>,
 }
 
-/// The accepted form of a value.
+/// The values that an attribute accepts.
 #[derive(Debug)]
-pub enum Shape {
+pub enum Syntax {
     Any,
     Scalar(Scalar),
-    List(&'static Shape),
+    List(&'static Syntax),
     /// A list without duplicate entries.
-    Set(&'static Shape),
-    /// A mapping with any matching keys. All values have the same shape.
-    Map(&'static Names, &'static Shape),
+    Set(&'static Syntax),
+    /// A mapping with any matching keys. All values have the same syntax.
+    Map(&'static KeyPattern, &'static Syntax),
     Object(&'static Object),
-    /// The first shape that accepts the type of the value.
-    Either(&'static [Shape]),
-    /// The shape, or null.
-    Optional(&'static Shape),
+    /// The first syntax that accepts the type of the value.
+    Either(&'static [Syntax]),
+    /// The syntax, or null.
+    Optional(&'static Syntax),
 }
 
 /// The valid keys of a mapping.
 #[derive(Debug)]
-pub struct Names {
+pub struct KeyPattern {
     pub fits: fn(&str) -> bool,
     pub words: &'static str,
     /// Whether other keys are errors. Otherwise their values are not checked.
@@ -75,7 +75,7 @@ pub enum Type {
     Written,
     /// A string. A whole number becomes its digits.
     Text,
-    /// Another scalar, converted as its shape says.
+    /// Another scalar, converted to its [`TargetType`](super::TargetType).
     Scalar(Scalar),
     /// A list of strings.
     Texts,
@@ -135,21 +135,21 @@ pub enum Printed {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Support {
     /// Supported as the Compose Specification describes it, by this component.
-    Honoured(By),
-    /// Supported by Swarm services only. The text says why it has no effect on containers.
+    Honoured(Implementer),
+    /// Supported by Swarm services only. The text explains why it has no effect on containers.
     Services(&'static str),
-    /// Supported by containers only. The text says why it has no effect on Swarm services.
+    /// Supported by containers only. The text explains why it has no effect on Swarm services.
     Containers(&'static str),
     /// Supported differently or without effect. The text follows the name of the attribute in
     /// messages.
     Approximated(&'static str),
-    /// Not supported: commands that deploy report an error. The text says why.
+    /// Not supported: commands that deploy report an error. The text explains why.
     Refused(&'static str),
 }
 
 /// The component that implements an attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum By {
+pub enum Implementer {
     /// The loader. The loaded project no longer contains the attribute itself.
     Loader,
     /// The image builder.
@@ -161,12 +161,12 @@ pub enum By {
     Placed,
 }
 
-/// Returns a key with the type that its shape implies.
-pub const fn key(name: &'static str, shape: Shape) -> Key {
-    let loaded = Type::of(&shape);
+/// Returns a key with the type that its syntax implies.
+pub const fn key(name: &'static str, syntax: Syntax) -> Key {
+    let loaded = Type::of(&syntax);
     Key {
         name,
-        shape,
+        syntax,
         loaded,
         printed: match loaded {
             Type::Object(_) => Printed::Stated,
@@ -177,8 +177,8 @@ pub const fn key(name: &'static str, shape: Shape) -> Key {
 }
 
 /// Returns one of Hoist's own `x-` keys. The loaded project has its value as written.
-pub const fn extension(name: &'static str, shape: Shape) -> Key {
-    key(name, shape).loaded_as(Type::Written).printed(Printed::Extension)
+pub const fn extension(name: &'static str, syntax: Syntax) -> Key {
+    key(name, syntax).loaded_as(Type::Written).printed(Printed::Extension)
 }
 
 impl Key {
@@ -198,7 +198,7 @@ impl Key {
         self
     }
 
-    pub const fn by(self, by: By) -> Self {
+    pub const fn by(self, by: Implementer) -> Self {
         self.support(Support::Honoured(by))
     }
 
@@ -224,14 +224,14 @@ pub const fn object(keys: &'static [Key]) -> Object {
     Object {
         keys,
         required: &[],
-        others: Others::Extensions,
+        others: AdditionalKeys::Extensions,
         capital_in_json: false,
     }
 }
 
 /// Returns an object that accepts no other keys.
 pub const fn closed(keys: &'static [Key]) -> Object {
-    object(keys).others(Others::None)
+    object(keys).others(AdditionalKeys::None)
 }
 
 impl Object {
@@ -240,7 +240,7 @@ impl Object {
         self
     }
 
-    pub const fn others(mut self, others: Others) -> Self {
+    pub const fn others(mut self, others: AdditionalKeys) -> Self {
         self.others = others;
         self
     }
@@ -256,29 +256,30 @@ impl Object {
 }
 
 impl Type {
-    /// Returns the type of the values that a shape accepts. Of several forms, this is the long one.
-    pub const fn of(shape: &Shape) -> Type {
-        match shape {
-            Shape::Any => Type::Written,
-            Shape::Scalar(scalar) => match scalar.becomes {
-                Becomes::Itself | Becomes::Text => Type::Text,
+    /// Returns the type of the values that a syntax accepts. If it has a short and a long form,
+    /// this is the type of the long form.
+    pub const fn of(syntax: &Syntax) -> Type {
+        match syntax {
+            Syntax::Any => Type::Written,
+            Syntax::Scalar(scalar) => match scalar.becomes {
+                TargetType::Itself | TargetType::Text => Type::Text,
                 _ => Type::Scalar(*scalar),
             },
-            Shape::List(item) | Shape::Set(item) => match Type::of(item) {
+            Syntax::List(item) | Syntax::Set(item) => match Type::of(item) {
                 Type::Object(object) => Type::List(object),
                 _ => Type::Texts,
             },
-            Shape::Map(_, value) => match (value, Type::of(value)) {
-                (Shape::Optional(_), Type::Object(object)) => Type::OptionalMap(object),
+            Syntax::Map(_, value) => match (value, Type::of(value)) {
+                (Syntax::Optional(_), Type::Object(object)) => Type::OptionalMap(object),
                 (_, Type::Object(object)) => Type::Map(object),
                 _ => Type::TextMap,
             },
-            Shape::Object(object) => Type::Object(object),
-            Shape::Either(shapes) => {
-                let mut long = Type::of(&shapes[0]);
+            Syntax::Object(object) => Type::Object(object),
+            Syntax::Either(choices) => {
+                let mut long = Type::of(&choices[0]);
                 let mut index = 1;
-                while index < shapes.len() {
-                    long = match (long, Type::of(&shapes[index])) {
+                while index < choices.len() {
+                    long = match (long, Type::of(&choices[index])) {
                         (Type::Text, Type::Texts) => Type::TextList,
                         (Type::TextMap, _) => Type::TextMap,
                         // The mapping form of `external` is deprecated and becomes `true`.
@@ -289,7 +290,7 @@ impl Type {
                 }
                 long
             }
-            Shape::Optional(shape) => Type::of(shape),
+            Syntax::Optional(syntax) => Type::of(syntax),
         }
     }
 }

@@ -1,10 +1,10 @@
 //! The schema of `build` (Compose Specification, *build*).
 
 use super::attached::{CONFIG_USE, EXTRA_HOSTS};
-use super::attribute::{Object, Shape, Type, key, object};
+use super::attribute::{Object, Syntax, Type, key, object};
 use super::limits::BUILD_ULIMITS;
-use super::shape::{BOOLEAN, DISTINCT_OR_MAP, LIST_OR_MAP, TEXT, TEXT_OR_BOOLEAN, TEXTS, WHOLE_BYTES};
-use Shape::List;
+use super::syntax::{BOOLEAN, DISTINCT_OR_MAP, LIST_OR_MAP, TEXT, TEXT_OR_BOOLEAN, TEXTS, WHOLE_BYTES};
+use Syntax::List;
 
 pub const BUILD: Object = object(&[
     key("context", TEXT),

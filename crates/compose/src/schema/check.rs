@@ -1,24 +1,24 @@
 //! Checks the keys, types and values of a tree against the schema.
 
-use super::attribute::{Names, Object, Others, Shape};
+use super::attribute::{AdditionalKeys, KeyPattern, Object, Syntax};
 use super::resources::ROOT;
-use super::scalar::{Rule, Scalar};
-use super::{advice, settle, whole};
+use super::scalar::{Scalar, ScalarRule};
+use super::{advice, convert, whole};
 use crate::findings::Findings;
 use crate::nearest;
 use crate::tree::{Mapping, Node, Tag, Value};
 
 /// Checks the documents merged so far against the schema.
 ///
-/// `cast` says whether the files were interpolated. Strings in place of numbers and booleans are
-/// then converted before the check, as in docker compose.
+/// `cast` is set if the files were interpolated. Strings in place of numbers and booleans are then
+/// converted before the check, as in docker compose.
 pub fn check(node: &mut Node, cast: bool, findings: &mut Findings) {
     let mut checker = Checker {
         cast,
         findings,
         above: Vec::new(),
     };
-    checker.check(node, &Shape::Object(&ROOT), "the file");
+    checker.check(node, &Syntax::Object(&ROOT), "the file");
 }
 
 struct Checker<'a> {
@@ -30,44 +30,44 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     /// Checks a value. `name` is its name in messages.
-    fn check(&mut self, node: &mut Node, shape: &'static Shape, name: &str) {
+    fn check(&mut self, node: &mut Node, syntax: &'static Syntax, name: &str) {
         if node.is_invalid() || node.tag == Some(Tag::Reset) {
             return;
         }
-        if !shape.accepts(&node.value) {
+        if !syntax.accepts(&node.value) {
             let found = match node.value {
                 // The type name does not explain the error, so show the number.
                 Value::Float(number) => format!("`{number}`"),
                 _ => node.kind().to_owned(),
             };
-            let message = format!("{name} must be {}, not {found}", shape.words());
-            let hint = advice::mismatch(node, shape, name, &self.above);
+            let message = format!("{name} must be {}, not {found}", syntax.words());
+            let hint = advice::mismatch(node, syntax, name, &self.above);
             self.findings.error_hint(message, &node.place, hint);
             node.value = Value::Invalid;
             return;
         }
-        let Some(shape) = shape.alternative(&node.value) else {
+        let Some(syntax) = syntax.alternative(&node.value) else {
             return;
         };
-        match (&mut node.value, shape) {
-            (Value::List(list), Shape::List(item) | Shape::Set(item)) => {
-                if matches!(shape, Shape::Set(_)) {
+        match (&mut node.value, syntax) {
+            (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
+                if matches!(syntax, Syntax::Set(_)) {
                     whole::distinct(list, name, self.findings);
                 }
                 for node in list {
                     self.check(node, item, &format!("an entry of {name}"));
                 }
             }
-            (Value::Map(mapping), Shape::Map(names, value)) => self.map(mapping, names, value, name),
-            (Value::Map(mapping), Shape::Object(object)) => self.object(mapping, object, name),
-            (_, Shape::Scalar(scalar)) => self.scalar(node, scalar, name),
+            (Value::Map(mapping), Syntax::Map(names, value)) => self.map(mapping, names, value, name),
+            (Value::Map(mapping), Syntax::Object(object)) => self.object(mapping, object, name),
+            (_, Syntax::Scalar(scalar)) => self.scalar(node, scalar, name),
             _ => {}
         }
     }
 
     fn scalar(&mut self, node: &mut Node, scalar: &'static Scalar, name: &str) {
         if self.cast && scalar.at_once && matches!(node.value, Value::Text(_)) {
-            settle::scalar(node, scalar, name, self.findings);
+            convert::scalar(node, scalar, name, self.findings);
             if node.is_invalid() {
                 return;
             }
@@ -77,12 +77,12 @@ impl Checker<'_> {
 
     fn rule(&mut self, node: &mut Node, scalar: &'static Scalar, name: &str) {
         match (scalar.rule, &node.value) {
-            (Rule::Choice(words), Value::Text(text)) if !words.contains(&text.as_str()) => {
+            (ScalarRule::Choice(words), Value::Text(text)) if !words.contains(&text.as_str()) => {
                 let message = format!("{name} cannot be `{text}`");
                 let hint = nearest::hint(text, words.iter().copied());
                 self.findings.error_hint(message, &node.place, hint);
             }
-            (Rule::Pattern(fits, words), Value::Text(text)) if !fits(text) => {
+            (ScalarRule::Pattern(fits, words), Value::Text(text)) if !fits(text) => {
                 let message = if text.is_empty() {
                     format!("{name} must not be empty")
                 } else {
@@ -90,7 +90,7 @@ impl Checker<'_> {
                 };
                 self.findings.error(message, &node.place);
             }
-            (Rule::Range(least, most), Value::Integer(_) | Value::Float(_)) => {
+            (ScalarRule::Range(least, most), Value::Integer(_) | Value::Float(_)) => {
                 let message = match number(&node.value) {
                     Some(number) if (i128::from(least)..=i128::from(most)).contains(&number) => return,
                     Some(number) if most == i64::MAX => format!("{name} must be {least} or more, not {number}"),
@@ -107,10 +107,10 @@ impl Checker<'_> {
         node.value = Value::Invalid;
     }
 
-    fn map(&mut self, mapping: &mut Mapping, names: &Names, value: &'static Shape, name: &str) {
+    fn map(&mut self, mapping: &mut Mapping, names: &KeyPattern, value: &'static Syntax, name: &str) {
         for (key, entry) in mapping.iter_mut() {
             if (names.fits)(key) {
-                if !matches!(value, Shape::Any) {
+                if !matches!(value, Syntax::Any) {
                     self.check(&mut entry.value, value, &format!("`{key}`"));
                 }
             } else if names.strict {
@@ -128,9 +128,9 @@ impl Checker<'_> {
         for (name, entry) in mapping.iter_mut() {
             let Some(key) = object.key(name) else {
                 let passes = match object.others {
-                    Others::None => false,
-                    Others::Extensions | Others::HiddenExtensions => name.starts_with("x-"),
-                    Others::Ignored => true,
+                    AdditionalKeys::None => false,
+                    AdditionalKeys::Extensions | AdditionalKeys::HiddenExtensions => name.starts_with("x-"),
+                    AdditionalKeys::Ignored => true,
                 };
                 if !passes {
                     let hint = advice::unknown(name, entry, object, own_name, &self.above);
@@ -141,7 +141,7 @@ impl Checker<'_> {
                 continue;
             };
             self.above.push((object, key.name));
-            self.check(&mut entry.value, &key.shape, &format!("`{name}`"));
+            self.check(&mut entry.value, &key.syntax, &format!("`{name}`"));
             self.above.pop();
         }
     }

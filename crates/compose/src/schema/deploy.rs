@@ -1,12 +1,12 @@
 //! The schema of `deploy` (Compose Specification, *deploy*).
 
 use super::attached::DEVICE_REQUEST;
-use super::attribute::{By, Object, Printed, Shape, key, object};
-use super::shape::{
+use super::attribute::{Implementer, Object, Printed, Syntax, key, object};
+use super::syntax::{
     CPUS, DECIMAL, DURATION, INTEGER, INTEGER_OR_TEXT, LIST_OR_MAP, TEXT, TEXT_BYTES, TEXTS, WHOLE, choice, unsigned,
 };
 use Printed::{Always, AlwaysInJson, Stated};
-use Shape::{List, Object as In};
+use Syntax::{List, Object as In};
 
 pub const DEPLOY: Object = object(&[
     key("mode", TEXT),
@@ -46,7 +46,7 @@ const LIMITS: Object = object(&[key("cpus", CPUS), key("memory", TEXT_BYTES), ke
 const RESERVATIONS: Object = object(&[
     key("cpus", CPUS),
     key("memory", TEXT_BYTES),
-    key("devices", List(&In(&DEVICE_REQUEST))).by(By::Placed),
+    key("devices", List(&In(&DEVICE_REQUEST))).by(Implementer::Placed),
     key("generic_resources", List(&In(&GENERIC_RESOURCE))),
 ]);
 

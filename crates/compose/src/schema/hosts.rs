@@ -1,11 +1,11 @@
 //! The schema of `x-hosts` and `x-pool`. Unknown keys are errors, even if they begin with `x-`.
 
-use super::attribute::{Object, Shape, closed, key};
+use super::attribute::{Object, Syntax, closed, key};
 use super::openstack::OPENSTACK_SETTINGS;
-use super::shape::{BOOLEAN, DISTINCT_TEXTS, DURATION, INTEGER, LIST_OR_MAP, NOT_EMPTY, TEXT, choice};
-use Shape::{Any, Either, List, Map, Object as In};
+use super::syntax::{BOOLEAN, DISTINCT_TEXTS, DURATION, INTEGER, LIST_OR_MAP, NOT_EMPTY, TEXT, choice};
+use Syntax::{Any, Either, List, Map, Object as In};
 
-pub const HOSTS: Shape = Map(&NOT_EMPTY, &In(&GROUP));
+pub const HOSTS: Syntax = Map(&NOT_EMPTY, &In(&GROUP));
 
 const GROUP: Object = closed(&[
     key("count", INTEGER),
@@ -28,7 +28,7 @@ const SSH: Object = closed(&[
 ])
 .requires(&["host"]);
 
-pub const POOL_SETTINGS: Shape = In(&POOL);
+pub const POOL_SETTINGS: Syntax = In(&POOL);
 
 const POOL: Object = closed(&[
     key("name", TEXT),

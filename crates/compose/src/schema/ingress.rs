@@ -1,11 +1,11 @@
 //! The schema of `x-ingress`, the ingress routes of a service.
 
-use super::attribute::{Object, Shape, closed, key};
-use super::shape::{BOOLEAN, DURATION, TEXT, TEXT_OR_INTEGER, TEXT_OR_LIST, choice};
-use Shape::{Either, List, Object as In};
+use super::attribute::{Object, Syntax, closed, key};
+use super::syntax::{BOOLEAN, DURATION, TEXT, TEXT_OR_INTEGER, TEXT_OR_LIST, choice};
+use Syntax::{Either, List, Object as In};
 
 /// One ingress route, or a list of routes with different ports, hosts or paths.
-pub const INGRESS: Shape = Either(&[In(&INGRESS_ROUTE), List(&In(&INGRESS_ROUTE))]);
+pub const INGRESS: Syntax = Either(&[In(&INGRESS_ROUTE), List(&In(&INGRESS_ROUTE))]);
 
 const INGRESS_ROUTE: Object = closed(&[
     key("port", TEXT_OR_INTEGER),

@@ -1,12 +1,12 @@
 //! The schema of a service's lifecycle: commands, dependencies, health checks, hooks and `develop`.
 
-use super::attribute::{By, Key, Object, Others, Printed, Shape, Type, closed, key, object};
-use super::shape::{
+use super::attribute::{AdditionalKeys, Implementer, Key, Object, Printed, Syntax, Type, closed, key, object};
+use super::syntax::{
     ANY_BUT_EMPTY, BOOLEAN, DISTINCT_OR_MAP, DURATION, NUMBER_OR_TEXT, STRICT_BOOLEAN, TEXT, TEXT_NUMBER_OR_BOOLEAN,
     TEXT_OR_DISTINCT, TEXT_OR_LIST, choice, unsigned,
 };
 use Printed::{Always, AlwaysInJson, NullInJson, Stated};
-use Shape::{Either, List, Map, Object as In, Optional};
+use Syntax::{Either, List, Map, Object as In, Optional};
 
 /// Returns the key of a command line. In JSON output, a missing one is `null`.
 pub const fn command(name: &'static str) -> Key {
@@ -21,7 +21,7 @@ pub const DEPENDENCY: Object = object(&[
         choice(&["service_started", "service_healthy", "service_completed_successfully"]),
     ),
     key("restart", BOOLEAN),
-    key("required", STRICT_BOOLEAN).printed(Always).by(By::Loader),
+    key("required", STRICT_BOOLEAN).printed(Always).by(Implementer::Loader),
 ])
 .requires(&["condition"]);
 
@@ -68,7 +68,7 @@ pub const ENV_FILE: Object =
 /// docker compose removes `extends` before it checks the schema, so it accepts other keys.
 pub const EXTENDS: Object = object(&[key("file", TEXT), key("service", TEXT)])
     .requires(&["service"])
-    .others(Others::Ignored);
+    .others(AdditionalKeys::Ignored);
 
 pub const PROVIDER: Object = object(&[
     key("type", TEXT),

@@ -1,17 +1,17 @@
 //! The schema of limits, devices, block I/O, logging and credentials of a service.
 
-use super::attribute::{Object, Printed, Shape, closed, key, object};
-use super::shape::{
+use super::attribute::{Object, Printed, Syntax, closed, key, object};
+use super::syntax::{
     ANY_BUT_EMPTY, INTEGER, INTEGER_OR_TEXT, SMALL_LETTERS_OR_ANY, STRICT_INTEGER, TEXT, TEXT_NUMBER_OR_NULL,
     WHOLE_BYTES, unsigned,
 };
 use Printed::Always;
-use Shape::{Either, List, Map, Object as In};
+use Syntax::{Either, List, Map, Object as In};
 
-pub const ULIMITS: Shape = Map(&SMALL_LETTERS_OR_ANY, &Either(&[INTEGER.at_once(), In(&ULIMIT)]));
+pub const ULIMITS: Syntax = Map(&SMALL_LETTERS_OR_ANY, &Either(&[INTEGER.at_once(), In(&ULIMIT)]));
 
 /// As [`ULIMITS`], but without numbers in quotes: docker compose converts only those of services.
-pub const BUILD_ULIMITS: Shape = Map(&SMALL_LETTERS_OR_ANY, &Either(&[STRICT_INTEGER, In(&BUILD_ULIMIT)]));
+pub const BUILD_ULIMITS: Syntax = Map(&SMALL_LETTERS_OR_ANY, &Either(&[STRICT_INTEGER, In(&BUILD_ULIMIT)]));
 
 const BUILD_ULIMIT: Object =
     object(&[key("soft", STRICT_INTEGER), key("hard", STRICT_INTEGER)]).requires(&["soft", "hard"]);

@@ -3,11 +3,11 @@
 //! A string refers to an existing resource by name or id. For networks, routers and boot volumes, a
 //! mapping can describe a new resource.
 
-use super::attribute::{Object, Shape, closed, key};
-use super::shape::{BOOLEAN, DISTINCT_TEXTS, DURATION, FALSE, INTEGER, NOT_EMPTY, SCALAR, TEXT, TEXTS, choice};
-use Shape::{Either, List, Map, Object as In};
+use super::attribute::{Object, Syntax, closed, key};
+use super::syntax::{BOOLEAN, DISTINCT_TEXTS, DURATION, FALSE, INTEGER, NOT_EMPTY, SCALAR, TEXT, TEXTS, choice};
+use Syntax::{Either, List, Map, Object as In};
 
-pub const OPENSTACK_SETTINGS: Shape = In(&OPENSTACK);
+pub const OPENSTACK_SETTINGS: Syntax = In(&OPENSTACK);
 
 const OPENSTACK: Object = closed(&[
     // Cloud access.
@@ -44,11 +44,11 @@ const OPENSTACK: Object = closed(&[
 
 /// A reference to an existing resource: a string with its name or id, or a mapping with one of the
 /// two.
-const REFERENCE: Shape = Either(&[TEXT, In(&REFERENCE_LONG)]);
+const REFERENCE: Syntax = Either(&[TEXT, In(&REFERENCE_LONG)]);
 
 const REFERENCE_LONG: Object = closed(&[key("name", TEXT), key("id", TEXT)]);
 
-const POLICY: Shape = choice(&["affinity", "anti-affinity", "soft-affinity", "soft-anti-affinity"]);
+const POLICY: Syntax = choice(&["affinity", "anti-affinity", "soft-affinity", "soft-anti-affinity"]);
 
 const NETWORK: Object = closed(&[
     // An existing network.

@@ -1,32 +1,32 @@
 //! The schema of the top level, and of networks, volumes, configs, secrets and models.
 
-use super::attribute::{By, Object, Others, Printed, Shape, Type, extension, key, object};
-use super::shape::{
+use super::attribute::{AdditionalKeys, Implementer, Object, Printed, Syntax, Type, extension, key, object};
+use super::syntax::{
     ANY_BUT_EMPTY, BOOLEAN, DISTINCT_OR_MAP, DRIVER_OPTIONS, LIST_OR_MAP, NOT_EMPTY, PLAIN, PLAIN_OR_ANY,
     STRICT_INTEGER, TEXT, TEXT_OR_DISTINCT, TEXT_OR_INTEGER, TEXTS,
 };
 use super::{hosts, openstack, service};
 use Printed::{Always, AlwaysInJson, Never, Stated};
-use Shape::{Either, List, Map, Object as In, Optional};
+use Syntax::{Either, List, Map, Object as In, Optional};
 
 /// The top-level keys, in the order of docker compose's output.
 pub const ROOT: Object = object(&[
     key("version", TEXT)
         .printed(Never)
         .approximated("is obsolete and has no effect"),
-    key("name", TEXT).by(By::Loader),
+    key("name", TEXT).by(Implementer::Loader),
     key("services", Map(&PLAIN, &In(&service::SERVICE))).printed(Always),
     key("include", List(&Either(&[TEXT, In(&INCLUDE)])))
         .printed(Never)
-        .by(By::Loader),
+        .by(Implementer::Loader),
     key("networks", Map(&PLAIN_OR_ANY, &Optional(&In(&NETWORK)))).loaded_as(Type::Map(&NETWORK)),
     key("volumes", Map(&PLAIN, &Optional(&In(&VOLUME)))).loaded_as(Type::Map(&VOLUME)),
     key("secrets", Map(&PLAIN, &In(&SECRET))),
     key("configs", Map(&PLAIN, &In(&CONFIG))),
     key("models", Map(&PLAIN_OR_ANY, &In(&MODEL))).refused("Hoist does not run models"),
-    extension("x-hosts", hosts::HOSTS).by(By::Loader),
-    extension("x-pool", hosts::POOL_SETTINGS).by(By::Loader),
-    extension("x-openstack", openstack::OPENSTACK_SETTINGS).by(By::Loader),
+    extension("x-hosts", hosts::HOSTS).by(Implementer::Loader),
+    extension("x-pool", hosts::POOL_SETTINGS).by(Implementer::Loader),
+    extension("x-openstack", openstack::OPENSTACK_SETTINGS).by(Implementer::Loader),
 ]);
 
 /// docker compose removes `include` before it checks the schema, so it accepts other keys.
@@ -35,17 +35,17 @@ const INCLUDE: Object = object(&[
     key("project_directory", TEXT),
     key("env_file", TEXT_OR_DISTINCT),
 ])
-.others(Others::Ignored);
+.others(AdditionalKeys::Ignored);
 
 /// `true`, or the deprecated `{name: …}`.
-const EXTERNAL: Shape = Either(&[BOOLEAN.at_once(), In(&EXTERNAL_NAME)]);
+const EXTERNAL: Syntax = Either(&[BOOLEAN.at_once(), In(&EXTERNAL_NAME)]);
 
-const EXTERNAL_NAME: Object = object(&[key("name", TEXT).by(By::Loader)]);
+const EXTERNAL_NAME: Object = object(&[key("name", TEXT).by(Implementer::Loader)]);
 
 /// As [`EXTERNAL`], for configs and secrets. The Compose schema accepts any keys there.
-const OPEN_EXTERNAL: Shape = Either(&[BOOLEAN.at_once(), In(&OPEN_EXTERNAL_NAME)]);
+const OPEN_EXTERNAL: Syntax = Either(&[BOOLEAN.at_once(), In(&OPEN_EXTERNAL_NAME)]);
 
-const OPEN_EXTERNAL_NAME: Object = object(EXTERNAL_NAME.keys).others(Others::Ignored);
+const OPEN_EXTERNAL_NAME: Object = object(EXTERNAL_NAME.keys).others(AdditionalKeys::Ignored);
 
 const NETWORK: Object = object(&[
     key("name", TEXT),
@@ -74,7 +74,7 @@ const IPAM_POOL: Object = object(&[
     key("ip_range", TEXT),
     key("aux_addresses", Map(&NOT_EMPTY, &TEXT)),
 ])
-.others(Others::HiddenExtensions);
+.others(AdditionalKeys::HiddenExtensions);
 
 const VOLUME: Object = object(&[
     key("name", TEXT),
@@ -82,7 +82,7 @@ const VOLUME: Object = object(&[
     key("driver_opts", DRIVER_OPTIONS),
     key("external", EXTERNAL),
     key("labels", DISTINCT_OR_MAP),
-    extension("x-shared", BOOLEAN).by(By::Loader),
+    extension("x-shared", BOOLEAN).by(Implementer::Loader),
 ]);
 
 const SECRET: Object = object(&[

@@ -6,40 +6,40 @@ use crate::tree::Value;
 #[derive(Debug, Clone, Copy)]
 pub struct Scalar {
     /// The scalar types that the Compose schema accepts.
-    pub kinds: Kinds,
-    pub becomes: Becomes,
+    pub kinds: ScalarKinds,
+    pub becomes: TargetType,
     /// Whether strings are converted after each merged document, not only once for the whole
     /// project. An invalid string is then an error even if a later document replaces it, and ranges
     /// apply to the converted number.
     pub at_once: bool,
-    pub rule: Rule,
+    pub rule: ScalarRule,
 }
 
 /// A set of YAML scalar types.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Kinds(u8);
+pub struct ScalarKinds(u8);
 
-impl Kinds {
-    pub const NULL: Kinds = Kinds(1);
-    pub const BOOLEAN: Kinds = Kinds(2);
+impl ScalarKinds {
+    pub const NULL: ScalarKinds = ScalarKinds(1);
+    pub const BOOLEAN: ScalarKinds = ScalarKinds(2);
     /// Whole numbers, including `5.0`.
-    pub const INTEGER: Kinds = Kinds(4);
-    pub const FRACTION: Kinds = Kinds(8);
-    pub const NUMBER: Kinds = Kinds(4 | 8);
-    pub const TEXT: Kinds = Kinds(16);
+    pub const INTEGER: ScalarKinds = ScalarKinds(4);
+    pub const FRACTION: ScalarKinds = ScalarKinds(8);
+    pub const NUMBER: ScalarKinds = ScalarKinds(4 | 8);
+    pub const TEXT: ScalarKinds = ScalarKinds(16);
 
-    pub const fn or(self, other: Kinds) -> Kinds {
-        Kinds(self.0 | other.0)
+    pub const fn or(self, other: ScalarKinds) -> ScalarKinds {
+        ScalarKinds(self.0 | other.0)
     }
 
-    pub const fn has(self, other: Kinds) -> bool {
+    pub const fn has(self, other: ScalarKinds) -> bool {
         self.0 & other.0 != 0
     }
 }
 
 /// The type that a scalar is converted to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Becomes {
+pub enum TargetType {
     /// No conversion.
     Itself,
     /// A string. Whole numbers become their digits.
@@ -65,7 +65,7 @@ pub enum Becomes {
 
 /// An additional restriction of a scalar in the schema.
 #[derive(Debug, Clone, Copy)]
-pub enum Rule {
+pub enum ScalarRule {
     Nothing,
     /// One of these words.
     Choice(&'static [&'static str]),
@@ -81,22 +81,24 @@ impl Scalar {
     /// Returns whether the scalar accepts the type of a value.
     pub fn accepts(&self, value: &Value) -> bool {
         match value {
-            Value::Null => self.kinds.has(Kinds::NULL),
-            Value::Bool(value) => self.kinds.has(Kinds::BOOLEAN) && !(*value && matches!(self.rule, Rule::False)),
-            Value::Integer(_) => self.kinds.has(Kinds::INTEGER),
+            Value::Null => self.kinds.has(ScalarKinds::NULL),
+            Value::Bool(value) => {
+                self.kinds.has(ScalarKinds::BOOLEAN) && !(*value && matches!(self.rule, ScalarRule::False))
+            }
+            Value::Integer(_) => self.kinds.has(ScalarKinds::INTEGER),
             // The Compose schema accepts `80.0` as a whole number, but docker compose cannot convert
             // it to text.
-            Value::Float(_) if self.becomes == Becomes::Text => false,
-            Value::Float(number) if number.fract() == 0.0 => self.kinds.has(Kinds::INTEGER),
-            Value::Float(_) => self.kinds.has(Kinds::FRACTION),
-            Value::Text(_) => self.kinds.has(Kinds::TEXT),
+            Value::Float(_) if self.becomes == TargetType::Text => false,
+            Value::Float(number) if number.fract() == 0.0 => self.kinds.has(ScalarKinds::INTEGER),
+            Value::Float(_) => self.kinds.has(ScalarKinds::FRACTION),
+            Value::Text(_) => self.kinds.has(ScalarKinds::TEXT),
             Value::Timestamp(_) | Value::List(_) | Value::Map(_) | Value::Invalid => false,
         }
     }
 
     /// Returns the description for messages, such as `a duration such as 1m30s`.
     pub fn words(&self) -> String {
-        if let Rule::Choice(words) = self.rule {
+        if let ScalarRule::Choice(words) = self.rule {
             return match words {
                 [word] => format!("`{word}`"),
                 words => {
@@ -106,18 +108,23 @@ impl Scalar {
             };
         }
         let words = match self.becomes {
-            Becomes::Boolean if matches!(self.rule, Rule::False) => "`false`",
-            Becomes::Boolean => "`true` or `false`",
-            Becomes::Whole if self.kinds.has(Kinds::FRACTION) && !self.kinds.has(Kinds::TEXT) => "a number",
-            Becomes::Whole => "a whole number",
-            Becomes::Unsigned(_) => "a non-negative whole number",
-            Becomes::Decimal | Becomes::Cpus => "a number",
-            Becomes::Duration => "a duration such as `1m30s`",
-            Becomes::Bytes => "a size such as `64m`",
-            Becomes::FileMode => "octal digits such as `0440`",
-            Becomes::DeviceCount => "`all` or a whole number",
-            Becomes::Text => "a string or a whole number",
-            Becomes::Itself => match (self.kinds.has(Kinds::INTEGER), self.kinds.has(Kinds::BOOLEAN)) {
+            TargetType::Boolean if matches!(self.rule, ScalarRule::False) => "`false`",
+            TargetType::Boolean => "`true` or `false`",
+            TargetType::Whole if self.kinds.has(ScalarKinds::FRACTION) && !self.kinds.has(ScalarKinds::TEXT) => {
+                "a number"
+            }
+            TargetType::Whole => "a whole number",
+            TargetType::Unsigned(_) => "a non-negative whole number",
+            TargetType::Decimal | TargetType::Cpus => "a number",
+            TargetType::Duration => "a duration such as `1m30s`",
+            TargetType::Bytes => "a size such as `64m`",
+            TargetType::FileMode => "octal digits such as `0440`",
+            TargetType::DeviceCount => "`all` or a whole number",
+            TargetType::Text => "a string or a whole number",
+            TargetType::Itself => match (
+                self.kinds.has(ScalarKinds::INTEGER),
+                self.kinds.has(ScalarKinds::BOOLEAN),
+            ) {
                 (false, false) => "a string",
                 (true, false) => "a string or a number",
                 (false, true) => "a string, `true` or `false`",

@@ -98,7 +98,7 @@ fn quoted_numbers_and_booleans_are_converted() {
 
 #[test]
 fn invalid_host_and_pool_settings_are_errors() {
-    let text = "services: {a: {image: x, x-other: {any: thing}}}
+    let text = "services: {a: {image: x, x-other: {any: value}}}
 x-hosts:
   Web: {local: {}}
   db: {count: 101, local: {imgae: x}, labels: {a: b}}
@@ -109,7 +109,7 @@ x-hosts:
   unk: {locl: {}}
 x-pool: {managers: 9, docker: {install: appt, port: 0}, host_updates: {parallelism: 0}, networks: 10.9.0.0/24}
 x-openstack: {network: {names: x}}
-x-other: {any: thing}
+x-other: {any: value}
 ";
     let expected = [
         "3:3 invalid group name `Web` [use lower-case letters, digits and dashes, such as `web-2`]",

@@ -1,6 +1,6 @@
 //! Reports missing keys and duplicate list entries in a merged tree.
 
-use super::attribute::{Object, Shape};
+use super::attribute::{Object, Syntax};
 use super::resources::ROOT;
 use crate::findings::Findings;
 use crate::source::Place;
@@ -8,32 +8,32 @@ use crate::tree::{Mapping, Node, Value};
 
 /// Checks the merged tree, which [`super::check`] has already checked.
 pub fn check_whole(node: &Node, findings: &mut Findings) {
-    look(node, &Shape::Object(&ROOT), "the file", findings);
+    check_value(node, &Syntax::Object(&ROOT), "the file", findings);
 }
 
 /// Checks a value. `name` is its name in messages.
-fn look(node: &Node, shape: &'static Shape, name: &str, findings: &mut Findings) {
-    let Some(shape) = shape.alternative(&node.value) else {
+fn check_value(node: &Node, syntax: &'static Syntax, name: &str, findings: &mut Findings) {
+    let Some(syntax) = syntax.alternative(&node.value) else {
         return;
     };
-    match (&node.value, shape) {
-        (Value::List(list), Shape::List(item) | Shape::Set(item)) => {
-            if matches!(shape, Shape::Set(_)) {
+    match (&node.value, syntax) {
+        (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
+            if matches!(syntax, Syntax::Set(_)) {
                 distinct(list, name, findings);
             }
             for node in list {
-                look(node, item, &format!("an entry of {name}"), findings);
+                check_value(node, item, &format!("an entry of {name}"), findings);
             }
         }
-        (Value::Map(mapping), Shape::Map(names, value)) => {
+        (Value::Map(mapping), Syntax::Map(names, value)) => {
             for (key, entry) in mapping.iter().filter(|(key, _)| (names.fits)(key)) {
-                look(&entry.value, value, &format!("`{key}`"), findings);
+                check_value(&entry.value, value, &format!("`{key}`"), findings);
             }
         }
-        (Value::Map(mapping), Shape::Object(object)) => {
+        (Value::Map(mapping), Syntax::Object(object)) => {
             for (name, entry) in mapping.iter() {
                 if let Some(key) = object.key(name) {
-                    look(&entry.value, &key.shape, &format!("`{name}`"), findings);
+                    check_value(&entry.value, &key.syntax, &format!("`{name}`"), findings);
                 }
             }
             required(mapping, object, name, &node.place, findings);

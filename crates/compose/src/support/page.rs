@@ -1,6 +1,6 @@
 //! Generates the page `docs/compose-support.md`, which a test compares with the file.
 
-use super::table::{Row, table};
+use super::table::{SupportRow, table};
 use crate::schema::Support;
 
 const HEAD: &str = "# Support for Compose attributes
@@ -34,8 +34,8 @@ note is supported like the attribute that contains it.
 /// Returns the whole page.
 pub fn page() -> String {
     let rows = table();
-    let own = |row: &&Row| row.path.starts_with("x-") || row.path.contains(".x-");
-    let (hoists, specification): (Vec<&Row>, Vec<&Row>) = rows.iter().partition(own);
+    let own = |row: &&SupportRow| row.path.starts_with("x-") || row.path.contains(".x-");
+    let (hoists, specification): (Vec<&SupportRow>, Vec<&SupportRow>) = rows.iter().partition(own);
     let count = |words: fn(Support) -> bool| specification.iter().filter(|row| words(row.support)).count();
     let honoured = count(|support| {
         matches!(
@@ -57,7 +57,7 @@ pub fn page() -> String {
     page
 }
 
-fn list(rows: &[&Row], page: &mut String) {
+fn list(rows: &[&SupportRow], page: &mut String) {
     page.push_str("\n| attribute | support | note |\n|---|---|---|\n");
     for row in rows {
         let words = match row.own {

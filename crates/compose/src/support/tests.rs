@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::page::page;
 use super::table::table;
-use super::{By, Support};
+use super::{Implementer, Support};
 use crate::testing::{line, load_texts, loaded};
 
 /// The structure of the Compose schema. `tests/compose-specification/make` regenerates it.
@@ -54,7 +54,7 @@ fn table_has_exactly_the_paths_of_the_specification() {
     let mut specified = BTreeSet::new();
     paths_of(&schema, &schema["definitions"], "", &mut specified);
     assert!(specified.len() > 400, "only {} paths", specified.len());
-    // The Compose schema only says that this is a mapping.
+    // The Compose schema only defines this as a mapping.
     specified.insert("services.*.storage_opt.*".to_owned());
     let is_own = |path: &String| path.split('.').any(|part| part.starts_with("x-"));
     let listed: BTreeSet<String> = table()
@@ -193,5 +193,5 @@ fn position_comes_from_last_file_with_the_attribute() {
         .expect("a use of `hostname`");
     assert_eq!(hostname.place.to_string(), "second.yaml:3:5");
     assert_eq!(hostname.attribute, "services.*.hostname");
-    assert_eq!(hostname.support, Support::Honoured(By::Both));
+    assert_eq!(hostname.support, Support::Honoured(Implementer::Both));
 }

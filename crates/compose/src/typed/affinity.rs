@@ -5,7 +5,7 @@
 
 use super::read::entries;
 use crate::findings::Findings;
-use crate::model::{AffinityRule, DeployMode, Service, Who};
+use crate::model::{AffinityRule, AffinityTarget, DeployMode, Service};
 use crate::source::Place;
 use crate::tree::Node;
 
@@ -38,7 +38,7 @@ fn one_rule(service: &mut Service, rule: &str, pair: &str, place: &Place, findin
     let (key, value) = pair
         .split_once('=')
         .map_or((pair, ""), |(key, value)| (key.trim(), value.trim()));
-    let who = match subject {
+    let target = match subject {
         "host_label" if key.is_empty() || value.is_empty() => {
             let message = format!("the rule `{pair}` lacks a host label or its value: it has no effect");
             findings.warning_hint(message, place, "write `KEY=VALUE`");
@@ -52,13 +52,13 @@ fn one_rule(service: &mut Service, rule: &str, pair: &str, place: &Place, findin
             }
             return;
         }
-        "container" => Who::Name(pair.to_owned()),
+        "container" => AffinityTarget::Name(pair.to_owned()),
         "container_label" if OF_SERVICE.contains(&key) => {
             let name = value.rsplit('/').next().unwrap_or(value);
             let own = name == service.name || name == "${service_name}" || name == "$${service_name}";
-            Who::Service(if own { service.name.clone() } else { name.to_owned() })
+            AffinityTarget::Service(if own { service.name.clone() } else { name.to_owned() })
         }
-        "container_label" => Who::Label {
+        "container_label" => AffinityTarget::Label {
             key: key.to_owned(),
             value: value.to_owned(),
         },
@@ -68,8 +68,8 @@ fn one_rule(service: &mut Service, rule: &str, pair: &str, place: &Place, findin
             return;
         }
     };
-    if who != Who::Service(service.name.clone()) {
-        service.affinity.containers.push(AffinityRule { who, near, hard });
+    if target != AffinityTarget::Service(service.name.clone()) {
+        service.affinity.containers.push(AffinityRule { target, near, hard });
         return;
     }
     match (near, hard) {
@@ -86,7 +86,7 @@ fn one_rule(service: &mut Service, rule: &str, pair: &str, place: &Place, findin
 
 #[cfg(test)]
 mod tests {
-    use crate::model::{AffinityRule, DeployMode, Service, Who};
+    use crate::model::{AffinityRule, AffinityTarget, DeployMode, Service};
     use crate::testing::loaded;
 
     fn service(labels: &str) -> Service {
@@ -131,12 +131,12 @@ mod tests {
             affinity("host_label_soft_ne", "disk=hdd").affinity.preferred,
             ["node.labels.disk != hdd"]
         );
-        let db = Who::Service("db".into());
-        let label = Who::Label {
+        let db = AffinityTarget::Service("db".into());
+        let label = AffinityTarget::Label {
             key: "tier".into(),
             value: "data".into(),
         };
-        for (rule, value, who, near, hard) in [
+        for (rule, value, target, near, hard) in [
             (
                 "container_label",
                 "io.rancher.stack_service.name=shop/db",
@@ -153,10 +153,16 @@ mod tests {
             ),
             ("container_label_soft", "tier=data", &label, true, false),
             ("container_label_soft_ne", "tier=data", &label, false, false),
-            ("container_ne", "cache", &Who::Name("cache".into()), false, true),
+            (
+                "container_ne",
+                "cache",
+                &AffinityTarget::Name("cache".into()),
+                false,
+                true,
+            ),
         ] {
             let expected = AffinityRule {
-                who: who.clone(),
+                target: target.clone(),
                 near,
                 hard,
             };

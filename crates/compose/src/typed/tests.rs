@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::{Frame, project};
+use super::{ProjectContext, project};
 use crate::findings::Findings;
 use crate::model::Project;
-use crate::schema::{By, Support};
+use crate::schema::{Implementer, Support};
 use crate::support::table;
 use crate::testing::loaded;
 use crate::tree::Node;
@@ -16,7 +16,7 @@ use crate::tree::Node;
 const FILE: &str = include_str!("tests/every-attribute.yaml");
 
 fn typed(tree: Node) -> Project {
-    let frame = Frame {
+    let frame = ProjectContext {
         name: "app".to_owned(),
         directory: PathBuf::from("/srv/app"),
         files: Vec::new(),
@@ -70,7 +70,7 @@ fn typed_project_has_every_honoured_attribute() {
     let mut unread = Vec::new();
     for row in table::table() {
         let honoured = match row.support {
-            Support::Honoured(by) => by != By::Loader,
+            Support::Honoured(by) => by != Implementer::Loader,
             Support::Services(_) | Support::Containers(_) => true,
             Support::Approximated(_) | Support::Refused(_) => false,
         };

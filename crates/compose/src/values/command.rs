@@ -4,10 +4,10 @@
 //! - Backquotes and `$( )` keep words together.
 //! - An unquoted `;`, `&`, `|`, `<` or `>` ends the command, and the rest of the line is ignored.
 
-use super::Settler;
+use super::ValueConverter;
 use crate::tree::{Node, Value};
 
-impl Settler<'_> {
+impl ValueConverter<'_> {
     /// Converts a command line to a list of words. A list stays a list.
     pub fn command(&mut self, node: &mut Node, name: &str) {
         if let Some(text) = node.as_text() {

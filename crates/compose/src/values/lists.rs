@@ -1,10 +1,10 @@
 //! Converts lists of strings.
 
-use super::Settler;
+use super::ValueConverter;
 use super::texts::go_text;
 use crate::tree::{Node, Value};
 
-impl Settler<'_> {
+impl ValueConverter<'_> {
     /// Converts a list of strings. Whole numbers become their digits, and null becomes the empty
     /// string.
     pub fn texts(&mut self, node: &mut Node, name: &str) {

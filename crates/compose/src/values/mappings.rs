@@ -1,11 +1,11 @@
 //! Converts mappings of strings, which can also be lists of `NAME=VALUE`.
 
-use super::Settler;
+use super::ValueConverter;
 use super::texts::go_text;
 use crate::source::Place;
 use crate::tree::{Entry, Mapping, Node, Value};
 
-impl Settler<'_> {
+impl ValueConverter<'_> {
     /// Converts a mapping of strings. A missing value becomes the empty string.
     pub fn text_map(&mut self, node: &mut Node, name: &str) {
         match &mut node.value {
@@ -56,11 +56,11 @@ impl Settler<'_> {
     /// Converts a mapping of strings and whole numbers. A missing value becomes the empty string.
     pub fn strict_text_map(&mut self, node: &mut Node, name: &str) {
         self.no_extensions(node, name);
-        self.each(node, name, |settler, value, name| {
+        self.each(node, name, |converter, value, name| {
             if value.is_null() {
                 value.value = Value::Text(String::new());
             }
-            settler.text(value, name);
+            converter.text(value, name);
         });
     }
 

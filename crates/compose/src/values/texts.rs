@@ -1,9 +1,9 @@
 //! Converts strings.
 
-use super::Settler;
+use super::ValueConverter;
 use crate::tree::{Node, Value};
 
-impl Settler<'_> {
+impl ValueConverter<'_> {
     /// Converts a string. A whole number becomes its digits.
     pub fn text(&mut self, node: &mut Node, name: &str) {
         match &node.value {

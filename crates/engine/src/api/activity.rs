@@ -1,4 +1,4 @@
-//! Reads what containers do: their processes, their use of resources and their events.
+//! Reads the processes, the resource usage and the events of containers.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,14 @@ use super::logs::time_parameter;
 use crate::error::EngineError;
 use crate::models;
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, filters};
+use crate::transport::request::{RequestTarget, filters};
 
 /// The columns that `ps` prints for one process, each with its heading.
-pub type Process = Vec<(String, String)>;
+pub type ProcessColumns = Vec<(String, String)>;
 
 /// The resources that a container uses. Sizes are in bytes, and traffic counts from its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
-pub struct Usage {
+pub struct ContainerUsage {
     /// 100 means one busy CPU.
     pub cpu_percent: f64,
     /// Without inactive file cache, which the kernel can free.
@@ -41,7 +41,7 @@ pub struct Usage {
 /// An event of a container (Engine API: *EventMessage*).
 #[derive(Debug, Clone)]
 pub struct ContainerEvent {
-    /// By the clock of the host.
+    /// The time of the event, by the clock of the host.
     pub at: Timestamp,
     /// The name of the engine.
     pub host: String,
@@ -55,9 +55,9 @@ pub struct ContainerEvent {
 
 impl Engine {
     /// Lists the processes of a running container.
-    pub async fn list_processes(&self, container: &str) -> Result<Vec<Process>, EngineError> {
+    pub async fn list_processes(&self, container: &str) -> Result<Vec<ProcessColumns>, EngineError> {
         let action = format!("list the processes of container `{container}`");
-        let target = Target::new(format!("/containers/{container}/top"));
+        let target = RequestTarget::new(format!("/containers/{container}/top"));
         let listed: models::ContainerTopResponse = self.get_json(&action, target).await?;
         let titles = listed.titles.unwrap_or_default();
         let rows = listed.processes.into_iter().flatten();
@@ -65,8 +65,8 @@ impl Engine {
     }
 
     /// Measures a container. The engine takes two samples, one second apart.
-    pub async fn usage(&self, container: &str) -> Result<Usage, EngineError> {
-        let target = Target::new(format!("/containers/{container}/stats")).with("stream", "0");
+    pub async fn usage(&self, container: &str) -> Result<ContainerUsage, EngineError> {
+        let target = RequestTarget::new(format!("/containers/{container}/stats")).with("stream", "0");
         let report: Value = self
             .get_json(&format!("measure container `{container}`"), target)
             .await?;
@@ -102,7 +102,7 @@ impl Engine {
     }
 }
 
-fn usage_of(report: &Value) -> Usage {
+fn usage_of(report: &Value) -> ContainerUsage {
     let at = |path: &str| report.pointer(path).and_then(Value::as_u64);
     let number = |path: &str| at(path).unwrap_or(0);
     let growth =
@@ -131,7 +131,7 @@ fn usage_of(report: &Value) -> Usage {
             .filter_map(|entry| entry["value"].as_u64())
             .sum()
     };
-    Usage {
+    ContainerUsage {
         cpu_percent: share * number("/cpu_stats/online_cpus") as f64 * 100.0,
         memory: number("/memory_stats/usage").saturating_sub(cache.unwrap_or(0)),
         memory_limit: number("/memory_stats/limit"),
@@ -160,6 +160,6 @@ mod tests {
             (usage.cpu_percent, usage.memory, usage.received, usage.read),
             (50.0, 700, 3, 5)
         );
-        assert_eq!(usage_of(&Value::Null), Usage::default());
+        assert_eq!(usage_of(&Value::Null), ContainerUsage::default());
     }
 }

@@ -1,7 +1,7 @@
 //! Connects to the standard streams of a process in a container.
 //!
 //! bollard guesses from the first byte whether output has frames, which damages the output of a
-//! terminal. Here, the caller says whether there is one.
+//! terminal. In this module, the caller specifies whether there is a terminal.
 
 use std::io::{self, ErrorKind};
 
@@ -15,11 +15,11 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, ReadHalf, WriteHalf};
 use super::log_frames::{HEAD, STDERR};
 use crate::error::EngineError;
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, empty_body};
+use crate::transport::request::{RequestTarget, empty_body};
 
 /// A part of a process's output.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Output {
+pub struct OutputChunk {
     /// Whether the process wrote it to stderr. Always `false` with a terminal, which has only one
     /// stream.
     pub stderr: bool,
@@ -29,7 +29,7 @@ pub struct Output {
 
 /// The standard streams of a process.
 pub struct Attachment {
-    /// Shutting it down ends the input of the process. The output stays open.
+    /// Standard input. Shutting it down ends the input of the process. The output stays open.
     pub input: WriteHalf<TokioIo<Upgraded>>,
     /// Standard output and error.
     pub output: OutputReader,
@@ -64,7 +64,7 @@ impl Engine {
         detach_keys: Option<&str>,
     ) -> Result<Attachment, EngineError> {
         let owner = format!("/containers/{container}");
-        let target = Target::new(format!("{owner}/attach"))
+        let target = RequestTarget::new(format!("{owner}/attach"))
             .with_flag("stream", true)
             .with_flag("stdin", stdin)
             .with_flag("stdout", true)
@@ -80,7 +80,7 @@ impl Engine {
     pub(super) async fn open_streams(
         &self,
         action: &str,
-        target: Target,
+        target: RequestTarget,
         json: String,
         terminal: Option<String>,
     ) -> Result<Attachment, EngineError> {
@@ -113,7 +113,7 @@ impl Engine {
 impl RemoteTerminal {
     /// Sets the size. Fails if the process does not run.
     pub async fn resize(&self, rows: u16, columns: u16) -> Result<(), EngineError> {
-        let target = Target::new(format!("{}/resize", self.owner))
+        let target = RequestTarget::new(format!("{}/resize", self.owner))
             .with("h", &rows.to_string())
             .with("w", &columns.to_string());
         let sent = self
@@ -125,12 +125,12 @@ impl RemoteTerminal {
 
 impl OutputReader {
     /// Returns the next part, or `None` at the end.
-    pub async fn read(&mut self) -> Result<Option<Output>, EngineError> {
+    pub async fn read(&mut self) -> Result<Option<OutputChunk>, EngineError> {
         let part = self.read_part().await;
         part.map_err(|error| self.engine.unreachable(error))
     }
 
-    async fn read_part(&mut self) -> io::Result<Option<Output>> {
+    async fn read_part(&mut self) -> io::Result<Option<OutputChunk>> {
         while self.has_more().await? {
             if self.unread == Some(0) {
                 let mut head = [0; HEAD];
@@ -144,7 +144,7 @@ impl OutputReader {
             let bytes = Bytes::copy_from_slice(&available[..length]);
             self.connection.consume(length);
             self.unread = self.unread.map(|unread| unread - length);
-            return Ok(Some(Output {
+            return Ok(Some(OutputChunk {
                 stderr: self.stderr,
                 bytes,
             }));

@@ -43,7 +43,7 @@ pub enum SwarmState {
         managers: Vec<String>,
     },
     /// The engine is joining, disconnected or locked.
-    Troubled {
+    Degraded {
         /// `LocalNodeState`: `pending`, `error` or `locked`.
         state: String,
         /// The engine's error message; may be empty.
@@ -64,7 +64,7 @@ impl SwarmState {
             SwarmState::Inactive => None,
             SwarmState::Manager { node_id, .. }
             | SwarmState::Worker { node_id, .. }
-            | SwarmState::Troubled { node_id, .. } => Some(node_id).filter(|id| !id.is_empty()).map(String::as_str),
+            | SwarmState::Degraded { node_id, .. } => Some(node_id).filter(|id| !id.is_empty()).map(String::as_str),
         }
     }
 
@@ -73,7 +73,7 @@ impl SwarmState {
     pub fn certificate_expired(&self) -> bool {
         // The message is "Swarm certificates have expired", or Go's "x509: certificate has
         // expired".
-        matches!(self, SwarmState::Troubled { reason, .. } if reason.contains("expired"))
+        matches!(self, SwarmState::Degraded { reason, .. } if reason.contains("expired"))
     }
 }
 
@@ -324,7 +324,7 @@ fn swarm_state_of(swarm: models::SwarmInfo) -> SwarmState {
             node_address,
             managers,
         },
-        Some(other) => SwarmState::Troubled {
+        Some(other) => SwarmState::Degraded {
             state: other.to_string(),
             reason: swarm.error.unwrap_or_default(),
             node_id,

@@ -10,12 +10,12 @@ use bollard::query_parameters::{
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 
-use super::host_paths::with_folders_made;
+use super::host_paths::with_legacy_binds;
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::observation::{Health, MountedVolume, ObservedContainer, PublishedPort};
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, empty_body, filters};
+use crate::transport::request::{RequestTarget, empty_body, filters};
 
 /// Time limit for a removal of a container that someone else has begun.
 const OTHER_REMOVAL: Duration = Duration::from_secs(60);
@@ -27,7 +27,7 @@ const LONGEST_GRACE: Duration = Duration::from_secs(3600);
 
 /// The response to the creation of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Created {
+pub struct CreatedContainer {
     /// The id of the new container.
     pub id: String,
     /// The engine's warnings, such as about settings that the kernel does not support.
@@ -69,32 +69,32 @@ impl Engine {
         name: &str,
         platform: Option<&str>,
         body: models::ContainerCreateBody,
-    ) -> Result<Created, EngineError> {
+    ) -> Result<CreatedContainer, EngineError> {
         let action = format!("create container `{name}`");
-        let body = with_folders_made(body);
-        let made = match hardware_address(&body) {
+        let body = with_legacy_binds(body);
+        let response = match hardware_address(&body) {
             Some(address) => {
                 let body = with_hardware_address(&body, address);
-                let target = Target::new("/containers/create")
+                let target = RequestTarget::new("/containers/create")
                     .with("name", name)
                     .with_some("platform", platform);
-                let mut made: models::ContainerCreateResponse = self.post_json(&action, target, &body).await?;
+                let mut response: models::ContainerCreateResponse = self.post_json(&action, target, &body).await?;
                 // Newer engines do not need the field and warn about it.
-                made.warnings.retain(|warning| !warning.contains("MacAddress"));
-                made
+                response.warnings.retain(|warning| !warning.contains("MacAddress"));
+                response
             }
             None => {
                 let options = CreateContainerOptions {
                     name: Some(name.to_owned()),
                     platform: platform.unwrap_or_default().to_owned(),
                 };
-                let made = self.docker.create_container(Some(options), body).await;
-                made.map_err(self.failed(action))?
+                let response = self.docker.create_container(Some(options), body).await;
+                response.map_err(self.failed(action))?
             }
         };
-        Ok(Created {
-            id: made.id,
-            warnings: made.warnings,
+        Ok(CreatedContainer {
+            id: response.id,
+            warnings: response.warnings,
         })
     }
 
@@ -222,7 +222,7 @@ impl Engine {
             ExitCondition::NextExit => "next-exit",
             ExitCondition::Removed => "removed",
         };
-        let target = Target::new(format!("/containers/{container}/wait")).with("condition", condition);
+        let target = RequestTarget::new(format!("/containers/{container}/wait")).with("condition", condition);
         let response = self
             .request(&action, http::Method::POST, target, &[], empty_body(), None)
             .await?;

@@ -3,11 +3,11 @@
 use bollard::exec::StartExecOptions;
 
 use super::attach::Attachment;
-pub use super::attach::Output;
+pub use super::attach::OutputChunk;
 use crate::error::EngineError;
 use crate::models;
 use crate::transport::connection::Engine;
-use crate::transport::request::Target;
+use crate::transport::request::RequestTarget;
 
 impl Engine {
     /// Runs a command until it ends, and returns its exit code. Passes its output to `output` as it
@@ -21,7 +21,7 @@ impl Engine {
         &self,
         container: &str,
         command: models::ExecConfig,
-        mut output: impl FnMut(Output),
+        mut output: impl FnMut(OutputChunk),
     ) -> Result<i64, EngineError> {
         let command = models::ExecConfig {
             attach_stdin: Some(false),
@@ -49,10 +49,10 @@ impl Engine {
             attach_stderr: Some(true),
             ..command
         };
-        let made = self.docker.create_exec(container, command).await;
-        let id = made.map_err(self.failed(action.clone()))?.id;
+        let created = self.docker.create_exec(container, command).await;
+        let id = created.map_err(self.failed(action.clone()))?.id;
         let owner = format!("/exec/{id}");
-        let target = Target::new(format!("{owner}/start"));
+        let target = RequestTarget::new(format!("{owner}/start"));
         let body = serde_json::json!({"Detach": false, "Tty": tty, "ConsoleSize": size.filter(|_| tty)});
         let attachment = self
             .open_streams(&action, target, body.to_string(), tty.then_some(owner))
@@ -67,8 +67,8 @@ impl Engine {
             tty: command.tty.unwrap_or_default(),
             output_capacity: None,
         };
-        let made = self.docker.create_exec(container, command).await;
-        let id = made.map_err(self.failed(action(container)))?.id;
+        let created = self.docker.create_exec(container, command).await;
+        let id = created.map_err(self.failed(action(container)))?.id;
         let started = self.docker.start_exec(&id, Some(options)).await;
         started.map(drop).map_err(self.failed(action(container)))
     }

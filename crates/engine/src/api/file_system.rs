@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use crate::error::EngineError;
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, empty_body};
+use crate::transport::request::{RequestTarget, empty_body};
 
 /// Time limit for calls that the engine answers only after it has processed all files.
 const ALL_FILES: Duration = Duration::from_secs(24 * 3600);
@@ -42,10 +42,10 @@ pub struct Commit {
     pub pause: bool,
 }
 
-/// What an engine reports about a file.
+/// The metadata that an engine reports for a file.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Status {
+pub(crate) struct PathStat {
     /// Go's `fs.FileMode`, whose highest bit marks a directory.
     pub mode: u32,
     pub size: u64,
@@ -66,9 +66,9 @@ impl Engine {
         )
     }
 
-    pub(crate) async fn path_status(&self, container: &str, path: &str) -> Result<Option<Status>, EngineError> {
+    pub(crate) async fn path_status(&self, container: &str, path: &str) -> Result<Option<PathStat>, EngineError> {
         let action = format!("examine `{path}` in container `{container}`");
-        let target = Target::new(format!("/containers/{container}/archive")).with("path", path);
+        let target = RequestTarget::new(format!("/containers/{container}/archive")).with("path", path);
         let response = match self
             .request(&action, Method::HEAD, target, &[], empty_body(), None)
             .await
@@ -76,7 +76,7 @@ impl Engine {
             Err(error) if error.is_not_found() => return Ok(None),
             other => other?,
         };
-        let status: Status = (response.headers().get("x-docker-container-path-stat"))
+        let status: PathStat = (response.headers().get("x-docker-container-path-stat"))
             .and_then(|header| base64::engine::general_purpose::STANDARD.decode(header.as_bytes()).ok())
             .and_then(|json| serde_json::from_slice(&json).ok())
             .ok_or_else(|| self.refused(&action, None, "the answer cannot be read"))?;
@@ -93,7 +93,7 @@ impl Engine {
         archive: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
     ) -> Result<(), EngineError> {
         let action = format!("copy files to container `{container}`");
-        let target = Target::new(format!("/containers/{container}/archive"))
+        let target = RequestTarget::new(format!("/containers/{container}/archive"))
             .with("path", folder)
             .with_flag("noOverwriteDirNonDir", true)
             .with_flag("copyUIDGID", copy_owners);
@@ -121,7 +121,7 @@ impl Engine {
             .rsplit_once(':')
             .filter(|(_, tag)| !tag.contains('/'))
             .unwrap_or((name, ""));
-        let target = Target::new("/commit")
+        let target = RequestTarget::new("/commit")
             .with("container", container)
             .with("repo", repository)
             .with("tag", tag)

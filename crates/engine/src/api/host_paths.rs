@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use sha2::{Digest, Sha256};
 
 use super::containers::UploadedFile;
-use crate::copy::local_files::{FileState, Owner, below};
+use crate::copy::local_files::{FileOwner, FileState, below};
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::transport::connection::Engine;
@@ -49,7 +49,7 @@ impl HostFolder {
     /// See [`Engine::send_files`].
     pub async fn send(&self, files: Vec<(PathBuf, PathBuf)>) -> Result<(), EngineError> {
         self.engine
-            .send_files(&self.helper, Path::new("/path"), files, Owner::Same)
+            .send_files(&self.helper, Path::new("/path"), files, FileOwner::Same)
             .await
     }
 
@@ -182,8 +182,8 @@ impl Engine {
     /// Creates a container with a bind mount, and returns its id. It is never started.
     async fn create_helper(&self, name: &str, bind: String) -> Result<String, EngineError> {
         let image = format!("{EMPTY}:{name}");
-        self.remove_if_there(name).await?;
-        self.make_empty_image(&image).await?;
+        self.remove_if_exists(name).await?;
+        self.create_empty_image(&image).await?;
         let host_config = models::HostConfig {
             network_mode: Some("none".to_owned()),
             binds: Some(vec![bind]),
@@ -193,7 +193,7 @@ impl Engine {
     }
 
     async fn remove_helper(&self, name: &str) -> Result<(), EngineError> {
-        self.remove_if_there(name).await?;
+        self.remove_if_exists(name).await?;
         match self.remove_image(&format!("{EMPTY}:{name}"), false).await {
             Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error),
             _ => Ok(()),
@@ -201,7 +201,7 @@ impl Engine {
     }
 
     /// Removes a container if it exists. An interrupted run may leave one.
-    async fn remove_if_there(&self, container: &str) -> Result<(), EngineError> {
+    async fn remove_if_exists(&self, container: &str) -> Result<(), EngineError> {
         unless_missing(self.remove_container(container, true, false).await)
     }
 }
@@ -209,7 +209,7 @@ impl Engine {
 /// Converts bind mounts to `binds` entries if the engine should create their source. Engines before
 /// API 1.42 ignore `CreateMountpoint` in `mounts`, but all engines create the source of a `binds`
 /// entry. Mounts with options that only `mounts` supports stay unchanged.
-pub(super) fn with_folders_made(mut body: models::ContainerCreateBody) -> models::ContainerCreateBody {
+pub(super) fn with_legacy_binds(mut body: models::ContainerCreateBody) -> models::ContainerCreateBody {
     let Some(host_config) = body.host_config.as_mut() else {
         return body;
     };
@@ -297,7 +297,7 @@ mod tests {
             }),
             ..Default::default()
         };
-        let host_config = with_folders_made(body).host_config.unwrap();
+        let host_config = with_legacy_binds(body).host_config.unwrap();
         let binds = ["/srv/new:/a:rw", "/srv/new:/b:ro,rshared"].map(str::to_owned);
         assert_eq!(host_config.binds, Some(binds.to_vec()));
         assert_eq!(host_config.mounts, Some(unchanged));

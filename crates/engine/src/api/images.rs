@@ -32,7 +32,7 @@ pub struct PullProgress {
     pub total: Option<u64>,
 }
 
-/// What an image needs from a host.
+/// The requirements of an image on a host: platform and disk space.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ImageProperties {
     /// Such as `linux/amd64`, without variants. Empty if they are unknown.
@@ -165,22 +165,22 @@ impl Engine {
             platform: platform.unwrap_or_default().to_owned(),
             ..CreateImageOptions::default()
         };
-        let patient = self.with_timeout(PULL_TIMEOUT);
-        let mut words = patient
+        let long_running = self.with_timeout(PULL_TIMEOUT);
+        let mut responses = long_running
             .docker
             .create_image(Some(options), None, credentials.for_image(name));
-        while let Some(word) = words.next().await {
-            let word = word.map_err(|error| match self.failed("pull")(error) {
+        while let Some(response) = responses.next().await {
+            let response = response.map_err(|error| match self.failed("pull")(error) {
                 EngineError::Call { message, .. } => cannot(message),
                 other => other,
             })?;
-            if let Some(message) = word.error_detail.and_then(|detail| detail.message) {
+            if let Some(message) = response.error_detail.and_then(|detail| detail.message) {
                 return Err(cannot(message));
             }
-            let detail = word.progress_detail.unwrap_or_default();
+            let detail = response.progress_detail.unwrap_or_default();
             progress(PullProgress {
-                layer: word.id,
-                status: word.status.unwrap_or_default(),
+                layer: response.id,
+                status: response.status.unwrap_or_default(),
                 current: detail.current.and_then(|bytes| u64::try_from(bytes).ok()),
                 total: detail.total.and_then(|bytes| u64::try_from(bytes).ok()),
             });
@@ -205,10 +205,10 @@ impl Engine {
             tag: Some(name.tag_or_digest().to_owned()),
             ..PushImageOptions::default()
         };
-        let patient = self.with_timeout(PULL_TIMEOUT);
+        let long_running = self.with_timeout(PULL_TIMEOUT);
         // Engines require the header even without a login.
         let login = credentials.for_image(name).unwrap_or_default();
-        let mut messages = patient.docker.push_image(&repository, Some(options), Some(login));
+        let mut messages = long_running.docker.push_image(&repository, Some(options), Some(login));
         while let Some(message) = messages.next().await {
             let message = message.map_err(self.failed(&action))?;
             if let Some(reason) = message.error_detail.and_then(|detail| detail.message) {
@@ -252,15 +252,15 @@ impl Engine {
             ..CreateImageOptions::default()
         };
         let body = bollard::body_full(archive.into());
-        let mut words = self.docker.create_image(Some(options), Some(body), None);
-        while let Some(word) = words.next().await {
-            word.map_err(self.failed(format!("import image `{name}`")))?;
+        let mut responses = self.docker.create_image(Some(options), Some(body), None);
+        while let Some(response) = responses.next().await {
+            response.map_err(self.failed(format!("import image `{name}`")))?;
         }
         Ok(())
     }
 
     /// Creates an empty image, unless there is already one with this name.
-    pub(crate) async fn make_empty_image(&self, name: &str) -> Result<(), EngineError> {
+    pub(crate) async fn create_empty_image(&self, name: &str) -> Result<(), EngineError> {
         if self.image(name).await?.is_some() {
             return Ok(());
         }

@@ -42,12 +42,12 @@ fn drop_inherited(own: &mut BTreeMap<String, String>, image: &HashMap<String, St
     // Compose adds project and service labels to images that it builds, and `docker commit` copies
     // all labels. Containers of Compose, Hoist and Swarm have at least one label that their image
     // cannot have: it names that image or the task.
-    let made_for_a_project = [labels::IMAGE, labels::CONFIG_HASH, labels::TASK]
+    let is_of_project = [labels::IMAGE, labels::CONFIG_HASH, labels::TASK]
         .into_iter()
         .any(|key| own.get(key).is_some_and(|value| !inherited(key, value)));
     own.retain(|key, value| {
         let decides = labels::is_reserved(key);
-        let always_set = made_for_a_project && key.starts_with("com.docker.compose.");
+        let always_set = is_of_project && key.starts_with("com.docker.compose.");
         !decides || always_set || key == labels::HOST_IMAGE_BASE || !inherited(key, value)
     });
 }

@@ -1,11 +1,12 @@
-//! Reads details of containers, services and volumes that only lists show. No plan depends on them.
+//! Reads details of containers, services and volumes that only the list commands display. No plan
+//! depends on them.
 
 use serde_json::Value;
 
 use crate::error::EngineError;
 use crate::models;
 use crate::transport::connection::Engine;
-use crate::transport::request::Target;
+use crate::transport::request::RequestTarget;
 
 /// Further columns of an engine's container list.
 #[derive(Debug, Clone, Default)]
@@ -60,7 +61,7 @@ impl ContainerDetails {
 impl Engine {
     /// Returns the ports of a service on the routing mesh, including those that the cluster chose.
     pub async fn mesh_ports(&self, service: &str) -> Result<Vec<ListedPort>, EngineError> {
-        let target = Target::new(format!("/services/{service}"));
+        let target = RequestTarget::new(format!("/services/{service}"));
         let found: Value = self.get_json(&format!("inspect service `{service}`"), target).await?;
         let ports = found["Endpoint"]["Ports"].as_array().into_iter().flatten();
         let ports = ports.filter(|port| port["PublishMode"] != "host").filter_map(|port| {
@@ -76,7 +77,7 @@ impl Engine {
 
     /// Returns the mount point of a volume on its host, and its scope: `local` or `global`.
     pub async fn volume_location(&self, name: &str) -> Result<(String, String), EngineError> {
-        let target = Target::new(format!("/volumes/{name}"));
+        let target = RequestTarget::new(format!("/volumes/{name}"));
         let found: Value = self.get_json(&format!("inspect volume `{name}`"), target).await?;
         let text = |key: &str| found[key].as_str().unwrap_or_default().to_owned();
         Ok((text("Mountpoint"), text("Scope")))

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 /// One complete line without its line break.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Line {
+pub(super) struct RawLine {
     pub stderr: bool,
     /// Whether the line is an error message of the engine, not output of the container.
     pub from_engine: bool,
@@ -27,8 +27,8 @@ pub(super) struct LineReader {
     buffer: BytesMut,
     /// Whether messages have headers. `None` until the first bytes arrive.
     framed: Option<bool>,
-    unfinished: BTreeMap<u8, (Line, Vec<u8>)>,
-    ready: VecDeque<Line>,
+    unfinished: BTreeMap<u8, (RawLine, Vec<u8>)>,
+    ready: VecDeque<RawLine>,
 }
 
 /// Output without line breaks is split after about this many bytes, so that it cannot fill the memory.
@@ -68,7 +68,7 @@ impl LineReader {
         }
     }
 
-    pub(super) fn next(&mut self) -> Option<Line> {
+    pub(super) fn next(&mut self) -> Option<RawLine> {
         self.ready.pop_front()
     }
 
@@ -98,7 +98,7 @@ impl LineReader {
     }
 
     fn message(&mut self, stream: u8, message: &Bytes) {
-        let mut line = Line {
+        let mut line = RawLine {
             stderr: stream >= STDERR,
             from_engine: stream == ENGINE,
             timestamp: None,
@@ -129,7 +129,7 @@ impl LineReader {
         }
     }
 
-    fn emit(&mut self, mut line: Line, text: &[u8]) {
+    fn emit(&mut self, mut line: RawLine, text: &[u8]) {
         let text = text.strip_suffix(b"\r").unwrap_or(text);
         line.text = String::from_utf8_lossy(text).into_owned();
         self.ready.push_back(line);
@@ -152,7 +152,7 @@ mod tests {
         bytes
     }
 
-    fn read(timestamps: bool, bytes: &[u8], step: usize) -> Vec<Line> {
+    fn read(timestamps: bool, bytes: &[u8], step: usize) -> Vec<RawLine> {
         let mut reader = LineReader::new(timestamps);
         let mut lines = Vec::new();
         for part in bytes.chunks(step) {

@@ -8,12 +8,12 @@ use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use jiff::Timestamp;
 
-use super::log_frames::{Line, LineReader};
+use super::log_frames::{LineReader, RawLine};
 use crate::error::EngineError;
 use crate::state::labels;
 use crate::state::observation::ObservedContainer;
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, empty_body};
+use crate::transport::request::{RequestTarget, empty_body};
 
 /// One line of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub type LogStream = BoxStream<'static, Result<LogLine, EngineError>>;
 impl Engine {
     /// Returns the log of a container of this engine.
     pub fn container_logs(&self, container: &ObservedContainer, options: &LogOptions) -> LogStream {
-        let writer = Writer {
+        let writer = LineOrigin {
             service: container.labels.get(labels::SERVICE).cloned(),
             source: replica_name(container),
             host: container.host.clone(),
@@ -64,7 +64,7 @@ impl Engine {
 
     /// Returns the log of a container whose service is unknown, by id or name.
     pub fn logs_of(&self, container: &str, options: &LogOptions) -> LogStream {
-        let writer = Writer {
+        let writer = LineOrigin {
             service: None,
             source: container.to_owned(),
             host: self.name.clone(),
@@ -72,8 +72,8 @@ impl Engine {
         self.lines(container, options, writer)
     }
 
-    fn lines(&self, container: &str, options: &LogOptions, writer: Writer) -> LogStream {
-        let target = Target::new(format!("/containers/{container}/logs"))
+    fn lines(&self, container: &str, options: &LogOptions, writer: LineOrigin) -> LogStream {
+        let target = RequestTarget::new(format!("/containers/{container}/logs"))
             .with("stdout", "1")
             .with("stderr", "1")
             .with_flag("follow", options.follow)
@@ -93,7 +93,7 @@ impl Engine {
             let answer = engine
                 .request(READ_LOG, Method::GET, target, &[], empty_body(), timeout)
                 .await?;
-            Ok(Reading {
+            Ok(LogReadState {
                 engine,
                 body: Some(answer.into_body()),
                 reader,
@@ -101,8 +101,8 @@ impl Engine {
             })
         };
         stream::once(begun)
-            .map(|begun: Result<Reading, EngineError>| match begun {
-                Ok(reading) => stream::unfold(reading, Reading::next).boxed(),
+            .map(|begun: Result<LogReadState, EngineError>| match begun {
+                Ok(reading) => stream::unfold(reading, LogReadState::next).boxed(),
                 Err(error) => stream::once(async move { Err(error) }).boxed(),
             })
             .flatten()
@@ -139,16 +139,16 @@ pub(super) fn time_parameter(time: Timestamp) -> String {
     format!("{}.{:09}", time.as_second(), time.subsec_nanosecond())
 }
 
-struct Reading {
+struct LogReadState {
     engine: Engine,
     /// `None` after the end of the response.
     body: Option<Incoming>,
     reader: LineReader,
-    writer: Writer,
+    writer: LineOrigin,
 }
 
-impl Reading {
-    async fn next(mut self) -> Option<(Result<LogLine, EngineError>, Reading)> {
+impl LogReadState {
+    async fn next(mut self) -> Option<(Result<LogLine, EngineError>, LogReadState)> {
         loop {
             if let Some(line) = self.reader.next() {
                 let line = match line.from_engine {
@@ -178,14 +178,14 @@ impl Reading {
 }
 
 /// The origin of a line.
-struct Writer {
+struct LineOrigin {
     service: Option<String>,
     source: String,
     host: String,
 }
 
-impl Writer {
-    fn sign(&self, line: Line) -> LogLine {
+impl LineOrigin {
+    fn sign(&self, line: RawLine) -> LogLine {
         LogLine {
             service: self.service.clone(),
             source: self.source.clone(),

@@ -100,8 +100,8 @@ impl Engine {
     /// name; the caller must avoid duplicates.
     pub async fn create_network(&self, network: models::NetworkCreateRequest) -> Result<String, EngineError> {
         let action = format!("create network `{}`", network.name);
-        let made = self.docker.create_network(network).await.map_err(self.failed(action))?;
-        Ok(made.id)
+        let created = self.docker.create_network(network).await.map_err(self.failed(action))?;
+        Ok(created.id)
     }
 
     /// Removes a network, by id or name. Fails while containers are connected to it.

@@ -95,12 +95,12 @@ impl Engine {
         Ok(ids.filter(|(name, _)| names.contains(&name.as_str())).collect())
     }
 
-    /// Returns those of `names` that the cluster has a config for.
+    /// Returns the `names` that belong to a config of the cluster.
     pub async fn existing_configs(&self, names: &[&str]) -> Result<BTreeSet<String>, EngineError> {
         Ok(self.config_ids(names).await?.into_keys().collect())
     }
 
-    /// Returns those of `names` that the cluster has a secret for.
+    /// Returns the `names` that belong to a secret of the cluster.
     pub async fn existing_secrets(&self, names: &[&str]) -> Result<BTreeSet<String>, EngineError> {
         if names.is_empty() {
             return Ok(BTreeSet::new());
@@ -131,8 +131,8 @@ impl Engine {
         let spec = self.signed_config(spec)?;
         let action = format!("create config `{name}`");
         let create = || async {
-            let made = self.docker.create_config(spec.clone()).await;
-            made.map(|made| made.id).map_err(self.failed(&action))
+            let created = self.docker.create_config(spec.clone()).await;
+            created.map(|created| created.id).map_err(self.failed(&action))
         };
         let conflict = match create().await {
             Err(error) if error.is_conflict() && self.signer.get().is_some() => error,
@@ -149,7 +149,7 @@ impl Engine {
                 self.relabel_config(&forged, labels).await?;
                 Ok(forged.id)
             }
-            // This must not be a conflict, after which callers use the existing config.
+            // Do not report a conflict: callers would then use the existing config.
             Err(error) => Err(self.refused(&action, None, &format!("a forged config has its name: {error}"))),
         }
     }
@@ -242,12 +242,12 @@ impl Engine {
             data: Some(STANDARD.encode(content)),
             ..models::SecretSpec::default()
         };
-        let made = self
+        let created = self
             .docker
             .create_secret(spec)
             .await
             .map_err(self.failed(format!("create secret `{name}`")))?;
-        Ok(made.id)
+        Ok(created.id)
     }
 
     /// Replaces the labels of a secret. If someone changed the secret at the same time, the error is

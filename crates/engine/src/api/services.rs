@@ -12,7 +12,7 @@ use crate::error::EngineError;
 use crate::models;
 use crate::state::observation::{ObservedService, ObservedTask, PublishedPort, TaskState};
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, filters};
+use crate::transport::request::{RequestTarget, filters};
 use crate::transport::retry::{CHANGED_MEANWHILE, retry};
 
 /// The outcome of [`Engine::modify_service`].
@@ -20,7 +20,7 @@ use crate::transport::retry::{CHANGED_MEANWHILE, retry};
 pub enum ServiceChange {
     /// The service has the new definition. Contains the service as it was before.
     Changed(Box<ObservedService>),
-    /// The service already was as wanted.
+    /// The service already has the desired definition.
     Unchanged,
     /// The service does not exist.
     Missing,
@@ -38,7 +38,10 @@ impl Engine {
     /// Returns the service with this id or name; `None` if it does not exist.
     pub async fn service(&self, service: &str) -> Result<Option<ObservedService>, EngineError> {
         let action = format!("inspect service `{service}`");
-        match self.read(&action, Target::new(format!("/services/{service}"))).await {
+        match self
+            .read(&action, RequestTarget::new(format!("/services/{service}")))
+            .await
+        {
             Ok(found) => Ok(Some(self.verified_service(observed_service(found)))),
             Err(error) if error.is_not_found() => {
                 let listed: Vec<models::Service> = self.named("/services", service, &action).await?;
@@ -58,12 +61,13 @@ impl Engine {
     ) -> Result<String, EngineError> {
         let action = format!("create service `{}`", spec.name.as_deref().unwrap_or_default());
         let shown = image_of(&spec).and_then(|image| credentials.for_image(&ImageName::parse(image)));
-        let made = self
+        let created = self
             .docker
             .create_service(self.signed_service(spec)?, shown)
             .await
             .map_err(self.failed(action.clone()))?;
-        made.id
+        created
+            .id
             .ok_or_else(|| self.refused(&action, None, "the engine returned no id"))
     }
 
@@ -74,7 +78,7 @@ impl Engine {
     ///
     /// # Errors
     ///
-    /// The manager refuses the change, or the service changes all the time.
+    /// The manager refuses the change, or concurrent changes of the service exhaust the retries.
     pub async fn modify_service(
         &self,
         service: &str,
@@ -181,7 +185,7 @@ impl Engine {
 
     /// Lists the objects whose name starts with `name`.
     ///
-    /// Confirms that an object is missing. A manager looks for an object by id, by name, and by the
+    /// Confirms that an object is missing. A manager looks up an object by id, by name, and by the
     /// beginning of an id. If the search by name fails because the leader changes, the manager
     /// reports that the object does not exist (*moby, `daemon/cluster/helpers.go`*).
     pub(super) async fn named<T: DeserializeOwned>(
@@ -193,7 +197,7 @@ impl Engine {
         self.read(action, listing(path, &[("name", &[name])])).await
     }
 
-    async fn read<T: DeserializeOwned>(&self, action: &str, target: Target) -> Result<T, EngineError> {
+    async fn read<T: DeserializeOwned>(&self, action: &str, target: RequestTarget) -> Result<T, EngineError> {
         let mut answer: Value = self.get_json(action, target).await?;
         name_healthchecks(&mut answer);
         serde_json::from_value(answer)
@@ -201,8 +205,8 @@ impl Engine {
     }
 }
 
-fn listing(path: &str, pairs: &[(&str, &[&str])]) -> Target {
-    Target::new(path).with("filters", &serde_json::json!(filters(pairs)).to_string())
+fn listing(path: &str, pairs: &[(&str, &[&str])]) -> RequestTarget {
+    RequestTarget::new(path).with("filters", &serde_json::json!(filters(pairs)).to_string())
 }
 
 /// Renames `Healthcheck`, which engines send, to `HealthCheck`. The API's description uses this
@@ -283,7 +287,7 @@ fn observed_task(task: models::Task) -> ObservedTask {
         desired_state: desired(task_state(task.desired_state), state),
         message: error
             .clone()
-            .or_else(|| status.message.filter(|message| says_more(message, state))),
+            .or_else(|| status.message.filter(|message| adds_to_state(message, state))),
         error,
         container_id: container.container_id.filter(|id| !id.is_empty()),
         // The engine reports 0 while the task is running.
@@ -374,7 +378,7 @@ pub fn is_empty(value: &serde_json::Value) -> bool {
 
 /// Returns whether a message contains more than the state. Swarm has a fixed message for each
 /// regular state.
-fn says_more(message: &str, state: TaskState) -> bool {
+fn adds_to_state(message: &str, state: TaskState) -> bool {
     let usual = [
         "started",
         "finished",
@@ -401,8 +405,8 @@ fn host_port(port: models::EndpointPortConfig) -> Option<PublishedPort> {
 }
 
 /// Converts the desired state of a job's task to that of other tasks. Swarm sets `complete` for
-/// jobs from the start. For other tasks, it sets `running`, and `shutdown` when they have ended for
-/// good.
+/// jobs from the start. For other tasks, it sets `running`, and `shutdown` when they have ended
+/// permanently.
 fn desired(desired: TaskState, state: TaskState) -> TaskState {
     match (desired, state) {
         (TaskState::Complete, TaskState::Complete) => TaskState::Shutdown,
@@ -412,23 +416,23 @@ fn desired(desired: TaskState, state: TaskState) -> TaskState {
 }
 
 fn task_state(state: Option<models::TaskState>) -> TaskState {
-    use models::TaskState as Word;
+    use models::TaskState as ApiState;
     match state {
-        None | Some(Word::NEW) => TaskState::New,
-        Some(Word::ALLOCATED) => TaskState::Allocated,
-        Some(Word::PENDING) => TaskState::Pending,
-        Some(Word::ASSIGNED) => TaskState::Assigned,
-        Some(Word::ACCEPTED) => TaskState::Accepted,
-        Some(Word::PREPARING) => TaskState::Preparing,
-        Some(Word::READY) => TaskState::Ready,
-        Some(Word::STARTING) => TaskState::Starting,
-        Some(Word::RUNNING) => TaskState::Running,
-        Some(Word::COMPLETE) => TaskState::Complete,
-        Some(Word::SHUTDOWN) => TaskState::Shutdown,
-        Some(Word::FAILED) => TaskState::Failed,
-        Some(Word::REJECTED) => TaskState::Rejected,
-        Some(Word::REMOVE) => TaskState::Remove,
-        Some(Word::ORPHANED) => TaskState::Orphaned,
+        None | Some(ApiState::NEW) => TaskState::New,
+        Some(ApiState::ALLOCATED) => TaskState::Allocated,
+        Some(ApiState::PENDING) => TaskState::Pending,
+        Some(ApiState::ASSIGNED) => TaskState::Assigned,
+        Some(ApiState::ACCEPTED) => TaskState::Accepted,
+        Some(ApiState::PREPARING) => TaskState::Preparing,
+        Some(ApiState::READY) => TaskState::Ready,
+        Some(ApiState::STARTING) => TaskState::Starting,
+        Some(ApiState::RUNNING) => TaskState::Running,
+        Some(ApiState::COMPLETE) => TaskState::Complete,
+        Some(ApiState::SHUTDOWN) => TaskState::Shutdown,
+        Some(ApiState::FAILED) => TaskState::Failed,
+        Some(ApiState::REJECTED) => TaskState::Rejected,
+        Some(ApiState::REMOVE) => TaskState::Remove,
+        Some(ApiState::ORPHANED) => TaskState::Orphaned,
     }
 }
 

@@ -1,10 +1,10 @@
-//! Signs what Hoist stores in a cluster, and verifies it when it is read back.
+//! Signs the objects that Hoist stores in a cluster, and verifies them when it reads them.
 //!
 //! An engine with a [`Signer`] does both in its calls for configs and services, so that no caller can
 //! forget it. The MAC is HMAC-SHA256 with the pool key, in the label [`labels::MAC`].
 //!
-//! - The MAC of a config covers its name, its content and its reserved labels, which say its kind and
-//!   project. Callers do not see a config without a valid MAC.
+//! - The MAC of a config covers its name, its content and its reserved labels, which state its kind
+//!   and project. Callers do not see a config without a valid MAC.
 //! - A service has one MAC for each of Hoist's labels, which also covers the names of the service and
 //!   its project. Callers do not see a label without a valid MAC.
 

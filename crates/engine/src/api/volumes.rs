@@ -9,7 +9,7 @@ use crate::error::EngineError;
 use crate::models;
 use crate::state::observation::ObservedVolume;
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, filters};
+use crate::transport::request::{RequestTarget, filters};
 
 /// The fields of the volume list that Hoist uses. bollard's model expects a list in `Status`, but
 /// the API returns a map. With that model, one volume of a plugin would make the whole list
@@ -35,7 +35,7 @@ impl Engine {
     pub async fn volumes(&self, labels: &[&str]) -> Result<Vec<ObservedVolume>, EngineError> {
         let filters = serde_json::to_string(&filters(&[("label", labels)])).unwrap_or_default();
         let listed: VolumeList = self
-            .get_json("list volumes", Target::new("/volumes").with("filters", &filters))
+            .get_json("list volumes", RequestTarget::new("/volumes").with("filters", &filters))
             .await?;
         Ok(listed
             .volumes
@@ -49,7 +49,7 @@ impl Engine {
     pub async fn volume(&self, name: &str) -> Result<Option<ObservedVolume>, EngineError> {
         let action = format!("inspect volume `{name}`");
         match self
-            .get_json::<VolumeEntry>(&action, Target::new(format!("/volumes/{name}")))
+            .get_json::<VolumeEntry>(&action, RequestTarget::new(format!("/volumes/{name}")))
             .await
         {
             Ok(volume) => Ok(Some(self.observed_volume(volume))),

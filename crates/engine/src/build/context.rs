@@ -36,7 +36,7 @@ pub(super) struct ContextPlan {
     pub(super) dockerfile: String,
 }
 
-pub(crate) type Chunks = mpsc::Receiver<io::Result<Bytes>>;
+pub(crate) type ChunkReceiver = mpsc::Receiver<io::Result<Bytes>>;
 
 impl ContextPlan {
     /// Reads the ignore file, and the Dockerfile if it is outside the context.
@@ -106,7 +106,7 @@ impl ContextPlan {
 
     /// Starts to pack the context. The handle returns the error if packing fails. Packing stops
     /// when the receiver is dropped.
-    pub(super) fn stream(self) -> (Chunks, JoinHandle<Result<(), EngineError>>) {
+    pub(super) fn stream(self) -> (ChunkReceiver, JoinHandle<Result<(), EngineError>>) {
         in_background(move |writer| self.pack(writer))
     }
 
@@ -162,7 +162,7 @@ impl ContextPlan {
                     append(archive, &path, &name, &metadata, OWNER)?;
                 }
                 let needed = self.always.iter().any(|always| always.starts_with(&format!("{name}/")));
-                if wanted || needed || self.ignore.may_take_back_in(&name) {
+                if wanted || needed || self.ignore.may_include_again(&name) {
                     self.pack_folder(archive, &path, &name)?;
                 }
             } else if wanted {
@@ -176,7 +176,7 @@ impl ContextPlan {
 /// Runs `pack` in a separate thread, and returns the chunks that it writes.
 pub(crate) fn in_background(
     pack: impl FnOnce(&mut dyn Write) -> Result<(), EngineError> + Send + 'static,
-) -> (Chunks, JoinHandle<Result<(), EngineError>>) {
+) -> (ChunkReceiver, JoinHandle<Result<(), EngineError>>) {
     let (sender, receiver) = mpsc::channel(QUEUE);
     let packing = tokio::task::spawn_blocking(move || {
         let failed = sender.clone();
@@ -211,7 +211,7 @@ pub(crate) fn append(
         archive.append_data(&mut header, name, io::empty()).map_err(wrong)
     } else if metadata.is_file() {
         let file = fs::File::open(path).map_err(wrong)?;
-        let content = Exactly {
+        let content = ExactLengthReader {
             inner: file.take(metadata.len()),
         };
         archive.append_data(&mut header, name, content).map_err(wrong)
@@ -255,11 +255,11 @@ fn relative(folder: &Path, path: &Path) -> Option<String> {
 
 /// Reads a file of known length, and fails if the file becomes shorter in the meantime. The archive
 /// would otherwise be corrupt.
-struct Exactly<R> {
+struct ExactLengthReader<R> {
     inner: io::Take<R>,
 }
 
-impl<R: Read> Read for Exactly<R> {
+impl<R: Read> Read for ExactLengthReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(buffer)?;
         if count == 0 && !buffer.is_empty() && self.inner.limit() > 0 {

@@ -75,7 +75,7 @@ impl Ignore {
     }
 
     /// Returns whether an excluded folder may contain files that an exception includes again.
-    pub fn may_take_back_in(&self, folder: &str) -> bool {
+    pub fn may_include_again(&self, folder: &str) -> bool {
         let parts: Vec<&str> = folder.split('/').collect();
         self.patterns.iter().filter(|pattern| pattern.exception).any(|pattern| {
             parts
@@ -180,10 +180,10 @@ mod tests {
     #[test]
     fn excluded_folder_is_read_only_if_an_exception_may_match() {
         let ignore = Ignore::parse("node_modules\nbuild\n!build/keep/*.js").unwrap();
-        assert!(!ignore.may_take_back_in("node_modules"));
-        assert!(ignore.may_take_back_in("build"));
-        assert!(ignore.may_take_back_in("build/keep"));
-        assert!(!ignore.may_take_back_in("build/other"));
-        assert!(Ignore::parse("*\n!**/x").unwrap().may_take_back_in("anything"));
+        assert!(!ignore.may_include_again("node_modules"));
+        assert!(ignore.may_include_again("build"));
+        assert!(ignore.may_include_again("build/keep"));
+        assert!(!ignore.may_include_again("build/other"));
+        assert!(Ignore::parse("*\n!**/x").unwrap().may_include_again("anything"));
     }
 }

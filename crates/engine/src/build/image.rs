@@ -18,12 +18,12 @@ use indexmap::IndexMap;
 use serde::Deserialize;
 use tokio::task::JoinHandle;
 
-use super::context::{Chunks, ContextPlan};
+use super::context::{ChunkReceiver, ContextPlan};
 use crate::client_config::credentials::Credentials;
 use crate::error::EngineError;
 use crate::transport::connection::Engine;
-use crate::transport::request::{Target, empty_body};
-use crate::transport::wire::Body;
+use crate::transport::http_client::Body;
+use crate::transport::request::{RequestTarget, empty_body};
 use hoist_compose::model::Build;
 
 /// Time limit for the start of the response. The engine responds only after it has received the
@@ -34,7 +34,7 @@ const KEPT_LINES: usize = 20;
 
 /// One message of the builder.
 #[derive(Deserialize)]
-struct Word {
+struct BuildMessage {
     stream: Option<String>,
     status: Option<String>,
     id: Option<String>,
@@ -105,9 +105,9 @@ impl Engine {
             .request("build", Method::POST, target, &headers, body, Some(BUILD_TIMEOUT))
             .await;
         let outcome = match answer {
-            Ok(answer) => Output::new(line).read(self, answer.into_body()).await,
-            Err(EngineError::Call { message, .. }) => Err(Failure::Said(message, Vec::new())),
-            Err(error) => Err(Failure::Other(error)),
+            Ok(answer) => BuildOutput::new(line).read(self, answer.into_body()).await,
+            Err(EngineError::Call { message, .. }) => Err(BuildFailure::Reported(message, Vec::new())),
+            Err(error) => Err(BuildFailure::Other(error)),
         };
         match outcome {
             Ok(id) => Ok(id),
@@ -116,20 +116,20 @@ impl Engine {
                 // consequence.
                 context_failure(packing).await?;
                 Err(match failure {
-                    Failure::Said(reason, output) => failed(reason, output),
-                    Failure::Other(error) => error,
+                    BuildFailure::Reported(reason, output) => failed(reason, output),
+                    BuildFailure::Other(error) => error,
                 })
             }
         }
     }
 }
 
-enum Failure {
-    Said(String, Vec<String>),
+enum BuildFailure {
+    Reported(String, Vec<String>),
     Other(EngineError),
 }
 
-fn target(image: &str, build: &Build, dockerfile: &str) -> Target {
+fn target(image: &str, build: &Build, dockerfile: &str) -> RequestTarget {
     let arguments: IndexMap<&str, &str> = build
         .args
         .iter()
@@ -141,7 +141,7 @@ fn target(image: &str, build: &Build, dockerfile: &str) -> Target {
         .map(|(name, address)| format!("{name}:{address}"))
         .collect();
     let cache: Vec<&String> = build.cache_from.iter().collect();
-    Target::new("/build")
+    RequestTarget::new("/build")
         .with("t", image)
         .with_all("t", build.tags.iter().map(String::as_str))
         .with("dockerfile", dockerfile)
@@ -168,7 +168,7 @@ fn is_remote(context: &str) -> bool {
         .any(|prefix| context.starts_with(prefix))
 }
 
-fn body_of(chunks: Chunks) -> Body {
+fn body_of(chunks: ChunkReceiver) -> Body {
     let frames = stream::unfold(chunks, |mut chunks| async move {
         let chunk: io::Result<_> = chunks.recv().await?;
         Some((chunk.map(Frame::data), chunks))
@@ -191,16 +191,16 @@ async fn context_failure(packing: Option<JoinHandle<Result<(), EngineError>>>) -
 
 /// Reads the builder's messages. Passes lines to the caller, keeps the last ones, and finds the
 /// image's id.
-struct Output<F> {
+struct BuildOutput<F> {
     line: F,
     kept: VecDeque<String>,
     unfinished: String,
     image_id: Option<String>,
 }
 
-impl<F: FnMut(&str)> Output<F> {
+impl<F: FnMut(&str)> BuildOutput<F> {
     fn new(line: F) -> Self {
-        Output {
+        BuildOutput {
             line,
             kept: VecDeque::new(),
             unfinished: String::new(),
@@ -208,36 +208,36 @@ impl<F: FnMut(&str)> Output<F> {
         }
     }
 
-    async fn read(mut self, engine: &Engine, mut body: Incoming) -> Result<String, Failure> {
+    async fn read(mut self, engine: &Engine, mut body: Incoming) -> Result<String, BuildFailure> {
         let mut buffer = BytesMut::new();
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Failure::Other(engine.unreachable(error)))?;
+            let frame = frame.map_err(|error| BuildFailure::Other(engine.unreachable(error)))?;
             if let Ok(bytes) = frame.into_data() {
                 buffer.extend_from_slice(&bytes);
             }
             while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
-                let word = buffer.split_to(end + 1);
-                if let Some(error) = self.word(&word) {
-                    return Err(Failure::Said(error, self.kept.into()));
+                let raw_message = buffer.split_to(end + 1);
+                if let Some(error) = self.handle_message(&raw_message) {
+                    return Err(BuildFailure::Reported(error, self.kept.into()));
                 }
             }
         }
-        if let Some(error) = self.word(&buffer) {
-            return Err(Failure::Said(error, self.kept.into()));
+        if let Some(error) = self.handle_message(&buffer) {
+            return Err(BuildFailure::Reported(error, self.kept.into()));
         }
         self.text("\n");
         let kept = self.kept.into();
         self.image_id
-            .ok_or_else(|| Failure::Said("the builder returned no image".into(), kept))
+            .ok_or_else(|| BuildFailure::Reported("the builder returned no image".into(), kept))
     }
 
     /// Handles one message and returns the error that it contains.
-    fn word(&mut self, word: &[u8]) -> Option<String> {
-        let word: Word = serde_json::from_slice(word).ok()?;
-        if let Some(id) = word.aux.and_then(|aux| aux.id) {
+    fn handle_message(&mut self, raw_message: &[u8]) -> Option<String> {
+        let decoded: BuildMessage = serde_json::from_slice(raw_message).ok()?;
+        if let Some(id) = decoded.aux.and_then(|aux| aux.id) {
             self.image_id = Some(id);
         }
-        if let Some(text) = &word.stream {
+        if let Some(text) = &decoded.stream {
             // The builder wraps the stderr of a step in red, which Hoist would print as escapes.
             let stderr = text
                 .strip_prefix("\x1b[91m")
@@ -245,16 +245,16 @@ impl<F: FnMut(&str)> Output<F> {
             self.text(stderr.unwrap_or(text));
         }
         // Skip the progress bars of pulled layers. Other status messages count as output.
-        if let (Some(status), None) = (&word.status, word.progress.as_ref().filter(|bar| !bar.is_empty())) {
-            let text = word
+        if let (Some(status), None) = (&decoded.status, decoded.progress.as_ref().filter(|bar| !bar.is_empty())) {
+            let text = decoded
                 .id
                 .map_or_else(|| format!("{status}\n"), |id| format!("{id}: {status}\n"));
             self.text(&text);
         }
-        if word.error.is_some() {
+        if decoded.error.is_some() {
             self.text("\n");
         }
-        word.error
+        decoded.error
     }
 
     fn text(&mut self, text: &str) {

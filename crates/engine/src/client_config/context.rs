@@ -189,7 +189,7 @@ fn read_identity(folder: &Path) -> Result<ClientIdentity, String> {
         other => other.map_err(|(_, reason)| reason),
     };
     Ok(ClientIdentity {
-        authority: read("ca.pem").map_err(|(_, reason)| reason)?,
+        ca: read("ca.pem").map_err(|(_, reason)| reason)?,
         certificate: optional("cert.pem")?,
         key: optional("key.pem")?,
     })
@@ -263,7 +263,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let stored = store_context(folder.path(), "stored", r#"{"Host":"tcp://10.0.0.9"}"#);
         for folder in [stored, folder.path().join("certificates")] {
-            write(folder.join("ca.pem"), "authority");
+            write(folder.join("ca.pem"), "ca");
             write(folder.join("cert.pem"), "certificate");
             write(folder.join("key.pem"), "key");
         }
@@ -271,10 +271,7 @@ mod tests {
         inputs.docker_context = Some("stored".into());
         let check = |inputs: &ContextInputs| match inputs.resolve().unwrap().1 {
             Endpoint::Tls { port, identity, .. } => {
-                assert_eq!(
-                    (port, identity.authority.as_str(), identity.key.as_str()),
-                    (2376, "authority", "key")
-                );
+                assert_eq!((port, identity.ca.as_str(), identity.key.as_str()), (2376, "ca", "key"));
             }
             other => panic!("{other:?}"),
         };

@@ -14,7 +14,7 @@ pub struct ContextStore(PathBuf);
 
 /// A context for a host of a pool.
 #[derive(Debug, Clone)]
-pub struct HostContext {
+pub struct DockerContext {
     /// The name for `docker --context`.
     pub name: String,
     /// The name of the host.
@@ -63,7 +63,7 @@ impl ContextStore {
     /// # Errors
     ///
     /// A file cannot be written.
-    pub fn write(&self, pool: &str, context: &HostContext) -> io::Result<()> {
+    pub fn write(&self, pool: &str, context: &DockerContext) -> io::Result<()> {
         let create = |folder: &Path| std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
         self.remove(&context.name)?;
         if let Some(originals) = &context.certificates {

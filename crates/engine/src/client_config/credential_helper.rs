@@ -36,7 +36,7 @@ pub(super) struct Helper<'a> {
 // No `Debug`: it contains a secret.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answer {
+struct HelperResponse {
     #[serde(default)]
     username: String,
     #[serde(default)]
@@ -62,7 +62,7 @@ impl<'a> Helper<'a> {
     ///
     /// Why the helper did not answer. The text contains no secret.
     pub(super) async fn get(&self, registry: &str) -> Result<Option<DockerCredentials>, String> {
-        let Some(answer) = self.ask::<Answer>("get", registry).await? else {
+        let Some(answer) = self.ask::<HelperResponse>("get", registry).await? else {
             return Ok(None);
         };
         let mut found = DockerCredentials {
@@ -70,9 +70,9 @@ impl<'a> Helper<'a> {
             ..DockerCredentials::default()
         };
         match answer {
-            Answer { secret, .. } if secret.is_empty() => return Ok(None),
-            Answer { username, secret } if username == TOKEN => found.identitytoken = Some(secret),
-            Answer { username, secret } => {
+            HelperResponse { secret, .. } if secret.is_empty() => return Ok(None),
+            HelperResponse { username, secret } if username == TOKEN => found.identitytoken = Some(secret),
+            HelperResponse { username, secret } => {
                 found.username = Some(username);
                 found.password = Some(secret);
             }
@@ -156,9 +156,9 @@ async fn beginning(pipe: Option<impl AsyncRead + Unpin>) -> std::io::Result<Vec<
 
 /// Returns the error message of a helper in one line, without anything that may be a secret.
 fn message(output: &Output) -> String {
-    let said = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-    let said = said.iter().find(|text| !text.trim().is_empty());
-    let line = said.map_or("", String::as_str).split_whitespace();
+    let outputs = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes).into_owned());
+    let outputs = outputs.iter().find(|text| !text.trim().is_empty());
+    let line = outputs.map_or("", String::as_str).split_whitespace();
     let line = line.collect::<Vec<_>>().join(" ");
     // A helper that fails after it has printed the credentials.
     if line.contains("\"Secret\"") {

@@ -29,15 +29,15 @@ pub struct Logins {
     file: PathBuf,
     search_path: Option<OsString>,
     warn: Box<dyn Fn(LoginProblem) + Send + Sync>,
-    config: OnceCell<Config>,
-    found: Mutex<BTreeMap<String, Arc<Found>>>,
+    config: OnceCell<RegistryConfig>,
+    found: Mutex<BTreeMap<String, Arc<RegistryLogin>>>,
     /// The credentials for builds.
     all: OnceCell<Credentials>,
 }
 
-/// What is known about one registry.
+/// The result of the credential lookup for one registry.
 #[derive(Default)]
-struct Found {
+struct RegistryLogin {
     credentials: OnceCell<Option<DockerCredentials>>,
     /// The reason for missing credentials, until it was reported.
     problem: Mutex<Option<LoginProblem>>,
@@ -71,7 +71,7 @@ pub enum LoginProblem {
 }
 
 impl LoginProblem {
-    /// Returns what the user can do about the problem.
+    /// Returns a hint on how to solve the problem.
     pub fn hint(&self) -> String {
         match self {
             LoginProblem::File { .. } => "correct the file, or log in again with `docker login`".to_owned(),
@@ -177,7 +177,7 @@ impl Logins {
     }
 
     /// Returns the configuration. As in the Docker client, a missing file means no credentials.
-    async fn config(&self) -> &Config {
+    async fn config(&self) -> &RegistryConfig {
         let read = || async {
             let reason = match tokio::fs::read(&self.file).await {
                 Ok(text) => match serde_json::from_slice(&text) {
@@ -185,12 +185,12 @@ impl Logins {
                     // The parser's own message quotes the text, which may contain secrets.
                     Err(error) => format!("invalid at line {}, column {}", error.line(), error.column()),
                 },
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Config::default(),
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => return RegistryConfig::default(),
                 Err(error) => error.to_string(),
             };
             let file = self.file.clone();
             (self.warn)(LoginProblem::File { file, reason });
-            Config::default()
+            RegistryConfig::default()
         };
         self.config.get_or_init(read).await
     }
@@ -203,13 +203,13 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The part of `config.json` about registries.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Config {
+struct RegistryConfig {
     auths: Option<BTreeMap<String, Value>>,
     creds_store: Option<String>,
     cred_helpers: Option<BTreeMap<String, String>>,
 }
 
-impl Config {
+impl RegistryConfig {
     /// Returns the helper for a registry and the setting that names it. As in the Docker client, an
     /// empty name in `credHelpers` means that the registry uses no helper.
     fn helper(&self, registry: &str) -> Option<(&str, &'static str)> {

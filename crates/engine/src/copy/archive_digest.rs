@@ -84,12 +84,12 @@ pub(super) fn of(archive: impl Read) -> io::Result<ArchiveDigest> {
 
 /// Reads the chunks of a stream. It blocks until the next chunk arrives, so it must not run on a
 /// thread of the async runtime.
-pub(super) struct Chunks {
+pub(super) struct ChunkReader {
     pub queue: Receiver<Bytes>,
     pub rest: Bytes,
 }
 
-impl Read for Chunks {
+impl Read for ChunkReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.rest.is_empty() {
             match self.queue.blocking_recv() {
@@ -107,7 +107,7 @@ impl Read for Chunks {
 mod tests {
     use super::*;
 
-    struct File {
+    struct TestFile {
         path: &'static str,
         content: &'static str,
         mode: u32,
@@ -115,7 +115,7 @@ mod tests {
         time: u64,
     }
 
-    const FILE: File = File {
+    const FILE: TestFile = TestFile {
         path: "volume/a",
         content: "one",
         mode: 0o640,
@@ -123,7 +123,7 @@ mod tests {
         time: 7,
     };
 
-    fn digest(files: &[File]) -> ArchiveDigest {
+    fn digest(files: &[TestFile]) -> ArchiveDigest {
         let mut archive = tar::Builder::new(Vec::new());
         for file in files {
             let mut header = tar::Header::new_ustar();
@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn digest_depends_on_files_but_not_on_their_order() {
-        let other = || File {
+        let other = || TestFile {
             path: "volume/b",
             ..FILE
         };
@@ -162,14 +162,14 @@ mod tests {
         assert_eq!(both, digest(&[other(), FILE]));
         assert_eq!((both.entries, both.bytes), (2, 6));
         let changed = [
-            File {
+            TestFile {
                 path: "volume/c",
                 ..FILE
             },
-            File { content: "two", ..FILE },
-            File { mode: 0o644, ..FILE },
-            File { user: 0, ..FILE },
-            File { time: 8, ..FILE },
+            TestFile { content: "two", ..FILE },
+            TestFile { mode: 0o644, ..FILE },
+            TestFile { user: 0, ..FILE },
+            TestFile { time: 8, ..FILE },
         ];
         for file in changed {
             assert_ne!(digest(&[file]).digest, digest(&[FILE]).digest);

@@ -67,7 +67,7 @@ impl FileState {
 
 /// The owner of copied files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Owner {
+pub enum FileOwner {
     /// The ids that each file has on the operator's machine.
     Same,
     /// The ids of a user and a group.
@@ -108,7 +108,7 @@ pub fn scan(path: &Path, name: &Path, ignored: &[(PathBuf, Ignore)]) -> io::Resu
             let text = below(prefix, &name).to_string_lossy().into_owned();
             if !text.is_empty() && ignore.excludes(&text) {
                 is_excluded = true;
-                has_exceptions &= ignore.may_take_back_in(&text);
+                has_exceptions &= ignore.may_include_again(&text);
             }
         }
         if !has_exceptions {
@@ -136,14 +136,14 @@ pub fn scan(path: &Path, name: &Path, ignored: &[(PathBuf, Ignore)]) -> io::Resu
     Ok(found)
 }
 
-fn pack(writer: &mut dyn Write, files: &[(PathBuf, PathBuf)], owner: Owner) -> Result<(), EngineError> {
+fn pack(writer: &mut dyn Write, files: &[(PathBuf, PathBuf)], owner: FileOwner) -> Result<(), EngineError> {
     let mut archive = tar::Builder::new(BufWriter::with_capacity(CHUNK, writer));
     for (name, path) in files {
         let metadata = fs::symlink_metadata(path).map_err(|error| unreadable(path, error))?;
         let ids = match owner {
-            Owner::Same => (metadata.uid().into(), metadata.gid().into()),
-            Owner::Ids(user, group) => (user, group),
-            Owner::Named => (0, 0),
+            FileOwner::Same => (metadata.uid().into(), metadata.gid().into()),
+            FileOwner::Ids(user, group) => (user, group),
+            FileOwner::Named => (0, 0),
         };
         append(&mut archive, path, &name.to_string_lossy(), &metadata, ids)?;
     }
@@ -161,7 +161,7 @@ impl Engine {
         container: &str,
         folder: &Path,
         files: Vec<(PathBuf, PathBuf)>,
-        owner: Owner,
+        owner: FileOwner,
     ) -> Result<(), EngineError> {
         if files.is_empty() {
             return Ok(());
@@ -169,12 +169,15 @@ impl Engine {
         let (mut chunks, packing) = in_background(move |writer| pack(writer, &files, owner));
         let options = UploadToContainerOptions {
             path: folder.display().to_string(),
-            copy_uidgid: (owner == Owner::Named).then(|| "true".to_owned()),
+            copy_uidgid: (owner == FileOwner::Named).then(|| "true".to_owned()),
             ..UploadToContainerOptions::default()
         };
         let body = bollard::body_try_stream(stream::poll_fn(move |context| chunks.poll_recv(context)));
-        let patient = self.with_timeout(UPLOAD_TIMEOUT);
-        let sent = patient.docker.upload_to_container(container, Some(options), body).await;
+        let long_running = self.with_timeout(UPLOAD_TIMEOUT);
+        let sent = long_running
+            .docker
+            .upload_to_container(container, Some(options), body)
+            .await;
         let action = "copy files";
         match packing.await {
             Ok(Err(EngineError::BuildContext { path, source })) if source.kind() != ErrorKind::BrokenPipe => {
@@ -185,7 +188,7 @@ impl Engine {
     }
 
     /// Returns the state of a file in a container; `None` if one of the two does not exist.
-    pub async fn file_state(&self, container: &str, path: &Path) -> Result<Option<FileState>, EngineError> {
+    pub(crate) async fn file_state(&self, container: &str, path: &Path) -> Result<Option<FileState>, EngineError> {
         // The bits of Go's `fs.FileMode`.
         const FOLDER: u32 = 1 << 31;
         const LINK: u32 = 1 << 27;
@@ -204,8 +207,8 @@ impl Engine {
 
     /// Deletes a file of a container, or a folder with its content. It need not exist.
     ///
-    /// The API has no call for this. But an engine removes what is in the way of an archive's entry
-    /// before it reads the entry's type, and creates nothing for an unknown type.
+    /// The API has no call for this. But an engine removes an existing file at the path of an
+    /// archive's entry before it reads the entry's type, and creates nothing for an unknown type.
     pub async fn delete_file(&self, container: &str, path: &Path) -> Result<(), EngineError> {
         let sent = self
             .send_entry(container, path, tar::EntryType::new(b'Z'), Path::new("-"))

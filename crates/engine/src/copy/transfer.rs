@@ -31,7 +31,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 const LOAD_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 
 /// The result for each target: the image's id there, or the error.
-pub type Transferred = BTreeMap<String, Result<String, EngineError>>;
+pub type TransferResults = BTreeMap<String, Result<String, EngineError>>;
 
 /// Copies `image` from one engine to several others at the same time. Skips targets that already
 /// have it. Calls `progress` with each target's name and number of received bytes, a few times a
@@ -47,14 +47,14 @@ pub async fn transfer(
     to: &[Engine],
     image: &ImageName,
     progress: impl Fn(&str, u64) + Sync,
-) -> Result<Transferred, EngineError> {
+) -> Result<TransferResults, EngineError> {
     let original = &from.inspect_image(image.as_str()).await?;
     let presence = join_all(to.iter().map(|target| async move {
         let outcome = present(target, image, original).await;
         (target, outcome)
     }))
     .await;
-    let mut transferred = Transferred::new();
+    let mut transferred = TransferResults::new();
     let mut targets = Vec::new();
     for (target, outcome) in presence {
         match outcome {
@@ -80,7 +80,7 @@ async fn fan_out(
     image: &ImageName,
     original: &models::ImageInspect,
     progress: &(impl Fn(&str, u64) + Sync),
-) -> Transferred {
+) -> TransferResults {
     let (queues, loads): (Vec<_>, Vec<_>) = targets
         .iter()
         .map(|target| {
@@ -118,12 +118,12 @@ struct ReadOutcome {
     stalled: Vec<String>,
 }
 
-type Queue = mpsc::Sender<Result<Bytes, io::Error>>;
+type ChunkQueue = mpsc::Sender<Result<Bytes, io::Error>>;
 
 async fn read_once(
     from: &Engine,
     targets: &[&Engine],
-    queues: Vec<Queue>,
+    queues: Vec<ChunkQueue>,
     image: &ImageName,
     progress: &(impl Fn(&str, u64) + Sync),
 ) -> ReadOutcome {
@@ -131,12 +131,12 @@ async fn read_once(
         source: None,
         stalled: Vec::new(),
     };
-    let mut open: Vec<(&str, Queue)> = targets.iter().map(|target| target.name.as_str()).zip(queues).collect();
-    let patient = from.with_timeout(LOAD_TIMEOUT);
+    let mut open: Vec<(&str, ChunkQueue)> = targets.iter().map(|target| target.name.as_str()).zip(queues).collect();
+    let long_running = from.with_timeout(LOAD_TIMEOUT);
     let name = image.reference();
-    let mut export = Box::pin(patient.docker.export_image(&name));
+    let mut export = Box::pin(long_running.docker.export_image(&name));
     let mut sent = 0;
-    let mut told: Option<Instant> = None;
+    let mut last_report: Option<Instant> = None;
     while let Some(chunk) = export.next().await {
         let chunk = match chunk {
             Ok(chunk) => chunk,
@@ -165,9 +165,9 @@ async fn read_once(
         }))
         .await;
         open = Vec::new();
-        let due = told.is_none_or(|told| told.elapsed() >= PROGRESS_INTERVAL);
+        let due = last_report.is_none_or(|last_report| last_report.elapsed() >= PROGRESS_INTERVAL);
         if due {
-            told = Some(Instant::now());
+            last_report = Some(Instant::now());
         }
         for delivery in delivered {
             match delivery {
@@ -192,7 +192,7 @@ async fn read_once(
 }
 
 enum Delivery<'a> {
-    Taken(&'a str, Queue),
+    Taken(&'a str, ChunkQueue),
     Closed,
     Stalled(&'a str),
 }
@@ -215,10 +215,10 @@ async fn load(
         quiet: true,
         ..ImportImageOptions::default()
     };
-    let patient = target.with_timeout(LOAD_TIMEOUT);
-    let mut words = patient.docker.import_image_stream(options, archive, None);
-    while let Some(word) = words.next().await {
-        word.map_err(|error| match target.failed("load")(error) {
+    let long_running = target.with_timeout(LOAD_TIMEOUT);
+    let mut responses = long_running.docker.import_image_stream(options, archive, None);
+    while let Some(response) = responses.next().await {
+        response.map_err(|error| match target.failed("load")(error) {
             EngineError::Call { message, .. } => cannot(message),
             other => other,
         })?;

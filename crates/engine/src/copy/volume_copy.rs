@@ -13,7 +13,7 @@ use futures_util::StreamExt;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::archive_digest::{self, Chunks};
+use super::archive_digest::{self, ChunkReader};
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::labels;
@@ -34,14 +34,14 @@ const FOLDER: &str = "/volume";
 
 impl Engine {
     /// Creates a container that mounts the volume and is never started, and returns its id.
-    /// [`Engine::let_go`] removes it.
+    /// [`Engine::release_volume`] removes it.
     ///
     /// # Errors
     ///
     /// The engine does not respond, or refuses a call.
-    pub async fn hold(&self, volume: &str) -> Result<String, EngineError> {
-        self.let_go(volume).await?;
-        self.make_empty_image(EMPTY).await?;
+    pub async fn hold_volume(&self, volume: &str) -> Result<String, EngineError> {
+        self.release_volume(volume).await?;
+        self.create_empty_image(EMPTY).await?;
         let body = models::ContainerCreateBody {
             image: Some(EMPTY.to_owned()),
             cmd: Some(vec!["-".to_owned()]),
@@ -62,8 +62,8 @@ impl Engine {
             }),
             ..Default::default()
         };
-        let made = self.create_container(&holder(volume), None, body).await?;
-        Ok(made.id)
+        let created = self.create_container(&holder(volume), None, body).await?;
+        Ok(created.id)
     }
 
     /// Removes the container that gives access to a volume, and its image. Succeeds if they no
@@ -72,7 +72,7 @@ impl Engine {
     /// # Errors
     ///
     /// The engine does not respond, or refuses a call.
-    pub async fn let_go(&self, volume: &str) -> Result<(), EngineError> {
+    pub async fn release_volume(&self, volume: &str) -> Result<(), EngineError> {
         unless_missing(self.remove_container(&holder(volume), true, false).await)?;
         match self.remove_image(EMPTY, false).await {
             // The container of another volume still uses the image.
@@ -81,7 +81,8 @@ impl Engine {
         }
     }
 
-    /// Returns the digest of a volume's content. `holder` is the container from [`Engine::hold`].
+    /// Returns the digest of a volume's content. `holder` is the container from
+    /// [`Engine::hold_volume`].
     ///
     /// # Errors
     ///
@@ -138,8 +139,8 @@ impl Engine {
 }
 
 /// Copies the content of a volume to an empty volume on another engine. Each volume is given by its
-/// engine and the container from [`Engine::hold`]. Calls `progress` with the number of bytes so
-/// far. Returns the digest of the sent content.
+/// engine and the container from [`Engine::hold_volume`]. Calls `progress` with the number of bytes
+/// so far. Returns the digest of the sent content.
 ///
 /// # Errors
 ///
@@ -152,10 +153,10 @@ pub async fn copy(
     let (onto, mut archive) = mpsc::channel::<io::Result<Bytes>>(QUEUE);
     let (to_digest, queue) = mpsc::channel(QUEUE);
     let archive = futures_util::stream::poll_fn(move |context| archive.poll_recv(context));
-    let patient = to.0.with_timeout(COPY_TIMEOUT);
+    let long_running = to.0.with_timeout(COPY_TIMEOUT);
     let failed = CancellationToken::new();
     let writing = async {
-        let written = patient.upload_archive(to.1, "/", archive).await;
+        let written = long_running.upload_archive(to.1, "/", archive).await;
         if written.is_err() {
             failed.cancel();
         }
@@ -169,7 +170,7 @@ pub async fn copy(
 }
 
 async fn digest(queue: mpsc::Receiver<Bytes>) -> io::Result<ArchiveDigest> {
-    let chunks = Chunks {
+    let chunks = ChunkReader {
         queue,
         rest: Bytes::new(),
     };

@@ -102,7 +102,7 @@ pub const MOVED_TO: &str = "dev.hoist.moved-volume.to";
 pub const OFF_HOST: &str = "dev.hoist.off-host";
 /// On a service: its ingress routes, in the format that the ingress routers read.
 pub const INGRESS: &str = "dev.hoist.ingress";
-/// On everything that Hoist itself runs on a pool for all projects.
+/// On every resource that Hoist itself runs on a pool for all projects.
 pub const SYSTEM: &str = "dev.hoist.system";
 /// The value of [`SYSTEM`] on all parts of the ingress.
 pub const SYSTEM_INGRESS: &str = "ingress";
@@ -110,7 +110,7 @@ pub const SYSTEM_INGRESS: &str = "ingress";
 pub const CONTENT_DIGEST: &str = "dev.hoist.content";
 /// On a service that replaced another one: the other service's name in the Compose file.
 pub const REPLACES: &str = "dev.hoist.replaces";
-/// On the same service: services that the other one had replaced before, separated by commas.
+/// On the same service: services that the other service replaced earlier, separated by commas.
 pub const REPLACES_EARLIER: &str = "dev.hoist.replaces.earlier";
 /// On the same service: the initial number of replicas of the other one.
 pub const REPLACES_FROM: &str = "dev.hoist.replaces.from";

@@ -55,7 +55,7 @@ pub struct Observation {
     /// The images that this command has pulled already. In a cluster, each value has the current
     /// digest.
     pub pulled: BTreeMap<ImageName, ImageName>,
-    /// The sources of bind mounts that hosts get, by their path in the project folder.
+    /// The sources of bind mounts that Hoist copies to hosts, by their path in the project folder.
     pub bind_sources: BTreeMap<std::path::PathBuf, ObservedSource>,
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
     /// reason.

@@ -18,8 +18,8 @@ use crate::wait::gather;
 
 /// Time limit for a host of a cluster. After it, the host counts as unreachable.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// Time limit for an engine without a substitute. The engine of a busy machine may be slow for a
-/// while.
+/// Time limit for an engine that no other engine can answer for. The engine of a busy machine may
+/// be slow for a while.
 const LONE_ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for a manager. It allows for the election of a new leader.
 const MANAGER_LIMIT: Duration = Duration::from_secs(60);
@@ -29,10 +29,10 @@ const GRACE: Duration = Duration::from_secs(1);
 
 /// How long to wait for hosts that do not answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WaitOptions {
-    /// Changes depend on the result.
+enum WaitMode {
+    /// Changes depend on the result, so the full time limit applies.
     Thorough,
-    /// The result is only displayed.
+    /// The result is only displayed, so the wait is short.
     Brief,
 }
 
@@ -48,7 +48,7 @@ pub async fn observe(
     images: &[ImageName],
     builder: Option<&Engine>,
 ) -> Result<Observation, EngineError> {
-    let (observation, mut silent) = look(engines, project, images, builder, WaitOptions::Thorough).await?;
+    let (observation, mut silent) = query_engines(engines, project, images, builder, WaitMode::Thorough).await?;
     match silent.is_empty() {
         true => Ok(observation),
         false => Err(silent.remove(0)),
@@ -63,7 +63,7 @@ pub async fn containers_by_engine(engines: &Engines, labels: &[&str]) -> (Vec<Ob
     let answers = gather(asked, GRACE, Result::is_ok).await;
     let (mut found, mut silent) = (Vec::new(), Vec::new());
     for (engine, answer) in engines.hosts.values().zip(answers) {
-        match answer.unwrap_or_else(|| Err(late(engine))) {
+        match answer.unwrap_or_else(|| Err(timeout_error(engine))) {
             Ok(containers) => found.extend(containers),
             Err(error) => silent.push(error),
         }
@@ -78,19 +78,19 @@ pub async fn containers_by_engine(engines: &Engines, labels: &[&str]) -> (Vec<Ob
 /// # Errors
 ///
 /// The manager does not answer. Without a cluster: the engine does not answer.
-pub async fn observe_what_answers(
+pub async fn observe_reachable(
     engines: &Engines,
     project: &str,
 ) -> Result<(Observation, Vec<EngineError>), EngineError> {
-    look(engines, project, &[], None, WaitOptions::Brief).await
+    query_engines(engines, project, &[], None, WaitMode::Brief).await
 }
 
-async fn look(
+async fn query_engines(
     engines: &Engines,
     project: &str,
     images: &[ImageName],
     builder: Option<&Engine>,
-    wait: WaitOptions,
+    wait: WaitMode,
 ) -> Result<(Observation, Vec<EngineError>), EngineError> {
     let label = &format!("{}={project}", labels::PROJECT);
     let builder = builder.filter(|builder| !engines.hosts.contains_key(&builder.name));
@@ -99,8 +99,8 @@ async fn look(
         None => LONE_ANSWER_LIMIT,
     };
     let manager_limit = match wait {
-        WaitOptions::Thorough => MANAGER_LIMIT,
-        WaitOptions::Brief => ANSWER_LIMIT,
+        WaitMode::Thorough => MANAGER_LIMIT,
+        WaitMode::Brief => ANSWER_LIMIT,
     };
     let asked =
         (engines.hosts.values()).map(|engine| within(host_limit, engine, observe_host(engine, label, images, wait)));
@@ -120,7 +120,7 @@ async fn look(
                 None => Ok(None),
             }
         },
-        gather(asked, GRACE, |outcome| wait == WaitOptions::Brief && outcome.is_ok()),
+        gather(asked, GRACE, |outcome| wait == WaitMode::Brief && outcome.is_ok()),
         async {
             match builder {
                 Some(builder) => {
@@ -148,7 +148,7 @@ async fn look(
     }
     let mut silent = Vec::new();
     for ((name, engine), outcome) in engines.hosts.iter().zip(hosts) {
-        match outcome.unwrap_or_else(|| Err(late(engine))) {
+        match outcome.unwrap_or_else(|| Err(timeout_error(engine))) {
             Ok(found) => {
                 let (aside, in_use): (Vec<_>, Vec<_>) =
                     (found.containers.into_iter()).partition(|found| SetAside::read(&found.name).is_some());
@@ -159,7 +159,7 @@ async fn look(
                 observation.networks.extend(found.networks);
                 observation.images.insert(name.clone(), found.images);
             }
-            Err(error) if error.is_unreachable() && held_for_lost(&observation, name) => {
+            Err(error) if error.is_unreachable() && has_no_ready_node(&observation, name) => {
                 observation
                     .unreachable
                     .push((name.clone(), crate::error::cause_chain(&error)));
@@ -201,7 +201,7 @@ fn restore_task_ports(observation: &mut Observation) {
     }
 }
 
-struct ClusterSide {
+struct ClusterObservation {
     cluster: Cluster,
     address_ranges: Vec<String>,
     services: Vec<ObservedService>,
@@ -213,7 +213,7 @@ struct ClusterSide {
     ingress: ObservedIngress,
 }
 
-async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide, EngineError> {
+async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObservation, EngineError> {
     let own = format!("{}={project}", labels::PROJECT);
     let filter = [own.as_str()];
     let revision = format!("{}={project}", labels::REVISION);
@@ -238,7 +238,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterSide,
     )?;
     let (all_services, networks) = all;
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
-    Ok(ClusterSide {
+    Ok(ClusterObservation {
         cluster: Cluster { id, nodes },
         address_ranges,
         services,
@@ -297,7 +297,7 @@ fn published_port(service: &str, port: &models::EndpointPortConfig) -> Option<Se
     })
 }
 
-struct HostSide {
+struct HostObservation {
     containers: Vec<ObservedContainer>,
     /// Containers that are tasks of Swarm services.
     replicas: Vec<ObservedContainer>,
@@ -306,13 +306,14 @@ struct HostSide {
     images: BTreeMap<ImageName, ObservedImage>,
 }
 
-/// Returns what a host has. Reads the definitions of containers only if changes depend on them.
+/// Returns the resources of a host. Reads the definitions of containers only if changes depend on
+/// them.
 async fn observe_host(
     engine: &Engine,
     label: &str,
     images: &[ImageName],
-    wait: WaitOptions,
-) -> Result<HostSide, EngineError> {
+    wait: WaitMode,
+) -> Result<HostObservation, EngineError> {
     let filter = [label];
     let (containers, volumes, networks, images) = tokio::try_join!(
         engine.containers(&filter),
@@ -324,10 +325,10 @@ async fn observe_host(
     let (replicas, containers) =
         (containers.into_iter()).partition(|container| container.labels.contains_key(labels::TASK));
     let containers = match wait {
-        WaitOptions::Thorough => engine.with_definitions(containers).await?,
-        WaitOptions::Brief => containers,
+        WaitMode::Thorough => engine.with_definitions(containers).await?,
+        WaitMode::Brief => containers,
     };
-    Ok(HostSide {
+    Ok(HostObservation {
         containers,
         replicas,
         volumes,
@@ -347,14 +348,14 @@ async fn within<T>(
     }
 }
 
-/// Returns the error of an engine that had not answered when the wait ended.
-fn late(engine: &Engine) -> EngineError {
+/// Returns the error of an engine that did not answer in time.
+fn timeout_error(engine: &Engine) -> EngineError {
     engine.unreachable("no answer, though other hosts answer")
 }
 
 /// Returns whether the cluster has no ready node for this host. Without a cluster, a host is never
 /// excluded.
-fn held_for_lost(observation: &Observation, host: &str) -> bool {
+fn has_no_ready_node(observation: &Observation, host: &str) -> bool {
     // An existing machine may have another host name than in Hoist.
     let ready = |node: &ObservedNode| node.host_name() == host && node.ready;
     observation

@@ -28,7 +28,7 @@ const SLOW: Duration = Duration::from_secs(8);
 
 /// An engine's answer to a request for the cluster's nodes.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Answer {
+pub enum QuorumAnswer {
     /// A manager that has a leader.
     Nodes(Vec<ObservedNode>),
     /// A manager without a leader.
@@ -44,7 +44,7 @@ pub enum Answer {
     /// A member whose certificate the cluster no longer accepts.
     CertificateExpired,
     /// A member that cannot connect to its cluster for another reason.
-    Troubled(String),
+    Degraded(String),
     /// The engine answers, but its cluster does not answer in time.
     Undecided,
     /// The machine answers, but no engine listens. Docker is not installed yet, or was removed.
@@ -53,57 +53,60 @@ pub enum Answer {
     Silent(String),
 }
 
-impl Answer {
-    fn of(outcome: Result<Vec<ObservedNode>, EngineError>) -> Answer {
+impl QuorumAnswer {
+    fn of(outcome: Result<Vec<ObservedNode>, EngineError>) -> QuorumAnswer {
         let error = match outcome {
-            Ok(nodes) => return Answer::Nodes(nodes),
+            Ok(nodes) => return QuorumAnswer::Nodes(nodes),
             Err(error) => error,
         };
         let message = match &error {
-            EngineError::NoQuorum { .. } => return Answer::NoLeader,
+            EngineError::NoQuorum { .. } => return QuorumAnswer::NoLeader,
             EngineError::Call { message, .. } => message.as_str(),
             EngineError::Unreachable { source, .. } if source.to_string().contains("Connection refused") => {
-                return Answer::NoEngine;
+                return QuorumAnswer::NoEngine;
             }
-            _ => return Answer::Silent(cause_chain(&error)),
+            _ => return QuorumAnswer::Silent(cause_chain(&error)),
         };
         // The messages are from moby: `daemon/cluster/errors.go`, and `errNoManager` in
         // `daemon/cluster/cluster.go`.
-        let says = |words: &str| message.contains(words);
-        if says("needs to be unlocked") {
-            Answer::Locked
-        } else if says("certificates have expired") {
-            Answer::CertificateExpired
-        } else if says("Manager is being prepared") {
-            Answer::Preparing
-        } else if says("Worker nodes can't be used") {
-            Answer::Worker
-        } else if says("not a swarm manager") || error.is_out_of_cluster() {
-            Answer::Outside
+        let mentions = |words: &str| message.contains(words);
+        if mentions("needs to be unlocked") {
+            QuorumAnswer::Locked
+        } else if mentions("certificates have expired") {
+            QuorumAnswer::CertificateExpired
+        } else if mentions("Manager is being prepared") {
+            QuorumAnswer::Preparing
+        } else if mentions("Worker nodes can't be used") {
+            QuorumAnswer::Worker
+        } else if mentions("not a swarm manager") || error.is_out_of_cluster() {
+            QuorumAnswer::Outside
         } else {
-            Answer::Undecided
+            QuorumAnswer::Undecided
         }
     }
 
     /// Distinguishes an engine without a cluster from one that cannot connect to its cluster. Both
     /// refuse to list nodes with the same message; only their own state differs.
-    fn outside(state: Result<SwarmState, EngineError>) -> Answer {
+    fn outside(state: Result<SwarmState, EngineError>) -> QuorumAnswer {
         match state {
-            Ok(state) if state.certificate_expired() => Answer::CertificateExpired,
-            Ok(SwarmState::Troubled { state, .. }) if state == "pending" => Answer::Preparing,
-            Ok(SwarmState::Troubled { reason, .. }) => Answer::Troubled(reason),
-            _ => Answer::Outside,
+            Ok(state) if state.certificate_expired() => QuorumAnswer::CertificateExpired,
+            Ok(SwarmState::Degraded { state, .. }) if state == "pending" => QuorumAnswer::Preparing,
+            Ok(SwarmState::Degraded { reason, .. }) => QuorumAnswer::Degraded(reason),
+            _ => QuorumAnswer::Outside,
         }
     }
 
     /// Returns whether the engine or this machine has refused the other's certificate.
     pub fn is_tls_failure(&self) -> bool {
-        matches!(self, Answer::Silent(reason) if crate::tls::refusal("", reason).is_some())
+        matches!(self, QuorumAnswer::Silent(reason) if crate::tls::refusal("", reason).is_some())
     }
 
     /// Returns whether the engine is in a cluster, as far as its answer shows.
     pub fn is_member(&self) -> bool {
-        !matches!(self, Answer::Outside | Answer::NoEngine | Answer::Silent(_))
+        !matches!(
+            self,
+            QuorumAnswer::Outside | QuorumAnswer::NoEngine | QuorumAnswer::Silent(_)
+        )
     }
 
     /// Returns whether the engine is a manager, as far as its answer shows. A locked member may be
@@ -111,31 +114,34 @@ impl Answer {
     pub fn manages(&self) -> bool {
         matches!(
             self,
-            Answer::Nodes(_) | Answer::NoLeader | Answer::Preparing | Answer::Undecided
+            QuorumAnswer::Nodes(_) | QuorumAnswer::NoLeader | QuorumAnswer::Preparing | QuorumAnswer::Undecided
         )
     }
 
     /// Returns whether the engine is a manager that may get a leader again without help.
     fn may_decide(&self) -> bool {
-        matches!(self, Answer::NoLeader | Answer::Preparing | Answer::Undecided)
+        matches!(
+            self,
+            QuorumAnswer::NoLeader | QuorumAnswer::Preparing | QuorumAnswer::Undecided
+        )
     }
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for QuorumAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Answer::Nodes(_) => "manager",
-            Answer::NoLeader => "manager without a leader",
-            Answer::Preparing => "manager, not connected to the other managers yet",
-            Answer::Worker => "worker",
-            Answer::Outside => "not in a cluster",
-            Answer::Locked => "locked",
-            Answer::CertificateExpired => "its cluster certificate has expired",
-            Answer::Troubled(reason) => return write!(f, "cannot connect to its cluster: {reason}"),
-            Answer::Undecided => "manager, waiting for a leader",
-            Answer::NoEngine => "no Docker Engine is listening",
-            Answer::Silent(_) if self.is_tls_failure() => "TLS fails",
-            Answer::Silent(_) => "no answer",
+            QuorumAnswer::Nodes(_) => "manager",
+            QuorumAnswer::NoLeader => "manager without a leader",
+            QuorumAnswer::Preparing => "manager, not connected to the other managers yet",
+            QuorumAnswer::Worker => "worker",
+            QuorumAnswer::Outside => "not in a cluster",
+            QuorumAnswer::Locked => "locked",
+            QuorumAnswer::CertificateExpired => "its cluster certificate has expired",
+            QuorumAnswer::Degraded(reason) => return write!(f, "cannot connect to its cluster: {reason}"),
+            QuorumAnswer::Undecided => "manager, waiting for a leader",
+            QuorumAnswer::NoEngine => "no Docker Engine is listening",
+            QuorumAnswer::Silent(_) if self.is_tls_failure() => "TLS fails",
+            QuorumAnswer::Silent(_) => "no answer",
         })
     }
 }
@@ -144,12 +150,12 @@ impl fmt::Display for Answer {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Quorum {
     /// One answer for each host.
-    pub answers: IndexMap<String, Answer>,
+    pub answers: IndexMap<String, QuorumAnswer>,
 }
 
 impl Quorum {
-    /// Asks all engines at the same time. `limit` is the time limit for the first sign of life.
-    /// Once a manager with a leader has answered, the others get less time.
+    /// Asks all engines at the same time. `limit` is the time limit for the first response. Once a
+    /// manager with a leader has answered, the others get less time.
     pub async fn ask(hosts: &IndexMap<String, Engine>, limit: Duration) -> Quorum {
         Quorum::collect(hosts, hosts.values().map(|engine| ask(engine, limit, || false))).await
     }
@@ -160,7 +166,7 @@ impl Quorum {
         let missing = &AtomicBool::new(missing);
         let asked = hosts.values().map(|engine| async move {
             let answer = ask(engine, limit, || missing.load(Ordering::Relaxed)).await;
-            missing.fetch_or(matches!(answer, Answer::Silent(_)), Ordering::Relaxed);
+            missing.fetch_or(matches!(answer, QuorumAnswer::Silent(_)), Ordering::Relaxed);
             answer
         });
         Quorum::collect(hosts, asked).await
@@ -168,10 +174,10 @@ impl Quorum {
 
     async fn collect(
         hosts: &IndexMap<String, Engine>,
-        asked: impl Iterator<Item = impl Future<Output = Answer>>,
+        asked: impl Iterator<Item = impl Future<Output = QuorumAnswer>>,
     ) -> Quorum {
-        let answers = gather(asked, OTHERS, |answer| matches!(answer, Answer::Nodes(_))).await;
-        let late = || Answer::Silent("no answer yet".to_owned());
+        let answers = gather(asked, OTHERS, |answer| matches!(answer, QuorumAnswer::Nodes(_))).await;
+        let late = || QuorumAnswer::Silent("no answer yet".to_owned());
         let answers = answers.into_iter().map(|answer| answer.unwrap_or_else(late));
         Quorum {
             answers: hosts.keys().cloned().zip(answers).collect(),
@@ -184,7 +190,7 @@ impl Quorum {
     pub fn leading(&self) -> Option<(&str, &[ObservedNode])> {
         let views = || {
             self.answers.iter().filter_map(|(name, answer)| match answer {
-                Answer::Nodes(nodes) => Some((name.as_str(), nodes.as_slice())),
+                QuorumAnswer::Nodes(nodes) => Some((name.as_str(), nodes.as_slice())),
                 _ => None,
             })
         };
@@ -200,7 +206,7 @@ impl Quorum {
     /// Returns a sentence for each host with a refused certificate, by host name.
     pub fn tls_failures(&self) -> IndexMap<&str, String> {
         let failures = self.answers.iter().filter_map(|(host, answer)| match answer {
-            Answer::Silent(reason) => Some((host.as_str(), crate::tls::refusal(host, reason)?)),
+            QuorumAnswer::Silent(reason) => Some((host.as_str(), crate::tls::refusal(host, reason)?)),
             _ => None,
         });
         failures.collect()
@@ -208,7 +214,7 @@ impl Quorum {
 
     /// Returns whether an engine is in a cluster but no manager that answers has a leader.
     pub fn is_leaderless(&self) -> bool {
-        self.leading().is_none() && self.answers.values().any(Answer::is_member)
+        self.leading().is_none() && self.answers.values().any(QuorumAnswer::is_member)
     }
 
     /// Returns how long to wait for a leader. An election takes up to 20 s and needs several
@@ -222,14 +228,14 @@ impl Quorum {
     }
 }
 
-async fn ask(engine: &Engine, limit: Duration, gives_up: impl Fn() -> bool) -> Answer {
+async fn ask(engine: &Engine, limit: Duration, gives_up: impl Fn() -> bool) -> QuorumAnswer {
     match ask_for_nodes(engine, limit, gives_up).await {
-        Answer::Outside => Answer::outside(engine.with_timeout(limit).swarm_state().await),
+        QuorumAnswer::Outside => QuorumAnswer::outside(engine.with_timeout(limit).swarm_state().await),
         answer => answer,
     }
 }
 
-async fn ask_for_nodes(engine: &Engine, limit: Duration, gives_up: impl Fn() -> bool) -> Answer {
+async fn ask_for_nodes(engine: &Engine, limit: Duration, gives_up: impl Fn() -> bool) -> QuorumAnswer {
     let engine = engine.with_timeout(limit + SLOW);
     let nodes = pin!(engine.nodes());
     // A ping distinguishes an unreachable host from a busy one, and from a manager without a
@@ -241,14 +247,14 @@ async fn ask_for_nodes(engine: &Engine, limit: Duration, gives_up: impl Fn() -> 
             .is_ok_and(|answer| answer.is_ok())
     });
     match select(nodes, alive).await {
-        Either::Left((outcome, _)) => Answer::of(outcome),
-        Either::Right((false, _)) => Answer::Silent(format!("no answer within {} s", limit.as_secs())),
+        Either::Left((outcome, _)) => QuorumAnswer::of(outcome),
+        Either::Right((false, _)) => QuorumAnswer::Silent(format!("no answer within {} s", limit.as_secs())),
         Either::Right((true, mut nodes)) => match timeout(limit / 2 + OTHERS, &mut nodes).await {
-            Ok(outcome) => Answer::of(outcome),
-            Err(_) if gives_up() => Answer::Undecided,
+            Ok(outcome) => QuorumAnswer::of(outcome),
+            Err(_) if gives_up() => QuorumAnswer::Undecided,
             Err(_) => timeout(SLOW.saturating_sub(limit / 2 + OTHERS), nodes)
                 .await
-                .map_or(Answer::Undecided, Answer::of),
+                .map_or(QuorumAnswer::Undecided, QuorumAnswer::of),
         },
     }
 }
@@ -263,7 +269,7 @@ impl Engines {
             let manages = |name: &str| {
                 let is_it = |node: &&ObservedNode| node.host_name() == name;
                 nodes.iter().find(is_it).is_some_and(|node| node.manager)
-                    || matches!(quorum.answers.get(name), Some(Answer::Nodes(own)) if own.iter().any(|node| nodes.iter().any(|other| other.id == node.id)))
+                    || matches!(quorum.answers.get(name), Some(QuorumAnswer::Nodes(own)) if own.iter().any(|node| nodes.iter().any(|other| other.id == node.id)))
             };
             let others = hosts.iter().filter(|(name, _)| manages(name));
             Some(hosts.get(name)?.backed_by(others.map(|(_, engine)| engine)))
@@ -283,23 +289,23 @@ impl Engines {
 mod tests {
     use super::*;
 
-    fn refused(message: &str) -> Answer {
+    fn refused(message: &str) -> QuorumAnswer {
         let endpoint = crate::Endpoint::Unix { socket: "/none".into() };
         let engine = Engine::new("lab-1", &endpoint).unwrap();
-        Answer::of(Err(engine.refused("list nodes", Some(503), message)))
+        QuorumAnswer::of(Err(engine.refused("list nodes", Some(503), message)))
     }
 
-    fn view(leader: &str) -> Answer {
+    fn view(leader: &str) -> QuorumAnswer {
         let node = |id: &str| ObservedNode {
             id: id.to_owned(),
             manager: true,
             leader: id == leader,
             ..ObservedNode::default()
         };
-        Answer::Nodes(["n1", "n2", "n3"].map(node).to_vec())
+        QuorumAnswer::Nodes(["n1", "n2", "n3"].map(node).to_vec())
     }
 
-    fn quorum(answers: impl IntoIterator<Item = Answer>) -> Quorum {
+    fn quorum(answers: impl IntoIterator<Item = QuorumAnswer>) -> Quorum {
         let named = answers.into_iter().enumerate();
         Quorum {
             answers: named
@@ -313,27 +319,27 @@ mod tests {
         for (message, answer) in [
             (
                 "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again.",
-                Answer::Outside,
+                QuorumAnswer::Outside,
             ),
             (
                 "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.",
-                Answer::Worker,
+                QuorumAnswer::Worker,
             ),
             (
                 "This node is not a swarm manager. Manager is being prepared or has trouble connecting to the cluster.",
-                Answer::Preparing,
+                QuorumAnswer::Preparing,
             ),
             (
                 "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm unlock\" to unlock it.",
-                Answer::Locked,
+                QuorumAnswer::Locked,
             ),
             (
                 "Swarm certificates have expired. To replace them, leave the swarm and join again.",
-                Answer::CertificateExpired,
+                QuorumAnswer::CertificateExpired,
             ),
             (
                 "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online.",
-                Answer::NoLeader,
+                QuorumAnswer::NoLeader,
             ),
         ] {
             assert_eq!(refused(message), answer, "{message}");
@@ -343,7 +349,7 @@ mod tests {
     #[test]
     fn disconnected_member_counts_as_member() {
         let troubled = |reason: &str| {
-            Answer::outside(Ok(SwarmState::Troubled {
+            QuorumAnswer::outside(Ok(SwarmState::Degraded {
                 state: "error".to_owned(),
                 reason: reason.to_owned(),
                 node_id: String::new(),
@@ -353,9 +359,9 @@ mod tests {
         };
         let expired = "error while loading TLS certificate in /var/lib/docker/swarm/certificates/swarm-node.crt: certificate (1 - n1) \
                        not valid after Tue, 08 Dec 2026: x509: certificate has expired or is not yet valid: ";
-        assert_eq!(troubled(expired), Answer::CertificateExpired);
+        assert_eq!(troubled(expired), QuorumAnswer::CertificateExpired);
         assert!(troubled("listen tcp :2377: address already in use").is_member());
-        assert_eq!(Answer::outside(Ok(SwarmState::Inactive)), Answer::Outside);
+        assert_eq!(QuorumAnswer::outside(Ok(SwarmState::Inactive)), QuorumAnswer::Outside);
     }
 
     #[test]
@@ -363,7 +369,7 @@ mod tests {
         // lab-1 was the leader, lost its connection, and does not know it yet.
         let partitioned = quorum([view("n1"), view("n3"), view("n3")]);
         assert_eq!(partitioned.leading().map(|(name, _)| name), Some("lab-2"));
-        let mixed = quorum([Answer::NoLeader, view("n3"), Answer::Silent(String::new())]);
+        let mixed = quorum([QuorumAnswer::NoLeader, view("n3"), QuorumAnswer::Silent(String::new())]);
         assert_eq!(mixed.leading().map(|(name, _)| name), Some("lab-2"));
         assert!(!mixed.is_leaderless());
     }
@@ -381,20 +387,30 @@ mod tests {
                 .collect(),
             ..ObservedNode::default()
         };
-        let foreign = Answer::Nodes(vec![node("m1", "elsewhere", &[])]);
-        let own = Answer::Nodes(vec![node("n2", "lab-2", &[(labels::POOL, "lab")])]);
+        let foreign = QuorumAnswer::Nodes(vec![node("m1", "elsewhere", &[])]);
+        let own = QuorumAnswer::Nodes(vec![node("n2", "lab-2", &[(labels::POOL, "lab")])]);
         let quorum = quorum([foreign, own]);
         assert_eq!(quorum.leading().map(|(name, _)| name), Some("lab-2"));
     }
 
     #[test]
     fn leaderless_cluster_is_detected() {
-        let silent = || Answer::Silent(String::new());
-        assert!(quorum([Answer::NoLeader, silent(), silent()]).is_leaderless());
-        assert!(quorum([Answer::Worker, silent()]).is_leaderless());
-        assert!(quorum([Answer::Locked]).is_leaderless());
-        assert!(!quorum([Answer::Outside, silent()]).is_leaderless());
-        assert_eq!(quorum([Answer::NoLeader, silent(), silent()]).election().as_secs(), 15);
-        assert_eq!(quorum([Answer::Undecided, Answer::Undecided]).election().as_secs(), 30);
+        let silent = || QuorumAnswer::Silent(String::new());
+        assert!(quorum([QuorumAnswer::NoLeader, silent(), silent()]).is_leaderless());
+        assert!(quorum([QuorumAnswer::Worker, silent()]).is_leaderless());
+        assert!(quorum([QuorumAnswer::Locked]).is_leaderless());
+        assert!(!quorum([QuorumAnswer::Outside, silent()]).is_leaderless());
+        assert_eq!(
+            quorum([QuorumAnswer::NoLeader, silent(), silent()])
+                .election()
+                .as_secs(),
+            15
+        );
+        assert_eq!(
+            quorum([QuorumAnswer::Undecided, QuorumAnswer::Undecided])
+                .election()
+                .as_secs(),
+            30
+        );
     }
 }

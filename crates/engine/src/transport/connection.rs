@@ -12,9 +12,9 @@ use std::time::Duration;
 use indexmap::IndexMap;
 
 use super::endpoint::Endpoint;
-use super::managers::{Managers, Route};
+use super::http_client::HttpClient;
+use super::managers::{CallRoute, Managers};
 use super::request::ORIGIN;
-use super::wire::Wire;
 use crate::api::container_definitions::ImageConfigs;
 use crate::api::signing::Signer;
 use crate::error::EngineError;
@@ -29,7 +29,7 @@ pub struct Engine {
     /// Hoist's name for the engine's host.
     pub name: String,
     pub(crate) docker: bollard::Docker,
-    pub(super) route: Route,
+    pub(super) route: CallRoute,
     pub(super) endpoint: Arc<str>,
     pub(crate) image_configs: ImageConfigs,
     pub(crate) signer: Arc<OnceLock<Arc<Signer>>>,
@@ -48,7 +48,7 @@ impl Engine {
             engine: name.clone(),
             reason,
         };
-        let route = Route::Engine(Arc::new(Wire::new(&name, endpoint).map_err(identity)?));
+        let route = CallRoute::Engine(Arc::new(HttpClient::new(&name, endpoint).map_err(identity)?));
         let docker = client(route.clone()).map_err(|error| identity(error.to_string()))?;
         Ok(Engine {
             name,
@@ -73,7 +73,7 @@ impl Engine {
             Arc::clone(self.route.own()),
             others.map(|other| Arc::clone(other.route.own())),
         );
-        let route = Route::Cluster(Arc::new(managers));
+        let route = CallRoute::Cluster(Arc::new(managers));
         let Ok(mut docker) = client(route.clone()) else {
             return self.clone();
         };
@@ -129,7 +129,7 @@ impl Engine {
     }
 }
 
-fn client(route: Route) -> Result<bollard::Docker, bollard::errors::Error> {
+fn client(route: CallRoute) -> Result<bollard::Docker, bollard::errors::Error> {
     bollard::Docker::connect_with_custom_transport(
         move |request| {
             let answer = route.clone().send(request);
@@ -158,7 +158,7 @@ pub struct EngineVersion {
 
 impl EngineVersion {
     /// Returns whether the engine supports this version of the API.
-    pub fn speaks(&self, major: u32, minor: u32) -> bool {
+    pub fn supports_api(&self, major: u32, minor: u32) -> bool {
         let mut numbers = self.api_version.split('.').map(str::parse::<u32>);
         match (numbers.next(), numbers.next()) {
             (Some(Ok(own_major)), Some(Ok(own_minor))) => (own_major, own_minor) >= (major, minor),

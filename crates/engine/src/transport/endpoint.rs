@@ -48,7 +48,7 @@ impl std::fmt::Display for Endpoint {
 /// empty, the client presents no certificate.
 pub struct ClientIdentity {
     /// The certificates of the CAs that may have signed the engine's certificate.
-    pub authority: String,
+    pub ca: String,
     /// The client's certificate; may be followed by intermediate certificates, or by certificates
     /// of the same key from other CAs.
     pub certificate: String,

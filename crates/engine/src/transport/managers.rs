@@ -1,7 +1,7 @@
 //! Sends cluster calls of one engine handle to any manager of the cluster.
 //!
-//! This module decides which calls concern the whole cluster, which errors another manager may not
-//! have, and which calls can be repeated. If the cluster has lost its leader, a call waits for the
+//! This module decides which calls concern the whole cluster, after which errors it tries another
+//! manager, and which calls it can repeat. If the cluster has lost its leader, a call waits for the
 //! election, which takes seconds.
 
 use std::sync::Arc;
@@ -14,12 +14,12 @@ use http::{Method, Request, Response};
 use http_body_util::Either;
 use hyper::body::Incoming;
 
+use super::http_client::{Body, HttpClient, SendError};
 use super::request::{ORIGIN, empty_body, lost_quorum};
 use super::retry::{RetryPolicy, retry};
-use super::wire::{Body, SendError, Wire};
 
-/// The rounds over all managers during an election. Managers elect a new leader 10 to 20 s after
-/// the last one stopped responding.
+/// The retry policy during an election; each attempt asks all managers. Managers elect a new leader
+/// 10 to 20 s after the last one stopped responding.
 const ELECTION: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(500),
     longest: Duration::from_millis(500),
@@ -33,25 +33,25 @@ const ALIVE: Duration = Duration::from_secs(5);
 
 /// The engines that an engine handle sends its calls to.
 #[derive(Debug, Clone)]
-pub(super) enum Route {
-    Engine(Arc<Wire>),
+pub(super) enum CallRoute {
+    Engine(Arc<HttpClient>),
     /// Cluster calls go to any of several engines.
     Cluster(Arc<Managers>),
 }
 
-impl Route {
+impl CallRoute {
     pub(super) async fn send(self, request: Request<Body>) -> Result<Response<Incoming>, SendError> {
         match self {
-            Route::Engine(wire) => wire.send(request).await,
-            Route::Cluster(managers) => managers.send(request).await,
+            CallRoute::Engine(http_client) => http_client.send(request).await,
+            CallRoute::Cluster(managers) => managers.send(request).await,
         }
     }
 
     /// Returns the connection to the engine that the handle is named after.
-    pub(super) fn own(&self) -> &Arc<Wire> {
+    pub(super) fn own(&self) -> &Arc<HttpClient> {
         match self {
-            Route::Engine(wire) => wire,
-            Route::Cluster(managers) => &managers.wires[0],
+            CallRoute::Engine(http_client) => http_client,
+            CallRoute::Cluster(managers) => &managers.http_clients[0],
         }
     }
 }
@@ -61,43 +61,45 @@ impl Route {
 pub(super) struct Managers {
     /// The first connection belongs to the engine that the handle is named after. Calls that
     /// concern only one engine use it.
-    wires: Vec<Arc<Wire>>,
+    http_clients: Vec<Arc<HttpClient>>,
     /// Index of the connection that answered the last cluster call.
     current: AtomicUsize,
 }
 
 impl Managers {
     /// Creates the route. `own` receives all kinds of calls, `others` only cluster calls.
-    pub(super) fn new(own: Arc<Wire>, others: impl IntoIterator<Item = Arc<Wire>>) -> Managers {
-        let mut wires = vec![own];
-        wires.extend(others);
+    pub(super) fn new(own: Arc<HttpClient>, others: impl IntoIterator<Item = Arc<HttpClient>>) -> Managers {
+        let mut http_clients = vec![own];
+        http_clients.extend(others);
         Managers {
-            wires,
+            http_clients,
             current: AtomicUsize::new(0),
         }
     }
 
     async fn send(&self, request: Request<Body>) -> Result<Response<Incoming>, SendError> {
-        let call = match Call::of(request) {
+        let call = match ClusterCall::of(request) {
             Ok(call) => call,
-            Err(of_one_engine) => return self.wires[0].send(*of_one_engine).await,
+            Err(of_one_engine) => return self.http_clients[0].send(*of_one_engine).await,
         };
-        let has_no_leader = |failure: &Failure| matches!(failure, Failure::NoLeader(_));
+        let has_no_leader = |failure: &ManagerFailure| matches!(failure, ManagerFailure::NoLeader(_));
         let round = || async {
             match call.kind {
-                Kind::Read => self.read(&call).await,
-                Kind::Change { .. } => self.change(&call).await,
+                ClusterCallKind::Read => self.read(&call).await,
+                ClusterCallKind::Change { .. } => self.change(&call).await,
             }
         };
-        retry(ELECTION, has_no_leader, round).await.map_err(Failure::into_error)
+        retry(ELECTION, has_no_leader, round)
+            .await
+            .map_err(ManagerFailure::into_error)
     }
 
     /// Asks each manager once, starting with the one that answered last. Asks the next one when a
     /// manager fails or takes long.
-    async fn read(&self, call: &Call) -> Result<Response<Incoming>, Failure> {
+    async fn read(&self, call: &ClusterCall) -> Result<Response<Incoming>, ManagerFailure> {
         let mut order = self.order();
         let mut asked = FuturesUnordered::new();
-        let mut last = Failure::Elsewhere(SendError::Silent);
+        let mut last = ManagerFailure::TryAnother(SendError::Silent);
         loop {
             if asked.is_empty() {
                 match order.next() {
@@ -110,7 +112,7 @@ impl Managers {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
-                Ok(Some((_, Err(Failure::Lasting(error))))) => return Err(Failure::Lasting(error)),
+                Ok(Some((_, Err(ManagerFailure::Permanent(error))))) => return Err(ManagerFailure::Permanent(error)),
                 Ok(Some((_, Err(failure)))) => last = last.or(failure),
                 Ok(None) => {}
                 Err(_) => asked.extend(order.next().map(|index| self.ask(index, call))),
@@ -119,44 +121,44 @@ impl Managers {
     }
 
     /// Sends a change to one manager after the other until one answers. A change that may already
-    /// have been made is repeated only if that is harmless.
-    async fn change(&self, call: &Call) -> Result<Response<Incoming>, Failure> {
-        let mut last = Failure::Elsewhere(SendError::Silent);
+    /// have taken effect is repeated only if it is idempotent.
+    async fn change(&self, call: &ClusterCall) -> Result<Response<Incoming>, ManagerFailure> {
+        let mut last = ManagerFailure::TryAnother(SendError::Silent);
         for index in self.order() {
             let answered = tokio::select! {
                 (_, answered) = self.ask(index, call) => answered,
-                () = self.until_gone(index) => Err(Failure::Elsewhere(SendError::Silent)),
+                () = self.until_unreachable(index) => Err(ManagerFailure::TryAnother(SendError::Silent)),
             };
             match answered {
                 Ok(response) => {
                     self.current.store(index, Ordering::Relaxed);
                     return Ok(response);
                 }
-                Err(Failure::Lasting(error)) => return Err(Failure::Lasting(error)),
+                Err(ManagerFailure::Permanent(error)) => return Err(ManagerFailure::Permanent(error)),
                 Err(failure) if call.may_follow(failure.error()) => last = last.or(failure),
-                Err(failure) => return Err(Failure::Lasting(failure.into_error())),
+                Err(failure) => return Err(ManagerFailure::Permanent(failure.into_error())),
             }
         }
         Err(last)
     }
 
     fn order(&self) -> impl Iterator<Item = usize> + use<> {
-        let (first, count) = (self.current.load(Ordering::Relaxed), self.wires.len());
+        let (first, count) = (self.current.load(Ordering::Relaxed), self.http_clients.len());
         (0..count).map(move |step| (first + step) % count)
     }
 
-    async fn ask(&self, index: usize, call: &Call) -> (usize, Result<Response<Incoming>, Failure>) {
-        let answered = self.wires[index].send(call.request()).await;
-        (index, answered.map_err(Failure::from))
+    async fn ask(&self, index: usize, call: &ClusterCall) -> (usize, Result<Response<Incoming>, ManagerFailure>) {
+        let answered = self.http_clients[index].send(call.request()).await;
+        (index, answered.map_err(ManagerFailure::from))
     }
 
     /// Returns when the engine no longer answers a ping.
-    async fn until_gone(&self, index: usize) {
+    async fn until_unreachable(&self, index: usize) {
         loop {
             tokio::time::sleep(ALIVE).await;
             let ping = Request::get(format!("{ORIGIN}/_ping")).body(empty_body());
             let Ok(ping) = ping else { return };
-            match tokio::time::timeout(ALIVE, self.wires[index].send(ping)).await {
+            match tokio::time::timeout(ALIVE, self.http_clients[index].send(ping)).await {
                 Ok(Ok(_) | Err(SendError::Refused { .. })) => {}
                 Ok(Err(_)) | Err(_) => return,
             }
@@ -165,56 +167,60 @@ impl Managers {
 }
 
 #[derive(Debug)]
-enum Failure {
+enum ManagerFailure {
     /// The cluster itself refused the call.
-    Lasting(SendError),
+    Permanent(SendError),
     /// Another manager may answer.
-    Elsewhere(SendError),
+    TryAnother(SendError),
     /// The cluster currently has no leader.
     NoLeader(SendError),
 }
 
-impl From<SendError> for Failure {
-    fn from(error: SendError) -> Failure {
+impl From<SendError> for ManagerFailure {
+    fn from(error: SendError) -> ManagerFailure {
         let SendError::Refused { status, message } = &error else {
-            return Failure::Elsewhere(error);
+            return ManagerFailure::TryAnother(error);
         };
         if lost_quorum(Some(*status), message) || message.contains("Manager is being prepared") {
-            Failure::NoLeader(error)
+            ManagerFailure::NoLeader(error)
         } else if is_no_manager(message) {
-            Failure::Elsewhere(error)
+            ManagerFailure::TryAnother(error)
         } else {
-            Failure::Lasting(error)
+            ManagerFailure::Permanent(error)
         }
     }
 }
 
-impl Failure {
+impl ManagerFailure {
     /// Returns the more specific of two failures: a missing leader before a manager that does not
     /// answer.
-    fn or(self, next: Failure) -> Failure {
+    fn or(self, next: ManagerFailure) -> ManagerFailure {
         match (&self, &next) {
-            (Failure::NoLeader(_), Failure::Elsewhere(_)) => self,
+            (ManagerFailure::NoLeader(_), ManagerFailure::TryAnother(_)) => self,
             _ => next,
         }
     }
 
     fn error(&self) -> &SendError {
         match self {
-            Failure::Lasting(error) | Failure::Elsewhere(error) | Failure::NoLeader(error) => error,
+            ManagerFailure::Permanent(error) | ManagerFailure::TryAnother(error) | ManagerFailure::NoLeader(error) => {
+                error
+            }
         }
     }
 
     fn into_error(self) -> SendError {
         match self {
-            Failure::Lasting(error) | Failure::Elsewhere(error) | Failure::NoLeader(error) => error,
+            ManagerFailure::Permanent(error) | ManagerFailure::TryAnother(error) | ManagerFailure::NoLeader(error) => {
+                error
+            }
         }
     }
 }
 
 /// A cluster call that can be sent several times.
-struct Call {
-    kind: Kind,
+struct ClusterCall {
+    kind: ClusterCallKind,
     method: Method,
     uri: http::Uri,
     headers: http::HeaderMap,
@@ -222,7 +228,7 @@ struct Call {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ClusterCallKind {
     Read,
     Change {
         /// Whether sending the change twice has the same effect as sending it once. This is true if
@@ -233,16 +239,16 @@ enum Kind {
     },
 }
 
-impl Call {
+impl ClusterCall {
     /// Returns the request unchanged as an error if it concerns only one engine, or if its body is
     /// a stream.
-    fn of(request: Request<Body>) -> Result<Call, Box<Request<Body>>> {
+    fn of(request: Request<Body>) -> Result<ClusterCall, Box<Request<Body>>> {
         let Some(kind) = kind(request.method(), request.uri()) else {
             return Err(Box::new(request));
         };
         let (head, body) = request.into_parts();
         match body {
-            Either::Left(body) => Ok(Call {
+            Either::Left(body) => Ok(ClusterCall {
                 kind,
                 method: head.method,
                 uri: head.uri,
@@ -263,11 +269,11 @@ impl Call {
 
     /// Returns whether the call may be sent again after this error.
     fn may_follow(&self, error: &SendError) -> bool {
-        self.kind != Kind::Change { repeatable: false } || error.was_not_carried_out()
+        self.kind != ClusterCallKind::Change { repeatable: false } || error.was_not_executed()
     }
 }
 
-fn kind(method: &Method, uri: &http::Uri) -> Option<Kind> {
+fn kind(method: &Method, uri: &http::Uri) -> Option<ClusterCallKind> {
     let mut parts = uri.path().trim_start_matches('/').split('/');
     let (first, second) = (parts.next().unwrap_or_default(), parts.next());
     let of_cluster = match (first, second) {
@@ -284,8 +290,8 @@ fn kind(method: &Method, uri: &http::Uri) -> Option<Kind> {
     };
     let named = || second == Some("create") && first != "networks";
     of_cluster.then(|| match *method {
-        Method::GET | Method::HEAD => Kind::Read,
-        _ => Kind::Change {
+        Method::GET | Method::HEAD => ClusterCallKind::Read,
+        _ => ClusterCallKind::Change {
             repeatable: method == Method::DELETE || versioned() || named(),
         },
     })
@@ -305,7 +311,7 @@ fn is_no_manager(message: &str) -> bool {
 
 impl SendError {
     /// Returns whether the call certainly changed nothing.
-    fn was_not_carried_out(&self) -> bool {
+    fn was_not_executed(&self) -> bool {
         match self {
             SendError::Connection(error) => error.is_connect(),
             SendError::Refused { message, .. } => message.contains("does not have a leader") || is_no_manager(message),
@@ -347,7 +353,7 @@ mod tests {
                     continue;
                 }
                 let answer = format!(
-                    "HTTP/1.1 {status} Said\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
+                    "HTTP/1.1 {status} Test\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
                     body.len()
                 );
                 connection.write_all(answer.as_bytes()).await.ok();

@@ -2,8 +2,8 @@
 
 pub(crate) mod connection;
 pub(crate) mod endpoint;
+pub(crate) mod http_client;
 mod managers;
 pub(crate) mod request;
 pub(crate) mod retry;
 pub mod tls;
-pub(crate) mod wire;

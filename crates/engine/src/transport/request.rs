@@ -12,7 +12,7 @@ use hyper::body::Incoming;
 use serde::de::DeserializeOwned;
 
 use super::connection::Engine;
-use super::wire::Body;
+use super::http_client::Body;
 use crate::error::{EngineError, cause_chain};
 
 /// The host of every request URI. HTTP requires one, but the connection always goes to the
@@ -20,20 +20,20 @@ use crate::error::{EngineError, cause_chain};
 pub(super) const ORIGIN: &str = "http://docker";
 
 /// A path with its encoded parameters.
-pub(crate) struct Target {
+pub(crate) struct RequestTarget {
     text: String,
     separator: char,
 }
 
-impl Target {
-    pub(crate) fn new(path: impl Into<String>) -> Target {
-        Target {
+impl RequestTarget {
+    pub(crate) fn new(path: impl Into<String>) -> RequestTarget {
+        RequestTarget {
             text: path.into(),
             separator: '?',
         }
     }
 
-    pub(crate) fn with(mut self, name: &str, value: &str) -> Target {
+    pub(crate) fn with(mut self, name: &str, value: &str) -> RequestTarget {
         self.text.push(self.separator);
         self.text.push_str(name);
         self.text.push('=');
@@ -42,18 +42,18 @@ impl Target {
         self
     }
 
-    pub(crate) fn with_all<'a>(self, name: &str, values: impl IntoIterator<Item = &'a str>) -> Target {
+    pub(crate) fn with_all<'a>(self, name: &str, values: impl IntoIterator<Item = &'a str>) -> RequestTarget {
         values.into_iter().fold(self, |target, value| target.with(name, value))
     }
 
-    pub(crate) fn with_some(self, name: &str, value: Option<&str>) -> Target {
+    pub(crate) fn with_some(self, name: &str, value: Option<&str>) -> RequestTarget {
         match value {
             Some(value) => self.with(name, value),
             None => self,
         }
     }
 
-    pub(crate) fn with_flag(self, name: &str, value: bool) -> Target {
+    pub(crate) fn with_flag(self, name: &str, value: bool) -> RequestTarget {
         if value { self.with(name, "1") } else { self }
     }
 }
@@ -80,7 +80,11 @@ pub(crate) fn filters(pairs: &[(&str, &[&str])]) -> std::collections::HashMap<St
 }
 
 impl Engine {
-    pub(crate) async fn get_json<T: DeserializeOwned>(&self, action: &str, target: Target) -> Result<T, EngineError> {
+    pub(crate) async fn get_json<T: DeserializeOwned>(
+        &self,
+        action: &str,
+        target: RequestTarget,
+    ) -> Result<T, EngineError> {
         let response = self
             .request(action, Method::GET, target, &[], empty_body(), None)
             .await?;
@@ -90,7 +94,7 @@ impl Engine {
     pub(crate) async fn post_json<T: DeserializeOwned>(
         &self,
         action: &str,
-        target: Target,
+        target: RequestTarget,
         body: &serde_json::Value,
     ) -> Result<T, EngineError> {
         let headers = [("content-type", "application/json")];
@@ -120,7 +124,7 @@ impl Engine {
         &self,
         action: &str,
         method: Method,
-        target: Target,
+        target: RequestTarget,
         headers: &[(&str, &str)],
         body: Body,
         timeout: Option<Duration>,
@@ -165,7 +169,7 @@ impl Engine {
         self.lost(source)
     }
 
-    /// Returns the error of a call that began but got no whole answer.
+    /// Returns the error of a call that began but got no complete response.
     fn interrupted(&self, action: &str, source: impl Into<Box<dyn Error + Send + Sync>>) -> EngineError {
         let source = source.into();
         tracing::debug!(host = %self.name, action, reason = cause_chain(source.as_ref()), "engine call failed");
@@ -211,7 +215,7 @@ fn silence(timeout: Duration) -> String {
 }
 
 /// Returns the engine's message from the body of an error response.
-pub(super) fn said(body: &[u8]) -> String {
+pub(super) fn error_message(body: &[u8]) -> String {
     serde_json::from_slice::<serde_json::Value>(body)
         .ok()
         .and_then(|value| value.get("message")?.as_str().map(str::to_owned))
@@ -244,7 +248,7 @@ mod tests {
 
     #[test]
     fn parameters_are_encoded_and_may_repeat() {
-        let target = Target::new("/build")
+        let target = RequestTarget::new("/build")
             .with("t", "a/b:1")
             .with_all("extrahosts", ["x:1", "y=2&"])
             .with_flag("nocache", false)

@@ -22,7 +22,7 @@ const REFUSED: &str = "the certificate of the engine ";
 /// A certificate or the key is invalid.
 pub fn client_config(identity: &ClientIdentity) -> Result<rustls::ClientConfig, String> {
     let mut roots = rustls::RootCertStore::empty();
-    for certificate in certificates("the CA certificate", &identity.authority)? {
+    for certificate in certificates("the CA certificate", &identity.ca)? {
         roots
             .add(certificate)
             .map_err(|error| format!("the CA certificate is invalid: {error}"))?;
@@ -93,7 +93,7 @@ pub fn explain(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{REFUSED}{reason}"))
 }
 
-/// Returns a sentence about `host` if the text of an error says that a certificate was refused.
+/// Returns a sentence about `host` if the text of an error reports that a certificate was refused.
 pub fn refusal(host: &str, error: &str) -> Option<String> {
     if let Some((_, reason)) = error.split_once(REFUSED) {
         return Some(format!("the certificate of {host} {reason}"));

@@ -8,17 +8,17 @@ use hoist_compose::print::as_portable_yaml;
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Mapping, Node, Value};
 
-use super::template::{Resource, Template};
+use super::template::{HeatTemplate, Resource};
 use super::types;
 
 /// Properties with the same meaning, each with its name in the type of OpenStack.
-type Names = &'static [(&'static str, &'static str)];
+type PropertyNames = &'static [(&'static str, &'static str)];
 
 /// Properties and other attributes of a launch configuration.
-type Launch = (Node, Vec<(String, Place, Node)>);
+type LaunchConfiguration = (Node, Vec<(String, Place, Node)>);
 
 const LAUNCH: &str = "AWS::AutoScaling::LaunchConfiguration";
-const SERVER: Names = &[
+const SERVER: PropertyNames = &[
     ("ImageId", "image"),
     ("InstanceType", "flavor"),
     ("KeyName", "key_name"),
@@ -28,7 +28,7 @@ const SERVER: Names = &[
     ("UserData", "user_data"),
     ("SubnetId", "networks"),
 ];
-const GROUP: Names = &[
+const GROUP: PropertyNames = &[
     ("MinSize", "min_size"),
     ("MaxSize", "max_size"),
     ("DesiredCapacity", "desired_capacity"),
@@ -36,13 +36,13 @@ const GROUP: Names = &[
     ("Cooldown", "cooldown"),
     ("LaunchConfigurationName", "resource"),
 ];
-const SECURITY_GROUP: Names = &[("GroupDescription", "description"), ("SecurityGroupIngress", "rules")];
-const ASSOCIATION: Names = &[
+const SECURITY_GROUP: PropertyNames = &[("GroupDescription", "description"), ("SecurityGroupIngress", "rules")];
+const ASSOCIATION: PropertyNames = &[
     ("InstanceId", "port_id"),
     ("EIP", "floatingip_id"),
     ("AllocationId", "floatingip_id"),
 ];
-const RULE: Names = &[
+const RULE: PropertyNames = &[
     ("IpProtocol", "protocol"),
     ("FromPort", "port_range_min"),
     ("ToPort", "port_range_max"),
@@ -52,8 +52,8 @@ const RULE: Names = &[
 ];
 
 /// Renames the servers, groups of servers, addresses and security groups of a template.
-pub fn rename(template: &mut Template, conversion: &mut Conversion) {
-    let launches: IndexMap<String, Launch> = template
+pub(crate) fn rename(template: &mut HeatTemplate, conversion: &mut Conversion) {
+    let launches: IndexMap<String, LaunchConfiguration> = template
         .resources
         .iter()
         .filter(|(_, resource)| resource.kind == LAUNCH)
@@ -123,7 +123,7 @@ pub fn rename(template: &mut Template, conversion: &mut Conversion) {
 }
 
 /// Renames the properties of a resource, and reports those without an equivalent.
-fn properties(resource: &mut Resource, name: &str, names: Names, conversion: &mut Conversion) {
+fn properties(resource: &mut Resource, name: &str, names: PropertyNames, conversion: &mut Conversion) {
     if let Some(node) = &resource.properties {
         let (new, others) = renamed(node, names);
         report(&others, name, conversion);
@@ -132,7 +132,7 @@ fn properties(resource: &mut Resource, name: &str, names: Names, conversion: &mu
 }
 
 /// Returns the mapping with the new names, and the entries that have none.
-fn renamed(node: &Node, names: Names) -> (Node, Mapping) {
+fn renamed(node: &Node, names: PropertyNames) -> (Node, Mapping) {
     let (mut new, mut others) = (Mapping::default(), Mapping::default());
     for (key, entry) in node.as_map().into_iter().flatten() {
         match names.iter().find(|(old, _)| old == key) {

@@ -5,13 +5,13 @@ use serde_json::Value as Data;
 use crate::conversion::{Conversion, at};
 use hoist_compose::tree::{Node, Value};
 
-use super::template::{Template, truth_of};
+use super::template::{HeatTemplate, truth_of};
 
 /// Maximum depth of conditions that refer to or contain other conditions.
 const DEPTH: usize = 50;
 
 /// Removes the resources whose condition is false.
-pub fn apply(template: &mut Template, conversion: &mut Conversion) {
+pub(crate) fn apply(template: &mut HeatTemplate, conversion: &mut Conversion) {
     let mut decided = Vec::new();
     for (name, condition) in &template.conditions {
         decided.push(match template.holds(condition) {
@@ -56,10 +56,10 @@ fn is_condition(key: &str) -> bool {
     key == "condition" || key == "Condition"
 }
 
-impl Template {
+impl HeatTemplate {
     /// Returns whether a condition is true. The condition is a name or a function. Returns `None`
     /// if the result depends on a parameter without a default.
-    pub fn holds(&self, condition: &Node) -> Option<bool> {
+    pub(crate) fn holds(&self, condition: &Node) -> Option<bool> {
         self.holds_below(condition, 0)
     }
 

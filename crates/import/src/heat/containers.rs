@@ -6,28 +6,28 @@ use docker_compose_types::{Command, Environment, Ports, SingleValue};
 use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::{At, at};
+use crate::conversion::{OutputPath, at};
 use crate::links::Links;
 
-use super::functions::{LocatedValue, Piece, Value};
-use super::ports::{self, Binding, Published};
-use super::render::Flag;
-use super::translator::{Properties, Role, Translator, Unit};
+use super::functions::{HeatValue, LocatedValue, Piece};
+use super::ports::{self, Binding, HeatPublishedPort};
+use super::render::BoolOrVariable;
+use super::translator::{Properties, ResourceRole, ServerOrContainer, Translator};
 use super::types;
 
 /// A container with known host group and port bindings. Values of other resources can refer to
 /// both, so all containers reach this state before the rest of their properties is translated.
-struct Placed {
+struct PlacedContainer {
     name: String,
-    unit: Unit,
+    unit: ServerOrContainer,
     bindings: Vec<Binding>,
 }
 
 /// Translates all containers.
-pub fn translate(translator: &mut Translator<'_>) {
+pub(crate) fn translate(translator: &mut Translator<'_>) {
     let mut placed = Vec::new();
     for mut unit in translator.units(types::CONTAINER) {
-        let Some(Role::Service(name)) = translator.roles.get(&unit.resource).cloned() else {
+        let Some(ResourceRole::Service(name)) = translator.roles.get(&unit.resource).cloned() else {
             continue;
         };
         let here = at(["services", &name]);
@@ -38,7 +38,7 @@ pub fn translate(translator: &mut Translator<'_>) {
             None => Vec::new(),
         };
         for binding in &bindings {
-            translator.published.push(Published {
+            translator.published.push(HeatPublishedPort {
                 group: group.clone(),
                 host: binding.host.clone().unwrap_or_default(),
                 service: name.clone(),
@@ -46,7 +46,7 @@ pub fn translate(translator: &mut Translator<'_>) {
                 protocol: binding.protocol.as_deref().unwrap_or("tcp").to_lowercase(),
             });
         }
-        placed.push(Placed { name, unit, bindings });
+        placed.push(PlacedContainer { name, unit, bindings });
     }
     // Containers can refer to each other by the name of the resource or by their own `name`.
     let mut called: IndexMap<String, String> = IndexMap::new();
@@ -144,8 +144,13 @@ fn existing_host(translator: &mut Translator<'_>, host: &str) -> String {
     group
 }
 
-fn service(translator: &mut Translator<'_>, one: Placed, called: &IndexMap<String, String>, links: &mut Links) {
-    let Placed { name, unit, bindings } = one;
+fn service(
+    translator: &mut Translator<'_>,
+    one: PlacedContainer,
+    called: &IndexMap<String, String>,
+    links: &mut Links,
+) {
+    let PlacedContainer { name, unit, bindings } = one;
     let here = at(["services", &name]);
     let mut properties = unit.properties;
     let is_many = unit.count.is_some();
@@ -199,7 +204,7 @@ fn service(translator: &mut Translator<'_>, one: Placed, called: &IndexMap<Strin
     translator.leftover(&here, &name, properties);
 }
 
-fn texts(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &At) {
+fn texts(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &OutputPath) {
     let mut text = |property: &str| {
         let found = properties.take(property)?;
         translator.text(&found, here).filter(|text| !text.is_empty())
@@ -226,7 +231,7 @@ fn texts(translator: &mut Translator<'_>, properties: &mut Properties, name: &st
     }
 }
 
-fn flags(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &At) {
+fn flags(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &OutputPath) {
     for (property, key) in [
         ("privileged", "privileged"),
         ("tty", "tty"),
@@ -240,13 +245,13 @@ fn flags(translator: &mut Translator<'_>, properties: &mut Properties, name: &st
             continue;
         };
         let known = match flag {
-            Flag::Variable(text) => {
+            BoolOrVariable::Variable(text) => {
                 translator
                     .conversion
                     .untyped(at(["services", name, key]), Yaml::from(text));
                 continue;
             }
-            Flag::Known(known) => known,
+            BoolOrVariable::Known(known) => known,
         };
         let service = translator.conversion.service(name);
         match key {
@@ -258,10 +263,15 @@ fn flags(translator: &mut Translator<'_>, properties: &mut Properties, name: &st
     }
 }
 
-fn command_and_environment(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &At) {
+fn command_and_environment(
+    translator: &mut Translator<'_>,
+    properties: &mut Properties,
+    name: &str,
+    here: &OutputPath,
+) {
     if let Some(found) = properties.take("cmd") {
         let command = match &found.value {
-            Value::List(_) => Some(Command::Args(translator.texts(found, here))),
+            HeatValue::List(_) => Some(Command::Args(translator.texts(found, here))),
             _ => translator.text(&found, here).map(Command::Simple),
         };
         translator.conversion.service(name).command =
@@ -293,7 +303,7 @@ fn all_ports(
     properties: &mut Properties,
     bindings: Vec<Binding>,
     name: &str,
-    here: &At,
+    here: &OutputPath,
 ) {
     let bound: Vec<String> = bindings.iter().map(|binding| binding.container.clone()).collect();
     let long =
@@ -332,7 +342,7 @@ fn all_ports(
     }
 }
 
-fn limits(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &At) {
+fn limits(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &OutputPath) {
     if let Some(found) = properties.take("memory")
         && let Some(memory) = translator.text(&found, here)
         && memory != "0"
@@ -362,11 +372,11 @@ fn bytes(text: &str) -> String {
     text.to_owned()
 }
 
-fn restart(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &At) {
+fn restart(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &OutputPath) {
     let Some(found) = properties.take("restart_policy") else {
         return;
     };
-    let Value::Map(map) = &found.value else {
+    let HeatValue::Map(map) = &found.value else {
         return properties.put_back("restart_policy", found);
     };
     for (key, (place, _)) in map {
@@ -393,11 +403,11 @@ fn linked(
     properties: &mut Properties,
     called: &IndexMap<String, String>,
     name: &str,
-    here: &At,
+    here: &OutputPath,
     links: &mut Links,
 ) {
     let Some(found) = properties.take("links") else { return };
-    let Value::Map(map) = &found.value else {
+    let HeatValue::Map(map) = &found.value else {
         return properties.put_back("links", found);
     };
     let mut variables = Vec::new();
@@ -438,7 +448,7 @@ fn depends(translator: &mut Translator<'_>, resource: &str, name: &str, links: &
         return;
     };
     for needed in super::graph::needed(template, resource) {
-        if let Some(Role::Service(service)) = translator.roles.get(&needed) {
+        if let Some(ResourceRole::Service(service)) = translator.roles.get(&needed) {
             links.depend(name, service);
         }
     }

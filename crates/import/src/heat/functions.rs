@@ -15,8 +15,8 @@ use hoist_compose::tree::{Node, Value as Plain};
 use super::parameters::ParameterType;
 use super::template::Dialect;
 use super::translator::Translator;
-pub use limits::Usage;
-pub use value::{LocatedValue, Piece, Unknown, Value};
+pub(crate) use limits::EvaluationUsage;
+pub(crate) use value::{HeatValue, LocatedValue, Piece, Unknown};
 
 /// Known functions without an equivalent.
 const OPAQUE: &[&str] = &[
@@ -43,18 +43,18 @@ const OPAQUE: &[&str] = &[
 
 impl Translator<'_> {
     /// Returns the value of a node, with its functions evaluated.
-    pub fn evaluate(&mut self, node: &Node) -> LocatedValue {
+    pub(crate) fn evaluate(&mut self, node: &Node) -> LocatedValue {
         self.usage.depth += 1;
         let value = match &node.value {
-            Plain::Null | Plain::Invalid => Value::Null,
-            Plain::Bool(value) => Value::Bool(*value),
-            Plain::Integer(_) | Plain::Float(_) => Value::Number(node.scalar_text().unwrap_or_default()),
-            Plain::Timestamp(text) => Value::Text(vec![Piece::Literal(text.clone())]),
-            Plain::Text(text) => Value::Text(vec![Piece::Literal(text.clone())]),
-            Plain::List(list) => Value::List(list.iter().map(|node| self.evaluate(node)).collect()),
+            Plain::Null | Plain::Invalid => HeatValue::Null,
+            Plain::Bool(value) => HeatValue::Bool(*value),
+            Plain::Integer(_) | Plain::Float(_) => HeatValue::Number(node.scalar_text().unwrap_or_default()),
+            Plain::Timestamp(text) => HeatValue::Text(vec![Piece::Literal(text.clone())]),
+            Plain::Text(text) => HeatValue::Text(vec![Piece::Literal(text.clone())]),
+            Plain::List(list) => HeatValue::List(list.iter().map(|node| self.evaluate(node)).collect()),
             Plain::Map(mapping) => match mapping.first().filter(|_| mapping.len() == 1) {
                 Some((name, entry)) if self.is_function(name) => self.call_within_limits(name, &entry.value),
-                _ => Value::Map(
+                _ => HeatValue::Map(
                     mapping
                         .iter()
                         .map(|(key, entry)| (key.clone(), (entry.key.clone(), self.evaluate(&entry.value))))
@@ -106,17 +106,17 @@ impl Translator<'_> {
         known.contains(&name) || OPAQUE.contains(&name)
     }
 
-    fn call(&mut self, name: &str, argument: &Node) -> Value {
+    fn call(&mut self, name: &str, argument: &Node) -> HeatValue {
         let called = match name {
             "get_param" => self.parameter(argument),
-            "get_resource" | "get_attr" | "Ref" | "Fn::GetAtt" if self.is_left_out(argument) => Some(Value::Null),
+            "get_resource" | "get_attr" | "Ref" | "Fn::GetAtt" if self.is_left_out(argument) => Some(HeatValue::Null),
             "get_resource" | "get_attr" if self.is_missing(argument) => None,
             "get_resource" => argument
                 .as_text()
-                .map(|name| Value::Text(vec![Piece::Resource(name.to_owned())])),
+                .map(|name| HeatValue::Text(vec![Piece::Resource(name.to_owned())])),
             "Ref" => match argument.as_text() {
                 Some(name) if self.template.resources.contains_key(name) => {
-                    Some(Value::Text(vec![Piece::Resource(name.to_owned())]))
+                    Some(HeatValue::Text(vec![Piece::Resource(name.to_owned())]))
                 }
                 _ => self.parameter(argument),
             },
@@ -134,7 +134,7 @@ impl Translator<'_> {
             "Fn::FindInMap" => self.found_in_map(argument),
             _ => None,
         };
-        called.unwrap_or_else(|| Value::Text(vec![Piece::Unknown(self.unknown(name, argument))]))
+        called.unwrap_or_else(|| HeatValue::Text(vec![Piece::Unknown(self.unknown(name, argument))]))
     }
 
     /// Returns whether a function refers to a resource that is excluded because its condition is
@@ -191,15 +191,15 @@ impl Translator<'_> {
 
     /// Returns a text with the defaults of its parameters, and a marker for each parameter. Returns
     /// `None` if the text contains other pieces, or a parameter without a default.
-    fn settled(&self, found: &LocatedValue) -> Option<(Vec<Piece>, String)> {
+    fn with_defaults(&self, found: &LocatedValue) -> Option<(Vec<Piece>, String)> {
         let (mut marks, mut text) = (Vec::new(), String::new());
         for piece in found.pieces()? {
             match piece {
                 Piece::Literal(part) | Piece::File(_, part) => text.push_str(&part),
-                Piece::Settled(_) => marks.push(piece),
+                Piece::FixedDefault(_) => marks.push(piece),
                 Piece::Parameter(name) => {
                     text.push_str(&self.template.parameters[&name].default_text()?);
-                    marks.push(Piece::Settled(name));
+                    marks.push(Piece::FixedDefault(name));
                 }
                 _ => return None,
             }
@@ -211,17 +211,17 @@ impl Translator<'_> {
     /// `marks`.
     fn step(&mut self, node: &Node, marks: &mut Vec<Piece>) -> Option<String> {
         let found = self.evaluate(node);
-        let (more, text) = self.settled(&found)?;
+        let (more, text) = self.with_defaults(&found)?;
         marks.extend(more);
         Some(text)
     }
 
-    fn parameter(&mut self, argument: &Node) -> Option<Value> {
+    fn parameter(&mut self, argument: &Node) -> Option<HeatValue> {
         let path = argument.as_list().unwrap_or(std::slice::from_ref(argument));
         let (name, path) = path.split_first()?;
         let name = name.as_text()?;
         match name {
-            "OS::stack_name" | "AWS::StackName" => return Some(Value::Text(vec![Piece::StackName])),
+            "OS::stack_name" | "AWS::StackName" => return Some(HeatValue::Text(vec![Piece::StackName])),
             _ if name.contains("::") => return None,
             _ => {}
         }
@@ -231,14 +231,14 @@ impl Translator<'_> {
             self.used_parameters.insert(name.to_owned());
         }
         match parameter.kind {
-            ParameterType::Scalar => Some(Value::Text(vec![Piece::Parameter(name.to_owned())])),
+            ParameterType::Scalar => Some(HeatValue::Text(vec![Piece::Parameter(name.to_owned())])),
             ParameterType::List => {
                 let items = parameter.items()?;
                 let place = parameter.default.as_ref()?.place.clone();
                 let mut items: Vec<LocatedValue> =
                     items.into_iter().map(|item| LocatedValue::text(item, &place)).collect();
                 let Some(index) = path.first() else {
-                    return Some(Value::List(items));
+                    return Some(HeatValue::List(items));
                 };
                 let mut marks = Vec::new();
                 let index: usize = self.step(index, &mut marks)?.parse().ok()?;
@@ -261,7 +261,7 @@ impl Translator<'_> {
     }
 
     /// Evaluates `[resource, value]` for a resource that only stores a value.
-    fn stored(&mut self, argument: &Node) -> Option<Value> {
+    fn stored(&mut self, argument: &Node) -> Option<HeatValue> {
         let [name, _] = argument.as_list()? else { return None };
         let name = name.as_text()?;
         if self.template.resources.get(name)?.kind != "OS::Heat::Value" {
@@ -271,7 +271,7 @@ impl Translator<'_> {
         Some(self.peek(name, "value")?.value)
     }
 
-    fn replaced(&mut self, argument: &Node) -> Option<Value> {
+    fn replaced(&mut self, argument: &Node) -> Option<HeatValue> {
         let (template, params) = match argument.as_list() {
             // CloudFormation's syntax: `[params, template]`.
             Some([params, template]) => (template, params),
@@ -279,7 +279,7 @@ impl Translator<'_> {
         };
         let pieces = self.evaluate(template).pieces()?;
         let mut params: Vec<(String, Vec<Piece>)> = match self.evaluate(params).value {
-            Value::Map(map) => map.into_iter().map(|(key, (_, found))| (key, within(&found))).collect(),
+            HeatValue::Map(map) => map.into_iter().map(|(key, (_, found))| (key, within(&found))).collect(),
             _ => return None,
         };
         params.retain(|(key, _)| !key.is_empty());
@@ -292,7 +292,7 @@ impl Translator<'_> {
                 Piece::Literal(text) | Piece::File(_, text) => substitute(&text, &params, &mut replaced, &mut free)?,
                 Piece::Parameter(name) => match self.template.parameters[&name].default_text() {
                     Some(text) if params.iter().any(|(key, _)| text.contains(key.as_str())) => {
-                        replaced.push(Piece::Settled(name));
+                        replaced.push(Piece::FixedDefault(name));
                         substitute(&text, &params, &mut replaced, &mut free)?;
                     }
                     None if is_alone && !params.is_empty() => {
@@ -305,45 +305,45 @@ impl Translator<'_> {
                 other => replaced.push(other),
             }
         }
-        Some(Value::Text(replaced))
+        Some(HeatValue::Text(replaced))
     }
 
     /// Evaluates `[condition, value, other value]`.
-    fn chosen(&mut self, argument: &Node) -> Option<Value> {
+    fn chosen(&mut self, argument: &Node) -> Option<HeatValue> {
         let list = argument.as_list()?;
         let holds = self.template.holds(list.first()?)?;
         Some(match list.get(if holds { 1 } else { 2 }) {
             Some(node) => self.evaluate(node).value,
-            None => Value::Null,
+            None => HeatValue::Null,
         })
     }
 
     /// Evaluates `[index, list]` or `[key, mapping]`.
-    fn selected(&mut self, argument: &Node) -> Option<Value> {
+    fn selected(&mut self, argument: &Node) -> Option<HeatValue> {
         let [index, all] = argument.as_list()? else { return None };
         let mut marks = Vec::new();
         let index = self.step(index, &mut marks)?;
         let selected = match self.evaluate(all).value {
             // The list is known only after the resource is created.
-            Value::Text(mut pieces) => match pieces.as_mut_slice() {
+            HeatValue::Text(mut pieces) => match pieces.as_mut_slice() {
                 [Piece::Attribute(_, path)] => {
                     path.push(index);
-                    Value::Text(pieces)
+                    HeatValue::Text(pieces)
                 }
                 _ => return None,
             },
-            Value::List(mut list) => {
+            HeatValue::List(mut list) => {
                 let index: usize = index.parse().ok()?;
                 (index < list.len()).then(|| list.swap_remove(index).value)?
             }
-            Value::Map(mut map) => map.shift_remove(&index)?.1.value,
+            HeatValue::Map(mut map) => map.shift_remove(&index)?.1.value,
             _ => return None,
         };
         Some(marked(marks, selected))
     }
 
     /// Evaluates `[map, key, second key]` with the section `Mappings`.
-    fn found_in_map(&mut self, argument: &Node) -> Option<Value> {
+    fn found_in_map(&mut self, argument: &Node) -> Option<HeatValue> {
         let mut marks = Vec::new();
         let mut node = self.template.mappings.as_ref()?;
         for step in argument.as_list()? {
@@ -352,7 +352,7 @@ impl Translator<'_> {
         Some(marked(marks, self.evaluate(node).value))
     }
 
-    fn split(&mut self, argument: &Node) -> Option<Value> {
+    fn split(&mut self, argument: &Node) -> Option<HeatValue> {
         let list = argument.as_list()?;
         let mut marks = Vec::new();
         let delimiter = self.step(list.first()?, &mut marks)?;
@@ -362,16 +362,16 @@ impl Translator<'_> {
             None => None,
         };
         let mut parts = text.split(delimiter.as_str()).map(|part| LocatedValue {
-            value: marked(marks.clone(), Value::Text(vec![Piece::Literal(part.to_owned())])),
+            value: marked(marks.clone(), HeatValue::Text(vec![Piece::Literal(part.to_owned())])),
             place: argument.place.clone(),
         });
         match index {
             Some(index) => Some(parts.nth(index)?.value),
-            None => Some(Value::List(parts.collect())),
+            None => Some(HeatValue::List(parts.collect())),
         }
     }
 
-    fn joined(&mut self, argument: &Node) -> Option<Value> {
+    fn joined(&mut self, argument: &Node) -> Option<HeatValue> {
         let (delimiter, lists) = argument.as_list()?.split_first()?;
         let delimiter = Piece::Literal(delimiter.scalar_text()?);
         let (mut pieces, mut free) = (Vec::new(), limits::SIZE);
@@ -384,10 +384,10 @@ impl Translator<'_> {
                 pieces.extend(within(&item));
             }
         }
-        Some(Value::Text(pieces))
+        Some(HeatValue::Text(pieces))
     }
 
-    fn concatenated(&mut self, argument: &Node, unique: bool) -> Option<Value> {
+    fn concatenated(&mut self, argument: &Node, unique: bool) -> Option<HeatValue> {
         let mut all: Vec<LocatedValue> = Vec::new();
         for list in argument.as_list()? {
             for item in self.evaluate(list).items() {
@@ -397,26 +397,26 @@ impl Translator<'_> {
                 }
             }
         }
-        Some(Value::List(all))
+        Some(HeatValue::List(all))
     }
 
-    fn merged(&mut self, argument: &Node) -> Option<Value> {
+    fn merged(&mut self, argument: &Node) -> Option<HeatValue> {
         let mut all = IndexMap::new();
         for map in argument.as_list()? {
             match self.evaluate(map).value {
-                Value::Map(map) => all.extend(map),
-                Value::Null => {}
+                HeatValue::Map(map) => all.extend(map),
+                HeatValue::Null => {}
                 _ => return None,
             }
         }
-        Some(Value::Map(all))
+        Some(HeatValue::Map(all))
     }
 }
 
 /// Returns the pieces of a value that is part of a text.
 fn within(found: &LocatedValue) -> Vec<Piece> {
     match (&found.value, found.pieces()) {
-        (Value::Null, _) => Vec::new(),
+        (HeatValue::Null, _) => Vec::new(),
         (_, Some(pieces)) => pieces,
         (_, None) => vec![Piece::Unknown(Unknown {
             shown: "{…}".to_owned(),
@@ -426,17 +426,17 @@ fn within(found: &LocatedValue) -> Vec<Piece> {
 }
 
 /// Returns a value with these markers before its text.
-fn marked(mut marks: Vec<Piece>, value: Value) -> Value {
+fn marked(mut marks: Vec<Piece>, value: HeatValue) -> HeatValue {
     match value {
-        Value::Text(pieces) => {
+        HeatValue::Text(pieces) => {
             marks.extend(pieces);
-            Value::Text(marks)
+            HeatValue::Text(marks)
         }
         other => other,
     }
 }
 
-fn attribute(argument: &Node) -> Option<Value> {
+fn attribute(argument: &Node) -> Option<HeatValue> {
     let path: Vec<String> = match argument.as_list() {
         // Parts of the path can be functions, which are not evaluated here.
         Some(list) => {
@@ -449,7 +449,7 @@ fn attribute(argument: &Node) -> Option<Value> {
         None => argument.as_text()?.split('.').map(str::to_owned).collect(),
     };
     let (resource, path) = path.split_first()?;
-    Some(Value::Text(vec![Piece::Attribute(resource.clone(), path.to_vec())]))
+    Some(HeatValue::Text(vec![Piece::Attribute(resource.clone(), path.to_vec())]))
 }
 
 /// Appends a text with its placeholders replaced. Returns `None` if the inserted values need more

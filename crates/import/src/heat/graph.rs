@@ -7,12 +7,12 @@ use crate::did_you_mean;
 use hoist_compose::source::{Diagnostic, Place, Severity};
 use hoist_compose::tree::{Node, Value};
 
-use super::template::{Dialect, Resource, Template};
+use super::template::{Dialect, HeatTemplate, Resource};
 
 /// Reports references to missing parameters and resources, and dependency cycles between resources.
 /// A missing name is only a warning in the parts that become comments: outputs, and resources without
 /// an equivalent.
-pub fn check(template: &Template, conversion: &mut Conversion) {
+pub(crate) fn check(template: &HeatTemplate, conversion: &mut Conversion) {
     let mut edges: IndexMap<&str, Vec<(String, Place)>> = IndexMap::new();
     let mut in_comments = Conversion::default();
     for (name, resource) in &template.resources {
@@ -49,7 +49,7 @@ pub fn check(template: &Template, conversion: &mut Conversion) {
 
 /// Returns the resources that this one depends on, by `depends_on` or by references in its
 /// properties.
-pub fn needed(template: &Template, resource: &Resource) -> Vec<String> {
+pub(crate) fn needed(template: &HeatTemplate, resource: &Resource) -> Vec<String> {
     let mut found = resource.depends_on.clone();
     // `check` already reported the errors in these references.
     let mut reported = Conversion::default();
@@ -59,7 +59,7 @@ pub fn needed(template: &Template, resource: &Resource) -> Vec<String> {
     found.into_iter().map(|(name, _)| name).collect()
 }
 
-fn references(template: &Template, node: &Node, found: &mut Vec<(String, Place)>, conversion: &mut Conversion) {
+fn references(template: &HeatTemplate, node: &Node, found: &mut Vec<(String, Place)>, conversion: &mut Conversion) {
     match &node.value {
         Value::List(list) => list
             .iter()
@@ -78,7 +78,7 @@ fn references(template: &Template, node: &Node, found: &mut Vec<(String, Place)>
 }
 
 fn reference(
-    template: &Template,
+    template: &HeatTemplate,
     key: &str,
     value: &Node,
     found: &mut Vec<(String, Place)>,
@@ -105,7 +105,7 @@ fn reference(
     }
 }
 
-fn parameter_named(template: &Template, name: &str, place: &Place, conversion: &mut Conversion) {
+fn parameter_named(template: &HeatTemplate, name: &str, place: &Place, conversion: &mut Conversion) {
     let pseudo = name.starts_with("OS::") || name.starts_with("AWS::");
     if !pseudo && !template.parameters.contains_key(name) {
         let hint = did_you_mean(name, template.parameters.keys().map(String::as_str));
@@ -113,7 +113,7 @@ fn parameter_named(template: &Template, name: &str, place: &Place, conversion: &
     }
 }
 
-fn resource_named(template: &Template, name: &str, place: &Place, conversion: &mut Conversion) {
+fn resource_named(template: &HeatTemplate, name: &str, place: &Place, conversion: &mut Conversion) {
     if !template.resources.contains_key(name) && !template.left_out.contains(name) {
         let hint = did_you_mean(name, template.resources.keys().map(String::as_str));
         conversion.error(format!("no resource `{name}`"), place, hint);

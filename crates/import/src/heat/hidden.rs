@@ -14,7 +14,7 @@ use super::template::truth;
 
 /// Returns the text with these defaults overwritten. All other characters keep their positions.
 /// Invalid YAML is returned unchanged.
-pub fn without_secrets(name: &Path, text: &str) -> String {
+pub(crate) fn without_secrets(name: &Path, text: &str) -> String {
     let source = Arc::new(Source::new(name.display().to_string(), text));
     let Ok(found) = parse::parse_foreign(&source) else {
         return text.to_owned();

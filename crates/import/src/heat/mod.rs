@@ -30,14 +30,14 @@ use super::conversion::Conversion;
 use hoist_compose::load::FileReader;
 use hoist_compose::tree::Node;
 
-pub use hidden::without_secrets;
-use template::Template;
-pub use template::is_environment;
+pub(crate) use hidden::without_secrets;
+use template::HeatTemplate;
+pub(crate) use template::is_environment;
 use translator::Translator;
 
 /// Translates the template among the documents. The other documents are its environment files.
-pub fn translate(documents: &[Node], read: &FileReader<'_>, conversion: &mut Conversion) {
-    let Some(mut template) = Template::read(documents, conversion) else {
+pub(crate) fn translate(documents: &[Node], read: &FileReader<'_>, conversion: &mut Conversion) {
+    let Some(mut template) = HeatTemplate::read(documents, conversion) else {
         return;
     };
     aws::rename(&mut template, conversion);
@@ -55,8 +55,8 @@ pub fn translate(documents: &[Node], read: &FileReader<'_>, conversion: &mut Con
     translator.untouched();
     outputs::translate(&mut translator);
     parameters::translate(&mut translator);
-    translator.refuse_nothing();
+    translator.refuse_empty_output();
 }
 
 #[cfg(test)]
-pub use types::TYPES;
+pub(crate) use types::TYPES;

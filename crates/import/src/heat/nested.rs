@@ -20,20 +20,20 @@ use hoist_compose::tree::{Entry, Mapping, Node, Value};
 use super::aws;
 use super::hidden::without_secrets;
 use super::parameters::{ParameterType, variable_name};
-use super::template::{Dialect, Resource, Template};
+use super::template::{Dialect, HeatTemplate, Resource};
 use super::types;
-use scope::{Outputs, Scope, call, insert_outputs, text, with};
+use scope::{NestedScope, Outputs, call, insert_outputs, text, with};
 
 /// Maximum depth of templates in templates, and of types that refer to other types.
 const DEPTH: usize = 10;
 
 /// Replaces all such resources. A template that cannot be used stays a resource, and
-/// `Template::unread` has the reason.
-pub fn expand(template: &mut Template, read: &FileReader<'_>, conversion: &mut Conversion) {
+/// `HeatTemplate::unread` has the reason.
+pub(crate) fn expand(template: &mut HeatTemplate, read: &FileReader<'_>, conversion: &mut Conversion) {
     expand_below(template, read, DEPTH, conversion);
 }
 
-fn expand_below(template: &mut Template, read: &FileReader<'_>, depth: usize, conversion: &mut Conversion) {
+fn expand_below(template: &mut HeatTemplate, read: &FileReader<'_>, depth: usize, conversion: &mut Conversion) {
     let mut outputs = Outputs::new();
     let resources = std::mem::take(&mut template.resources);
     let taken: Vec<String> = resources.keys().cloned().collect();
@@ -71,7 +71,7 @@ fn expand_below(template: &mut Template, read: &FileReader<'_>, depth: usize, co
 }
 
 /// Returns the type that the environment files give for a type.
-fn registered(template: &Template, kind: &str) -> String {
+fn registered(template: &HeatTemplate, kind: &str) -> String {
     let mut kind = kind.to_owned();
     for _ in 0..DEPTH {
         let of_all = template.registered.iter().find_map(|(pattern, target)| {
@@ -90,14 +90,14 @@ fn registered(template: &Template, kind: &str) -> String {
 }
 
 /// Returns whether a type is the file name of another template.
-pub fn is_file(kind: &str) -> bool {
+pub(crate) fn is_file(kind: &str) -> bool {
     [".yaml", ".yml", ".template", ".json"]
         .iter()
         .any(|end| kind.ends_with(end))
 }
 
 /// Returns the path of a file that another file refers to, without `..` where possible.
-pub fn joined(folder: &Path, file: &str) -> String {
+pub(crate) fn joined(folder: &Path, file: &str) -> String {
     let mut path = PathBuf::new();
     for part in folder.join(file).components() {
         match part {
@@ -114,11 +114,11 @@ pub fn joined(folder: &Path, file: &str) -> String {
 /// Reads another template. Returns the reason if it cannot be used.
 fn other_template(
     file: &str,
-    template: &Template,
+    template: &HeatTemplate,
     read: &FileReader<'_>,
     depth: usize,
     conversion: &mut Conversion,
-) -> Result<Template, String> {
+) -> Result<HeatTemplate, String> {
     let path = Path::new(file.strip_prefix("file://").unwrap_or(file));
     if path.to_string_lossy().contains("://") {
         return Err(format!(
@@ -147,7 +147,7 @@ fn other_template(
     }
     // The description of another template is not that of the output.
     let mut found = Conversion::default();
-    let other = Template::read(std::slice::from_ref(&document), &mut found);
+    let other = HeatTemplate::read(std::slice::from_ref(&document), &mut found);
     conversion.errors.extend(found.errors);
     conversion.warnings.extend(found.warnings);
     conversion.comments.extend(found.comments);
@@ -201,10 +201,10 @@ fn locate(node: &mut Node, folder: &Path) {
 /// Adds the resources of another template in place of the resource that has it as its type. Returns
 /// the outputs of the other template.
 fn adopt(
-    template: &mut Template,
+    template: &mut HeatTemplate,
     name: &str,
     resource: &Resource,
-    other: Template,
+    other: HeatTemplate,
     taken: &[String],
     conversion: &mut Conversion,
 ) -> Outputs {
@@ -227,7 +227,7 @@ fn adopt(
         .values()
         .position(|resource| runs(&resource))
         .unwrap_or(0);
-    let mut scope = Scope::default();
+    let mut scope = NestedScope::default();
     for (number, own) in other.resources.keys().enumerate() {
         let new = match number == main {
             true => name.to_owned(),

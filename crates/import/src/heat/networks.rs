@@ -3,23 +3,23 @@
 
 use serde_yaml::{Mapping, Value as Yaml};
 
-use crate::conversion::{At, at};
+use crate::conversion::{OutputPath, at};
 
-use super::functions::{LocatedValue, Piece, Value};
-use super::servers::Settings;
+use super::functions::{HeatValue, LocatedValue, Piece};
+use super::servers::ServerSettings;
 use super::translator::{Properties, Translator};
 use super::types;
 
 /// Translates the networks, the security groups and the floating IP of a server.
-pub fn of_server(
+pub(crate) fn of_server(
     translator: &mut Translator<'_>,
     server: &str,
     properties: &mut Properties,
-    settings: &mut Settings,
+    settings: &mut ServerSettings,
     group: &str,
 ) {
     let here = at(["x-hosts", group]);
-    let mut guards = properties
+    let mut group_values = properties
         .take("security_groups")
         .map(LocatedValue::items)
         .unwrap_or_default();
@@ -29,7 +29,7 @@ pub fn of_server(
     };
     let networks = properties.take("networks").map(LocatedValue::items).unwrap_or_default();
     for (number, network) in networks.into_iter().enumerate() {
-        let Value::Map(mut map) = network.value else {
+        let HeatValue::Map(mut map) = network.value else {
             let shown = translator.shown(&network);
             let why = network.unknown().map_or("it is not a mapping", |unknown| &unknown.why);
             translator
@@ -46,7 +46,7 @@ pub fn of_server(
                     let mut opened = translator.open(&port);
                     named = opened.either("network", "network_id").or(named);
                     subnet = subnet.or_else(|| subnet_of_port(&mut opened));
-                    guards.extend(
+                    group_values.extend(
                         opened
                             .take("security_groups")
                             .map(LocatedValue::items)
@@ -96,7 +96,7 @@ pub fn of_server(
         }
     }
     floating_by_association(translator, &attachments, settings, group);
-    // The default of a variable stands after `:-`.
+    // The default of a variable follows `:-`.
     let is_ipv6 = |network: &Yaml| {
         let cidr = network.get("cidr").and_then(Yaml::as_str).unwrap_or_default();
         let cidr = cidr.rsplit_once(":-").map_or(cidr, |(_, default)| default);
@@ -105,7 +105,7 @@ pub fn of_server(
     if settings.get("network").is_some_and(is_ipv6) && !settings.contains_key("floating_ip") {
         settings.insert("ip_version", Yaml::from(6));
     }
-    security_groups(translator, guards, settings, &here);
+    security_groups(translator, group_values, settings, &here);
 }
 
 /// Resources and existing ports by which a floating IP can refer to the server.
@@ -128,11 +128,13 @@ fn port_behind(translator: &mut Translator<'_>, found: &LocatedValue) -> Option<
 
 /// Takes the subnet of a port with one address. A fixed address stays and is reported.
 fn subnet_of_port(port: &mut Properties) -> Option<LocatedValue> {
-    let Value::List(items) = &mut port.get_mut("fixed_ips")?.value else {
+    let HeatValue::List(items) = &mut port.get_mut("fixed_ips")?.value else {
         return None;
     };
     let [item] = items.as_mut_slice() else { return None };
-    let Value::Map(map) = &mut item.value else { return None };
+    let HeatValue::Map(map) = &mut item.value else {
+        return None;
+    };
     let mut take = |key: &str| map.shift_remove(key).map(|(_, found)| found);
     let subnet = take("subnet").or(take("subnet_id"));
     if map.is_empty() {
@@ -146,9 +148,9 @@ fn place_of(
     translator: &mut Translator<'_>,
     mut named: Option<LocatedValue>,
     subnet: Option<LocatedValue>,
-    here: &At,
+    here: &OutputPath,
 ) -> Option<Yaml> {
-    let made = |translator: &Translator<'_>, found: &Option<LocatedValue>| {
+    let in_template = |translator: &Translator<'_>, found: &Option<LocatedValue>| {
         found.as_ref().is_some_and(|found| translator.names(found, types::NET))
     };
     let Some(subnet) = subnet else {
@@ -158,7 +160,7 @@ fn place_of(
         let name = subnet.resource()?.to_owned();
         let of = translator.peek(&name, "network");
         let of = of.or_else(|| translator.peek(&name, "network_id")).or(named);
-        if !made(translator, &of) {
+        if !in_template(translator, &of) {
             let place = translator.template.resources[&name].place.clone();
             let why = "Hoist creates subnets only in networks that it creates";
             translator
@@ -170,7 +172,7 @@ fn place_of(
         }
         return network_value(translator, &of?, here);
     }
-    if made(translator, &named) {
+    if in_template(translator, &named) {
         let shown = translator.shown(&subnet);
         let why = "a network that Hoist creates has only one subnet";
         translator
@@ -195,9 +197,9 @@ fn place_of(
 
 /// Returns whether a value is an `id` or a `name`. Returns `None` if the template does not
 /// determine it.
-pub fn key_of(translator: &Translator<'_>, found: &LocatedValue) -> Option<&'static str> {
+pub(crate) fn key_of(translator: &Translator<'_>, found: &LocatedValue) -> Option<&'static str> {
     let text = match &found.value {
-        Value::Text(pieces) => match pieces.as_slice() {
+        HeatValue::Text(pieces) => match pieces.as_slice() {
             [Piece::Parameter(name)] => translator.template.parameters[name].default.as_ref()?.scalar_text()?,
             _ => found.literal()?,
         },
@@ -210,9 +212,9 @@ pub fn key_of(translator: &Translator<'_>, found: &LocatedValue) -> Option<&'sta
 
 /// Returns a network of the template with its subnet and router, or the name of an existing
 /// network.
-fn network_value(translator: &mut Translator<'_>, named: &LocatedValue, here: &At) -> Option<Yaml> {
-    let made = translator.names(named, types::NET);
-    let Some(net) = named.resource().filter(|_| made).map(str::to_owned) else {
+fn network_value(translator: &mut Translator<'_>, named: &LocatedValue, here: &OutputPath) -> Option<Yaml> {
+    let in_template = translator.names(named, types::NET);
+    let Some(net) = named.resource().filter(|_| in_template).map(str::to_owned) else {
         return translator.text(named, here).map(Yaml::from);
     };
     if let Some(id) = translator.existing_id(&net) {
@@ -268,7 +270,7 @@ fn network_value(translator: &mut Translator<'_>, named: &LocatedValue, here: &A
 }
 
 /// Returns the routers that router interfaces connect to the subnets.
-fn routers(translator: &mut Translator<'_>, subnets: &[String], here: &At) -> Vec<LocatedValue> {
+fn routers(translator: &mut Translator<'_>, subnets: &[String], here: &OutputPath) -> Vec<LocatedValue> {
     let mut routers = Vec::new();
     for interface in translator.of_type(types::ROUTER_INTERFACE) {
         let mut opened = translator.open(&interface);
@@ -297,12 +299,12 @@ fn routers(translator: &mut Translator<'_>, subnets: &[String], here: &At) -> Ve
 }
 
 /// Returns the external network of a router.
-fn gateway(translator: &mut Translator<'_>, router: &LocatedValue, here: &At) -> Option<String> {
+fn gateway(translator: &mut Translator<'_>, router: &LocatedValue, here: &OutputPath) -> Option<String> {
     let name = router.resource()?.to_owned();
     let mut opened = translator.open(&name);
     let mut external = None;
     if let Some(info) = opened.take("external_gateway_info")
-        && let Value::Map(map) = info.value
+        && let HeatValue::Map(map) = info.value
     {
         for (key, (_, found)) in map {
             if key == "network" {
@@ -340,7 +342,7 @@ fn floating_address(
     translator: &mut Translator<'_>,
     floating: &LocatedValue,
     is_joined: bool,
-    settings: &mut Settings,
+    settings: &mut ServerSettings,
     group: &str,
 ) {
     let here = at(["x-hosts", group]);
@@ -383,7 +385,7 @@ fn floating_address(
 fn floating_by_association(
     translator: &mut Translator<'_>,
     attachments: &Attachments,
-    settings: &mut Settings,
+    settings: &mut ServerSettings,
     group: &str,
 ) {
     let ours = |found: Option<LocatedValue>| {
@@ -417,19 +419,28 @@ fn floating_by_association(
 
 /// Collects the security groups of a server. Their rules are translated later if the template
 /// contains the group. Otherwise the output refers to it by name.
-fn security_groups(translator: &mut Translator<'_>, guards: Vec<LocatedValue>, settings: &mut Settings, here: &At) {
+fn security_groups(
+    translator: &mut Translator<'_>,
+    group_values: Vec<LocatedValue>,
+    settings: &mut ServerSettings,
+    here: &OutputPath,
+) {
     let mut others = Vec::new();
-    for guard in guards {
-        let made = guard
+    for group_value in group_values {
+        let in_template = group_value
             .resource()
             .map(str::to_owned)
-            .or_else(|| named_group(translator, &guard));
-        match made {
+            .or_else(|| named_group(translator, &group_value));
+        match in_template {
             Some(name) => {
-                translator.guards.insert(name);
+                translator.server_security_groups.insert(name);
             }
             // Two ports can have the same group.
-            None => others.extend(translator.text(&guard, here).filter(|name| !others.contains(name))),
+            None => others.extend(
+                translator
+                    .text(&group_value, here)
+                    .filter(|name| !others.contains(name)),
+            ),
         }
     }
     if !others.is_empty() {
@@ -438,8 +449,8 @@ fn security_groups(translator: &mut Translator<'_>, guards: Vec<LocatedValue>, s
 }
 
 /// Returns the security group of the template that has this value as its `name`.
-fn named_group(translator: &mut Translator<'_>, guard: &LocatedValue) -> Option<String> {
-    let wanted = guard.pieces()?;
+fn named_group(translator: &mut Translator<'_>, group_value: &LocatedValue) -> Option<String> {
+    let wanted = group_value.pieces()?;
     let groups = translator.of_type(types::SECURITY_GROUP);
     groups
         .into_iter()

@@ -15,7 +15,7 @@ const ATTRIBUTES: [(&str, &str); 6] = [
 ];
 
 /// Returns the current name of a resource type.
-pub fn current_type(kind: &str) -> String {
+pub(crate) fn current_type(kind: &str) -> String {
     match kind {
         "Rackspace::Cloud::Server" | "Rackspace::Cloud::WinServer" => types::SERVER.to_owned(),
         _ => kind.replace("OS::Quantum::", "OS::Neutron::"),
@@ -23,7 +23,7 @@ pub fn current_type(kind: &str) -> String {
 }
 
 /// Returns a HOT template without the attributes and references of the CloudFormation format.
-pub fn current_template(original: &Node) -> Node {
+pub(crate) fn current_template(original: &Node) -> Node {
     let mut template = original.clone();
     for (_, resource) in template
         .get_mut("resources")

@@ -1,9 +1,9 @@
-//! Lists the resource types of Heat without an equivalent. They are reported as such, and not as
-//! misspelled types.
+//! Lists the valid resource types of Heat that have no equivalent, so that they are not reported as
+//! misspelled.
 
 /// Names of the types, sorted.
 #[rustfmt::skip]
-pub const OTHER_TYPES: &[&str] = &[
+pub(crate) const OTHER_TYPES: &[&str] = &[
     "AWS::AutoScaling::AutoScalingGroup",
     "AWS::AutoScaling::LaunchConfiguration",
     "AWS::AutoScaling::ScalingPolicy",

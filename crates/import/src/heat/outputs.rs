@@ -6,7 +6,7 @@ use hoist_compose::tree::Node;
 use super::translator::Translator;
 
 /// Adds a comment for each output, with its value.
-pub fn translate(translator: &mut Translator<'_>) {
+pub(crate) fn translate(translator: &mut Translator<'_>) {
     let Some(outputs) = &translator.template.outputs else {
         return;
     };

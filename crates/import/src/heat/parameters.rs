@@ -12,7 +12,7 @@ use hoist_compose::tree::{Node, Value};
 use super::template::{Dialect, truth};
 use super::translator::Translator;
 
-pub struct Parameter {
+pub(crate) struct Parameter {
     /// Name of the variable.
     pub variable: String,
     pub kind: ParameterType,
@@ -27,7 +27,7 @@ pub struct Parameter {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ParameterType {
+pub(crate) enum ParameterType {
     Scalar,
     List,
     Json,
@@ -61,7 +61,7 @@ const CFN_KEYS: &[&str] = &[
 ];
 
 impl Parameter {
-    pub fn read_all(node: &Node, dialect: Dialect, conversion: &mut Conversion) -> IndexMap<String, Parameter> {
+    pub(crate) fn read_all(node: &Node, dialect: Dialect, conversion: &mut Conversion) -> IndexMap<String, Parameter> {
         let mut parameters: IndexMap<String, Parameter> = IndexMap::new();
         for (name, entry) in node.as_map().into_iter().flatten() {
             let mut parameter = Parameter::read(name, &entry.value, dialect, conversion);
@@ -132,12 +132,12 @@ impl Parameter {
     }
 
     /// Returns the text of the default, if there is one.
-    pub fn default_text(&self) -> Option<String> {
+    pub(crate) fn default_text(&self) -> Option<String> {
         self.default.as_ref().map(|node| node.scalar_text().unwrap_or_default())
     }
 
     /// Returns the default as data of the parameter's type.
-    pub fn value(&self) -> Option<serde_json::Value> {
+    pub(crate) fn value(&self) -> Option<serde_json::Value> {
         let default = self.default.as_ref()?;
         Some(match self.kind {
             ParameterType::Json => default.to_json(),
@@ -151,7 +151,7 @@ impl Parameter {
     }
 
     /// Returns the variable expression for the output.
-    pub fn reference(&self) -> String {
+    pub(crate) fn reference(&self) -> String {
         let default = match self.default_text() {
             Some(text) => text,
             None => return required(&self.variable, self.description.as_deref(), self.hidden),
@@ -165,7 +165,7 @@ impl Parameter {
     }
 
     /// Returns the items of a list's default.
-    pub fn items(&self) -> Option<Vec<String>> {
+    pub(crate) fn items(&self) -> Option<Vec<String>> {
         match &self.default.as_ref()?.value {
             Value::List(list) => Some(list.iter().filter_map(Node::scalar_text).collect()),
             Value::Text(text) if text.is_empty() => Some(Vec::new()),
@@ -176,7 +176,7 @@ impl Parameter {
 }
 
 /// Returns an expression for a variable that must be set. Its error message is the description.
-pub fn required(variable: &str, description: Option<&str>, secret: bool) -> String {
+pub(crate) fn required(variable: &str, description: Option<&str>, secret: bool) -> String {
     let usual = if secret {
         "set this secret in the environment"
     } else {
@@ -189,7 +189,7 @@ pub fn required(variable: &str, description: Option<&str>, secret: bool) -> Stri
 
 /// Returns the name of the variable for a parameter: `KEY_NAME` for `key-name`. The result is
 /// different if a shell has a variable with this name.
-pub fn variable_name(name: &str) -> String {
+pub(crate) fn variable_name(name: &str) -> String {
     let fits = |c: char| {
         if c.is_ascii_alphanumeric() {
             c.to_ascii_uppercase()
@@ -205,7 +205,7 @@ pub fn variable_name(name: &str) -> String {
 }
 
 /// Lists the variables at the top of the output, with the attributes that a variable cannot have.
-pub fn translate(translator: &mut Translator<'_>) {
+pub(crate) fn translate(translator: &mut Translator<'_>) {
     let template = translator.template;
     let mut unused = Vec::new();
     for (name, parameter) in &template.parameters {

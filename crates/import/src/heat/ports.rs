@@ -2,14 +2,14 @@
 
 use docker_compose_types::{Port, PublishedPort};
 
-use crate::conversion::At;
+use crate::conversion::OutputPath;
 
-use super::functions::{LocatedValue, Value};
+use super::functions::{HeatValue, LocatedValue};
 use super::translator::Translator;
 
 /// A port that a container publishes on its host.
 #[derive(Debug, Clone)]
-pub struct Published {
+pub(crate) struct HeatPublishedPort {
     /// Group of the host, if the template contains it.
     pub group: Option<String>,
     /// The port on the host, as text.
@@ -23,7 +23,7 @@ pub struct Published {
 
 /// One binding: the port in the container with its protocol, and the address and port on the host.
 #[derive(Debug, Clone)]
-pub struct Binding {
+pub(crate) struct Binding {
     pub container: String,
     pub protocol: Option<String>,
     pub host_ip: Option<String>,
@@ -33,7 +33,7 @@ pub struct Binding {
 
 impl Binding {
     /// Returns the long syntax, or `None` if the container port is not a number.
-    pub fn long(&self) -> Option<Port> {
+    pub(crate) fn long(&self) -> Option<Port> {
         Some(Port {
             target: self.container.parse().ok()?,
             host_ip: self.host_ip.clone(),
@@ -47,7 +47,7 @@ impl Binding {
     }
 
     /// Returns the short syntax.
-    pub fn short(&self) -> String {
+    pub(crate) fn short(&self) -> String {
         let mut text = String::new();
         if let Some(ip) = &self.host_ip {
             text.push_str(&format!("{ip}:"));
@@ -65,8 +65,8 @@ impl Binding {
 
 /// Reads `port_bindings`. The value for a port such as `80/tcp` is a host port, a list of host
 /// ports, or `{HostIp: …, HostPort: …}`.
-pub fn bindings(translator: &mut Translator<'_>, found: &LocatedValue, at: &At) -> Vec<Binding> {
-    let Value::Map(map) = &found.value else {
+pub(crate) fn bindings(translator: &mut Translator<'_>, found: &LocatedValue, at: &OutputPath) -> Vec<Binding> {
+    let HeatValue::Map(map) = &found.value else {
         translator
             .conversion
             .error("`port_bindings` must be a mapping", &found.place, None);
@@ -92,8 +92,8 @@ pub fn bindings(translator: &mut Translator<'_>, found: &LocatedValue, at: &At) 
             });
         };
         match &value.value {
-            Value::Null => bind(None, None),
-            Value::List(list) => {
+            HeatValue::Null => bind(None, None),
+            HeatValue::List(list) => {
                 for item in list {
                     let (ip, host) = one(translator, item, at);
                     bind(ip, host);
@@ -108,8 +108,8 @@ pub fn bindings(translator: &mut Translator<'_>, found: &LocatedValue, at: &At) 
     bindings
 }
 
-fn one(translator: &mut Translator<'_>, found: &LocatedValue, at: &At) -> (Option<String>, Option<String>) {
-    let Value::Map(map) = &found.value else {
+fn one(translator: &mut Translator<'_>, found: &LocatedValue, at: &OutputPath) -> (Option<String>, Option<String>) {
+    let HeatValue::Map(map) = &found.value else {
         return (None, translator.text(found, at));
     };
     let mut take = |key: &str| {
@@ -120,7 +120,7 @@ fn one(translator: &mut Translator<'_>, found: &LocatedValue, at: &At) -> (Optio
 }
 
 /// Splits `80/tcp` into port and protocol. TCP is the default, so its protocol is `None`.
-pub fn split(text: &str) -> (String, Option<String>) {
+pub(crate) fn split(text: &str) -> (String, Option<String>) {
     match text.split_once('/') {
         Some((port, protocol)) => (
             port.to_owned(),

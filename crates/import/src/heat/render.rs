@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Data;
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::At;
+use crate::conversion::OutputPath;
 use hoist_compose::print::as_portable_yaml;
 use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
 
-use super::functions::{LocatedValue, Piece, Value};
+use super::functions::{HeatValue, LocatedValue, Piece};
 use super::parameters::required;
 use super::template::truth_of;
-use super::translator::{Properties, Role, Translator};
+use super::translator::{Properties, ResourceRole, Translator};
 use super::types;
 
 /// Maximum length in bytes of a list or mapping that a comment shows on one line.
@@ -24,16 +24,16 @@ const SHORT: usize = 60;
 const HIDDEN: &str = "<not shown>";
 
 /// A boolean or a variable.
-pub enum Flag {
+pub(crate) enum BoolOrVariable {
     Known(bool),
     Variable(String),
 }
 
-impl From<Flag> for Yaml {
-    fn from(flag: Flag) -> Yaml {
+impl From<BoolOrVariable> for Yaml {
+    fn from(flag: BoolOrVariable) -> Yaml {
         match flag {
-            Flag::Known(value) => Yaml::from(value),
-            Flag::Variable(text) => Yaml::from(text),
+            BoolOrVariable::Known(value) => Yaml::from(value),
+            BoolOrVariable::Variable(text) => Yaml::from(text),
         }
     }
 }
@@ -41,12 +41,12 @@ impl From<Flag> for Yaml {
 impl Translator<'_> {
     /// Returns the text of a scalar. Returns `None` and reports the value if it is not a scalar, or
     /// if it contains a function without an equivalent.
-    pub fn text(&mut self, found: &LocatedValue, at: &At) -> Option<String> {
+    pub(crate) fn text(&mut self, found: &LocatedValue, at: &OutputPath) -> Option<String> {
         let why = match (found.unknown(), &found.value) {
             (Some(unknown), _) => Some(unknown.why.clone()),
-            (None, Value::Null) => Some("it has no value".to_owned()),
-            (None, Value::List(_)) => Some("it must be a single value, not a list".to_owned()),
-            (None, Value::Map(_)) => Some("it must be a single value, not a mapping".to_owned()),
+            (None, HeatValue::Null) => Some("it has no value".to_owned()),
+            (None, HeatValue::List(_)) => Some("it must be a single value, not a list".to_owned()),
+            (None, HeatValue::Map(_)) => Some("it must be a single value, not a mapping".to_owned()),
             _ => None,
         };
         let (None, Some(pieces)) = (&why, found.pieces()) else {
@@ -65,7 +65,7 @@ impl Translator<'_> {
                 Piece::StackName => output.push_str("${COMPOSE_PROJECT_NAME}"),
                 Piece::Parameter(name) => output.push_str(&self.variable_of(&name)),
                 Piece::Resource(name) => output.push_str(&self.resource(&name, found, at)),
-                Piece::Settled(name) => {
+                Piece::FixedDefault(name) => {
                     let text = format!(
                         "{}: a function changes the parameter `{name}`, so the output contains the result for its \
                          default; for another value, import with an environment file",
@@ -110,7 +110,13 @@ impl Translator<'_> {
 
     /// Returns the text of a property that the output requires. If the value is unknown, returns a
     /// variable that must be set.
-    pub fn needed(&mut self, properties: &mut Properties, property: &str, owner: &str, at: &At) -> Option<String> {
+    pub(crate) fn needed(
+        &mut self,
+        properties: &mut Properties,
+        property: &str,
+        owner: &str,
+        at: &OutputPath,
+    ) -> Option<String> {
         let text = match properties.take(property) {
             Some(found) => self.text(&found, at),
             None => {
@@ -122,8 +128,8 @@ impl Translator<'_> {
     }
 
     /// Returns a variable that must be set, for a property of a resource.
-    pub fn variable_for(&mut self, owner: &str, property: &str) -> String {
-        let variable = self.invented(&format!("{owner}_{property}"));
+    pub(crate) fn variable_for(&mut self, owner: &str, property: &str) -> String {
+        let variable = self.extra_variable(&format!("{owner}_{property}"));
         required(&variable, Some(&format!("{property} of {owner}")), false)
     }
 
@@ -142,10 +148,10 @@ impl Translator<'_> {
     }
 
     /// Returns the name of a resource in the output.
-    fn resource(&mut self, name: &str, found: &LocatedValue, at: &At) -> String {
+    fn resource(&mut self, name: &str, found: &LocatedValue, at: &OutputPath) -> String {
         match self.roles.get(name) {
-            Some(Role::Service(own) | Role::Group(own)) => own.clone(),
-            Some(Role::Secret) => required(&self.invented(name), None, true),
+            Some(ResourceRole::Service(own) | ResourceRole::Group(own)) => own.clone(),
+            Some(ResourceRole::Secret) => required(&self.extra_variable(name), None, true),
             _ if at.first().is_some_and(|section| section == "services") => {
                 self.attribute(name, &["id".to_owned()], found, at)
             }
@@ -166,7 +172,7 @@ impl Translator<'_> {
 
     /// Reports a resource that the output refers to but Hoist does not create. It must exist
     /// before.
-    fn must_exist(&mut self, name: &str, at: &At) {
+    fn must_exist(&mut self, name: &str, at: &OutputPath) {
         let template = self.template;
         let Some(resource) = template.resources.get(name) else {
             return;
@@ -185,20 +191,20 @@ impl Translator<'_> {
         self.mark_used(name);
     }
 
-    fn attribute(&mut self, name: &str, path: &[String], found: &LocatedValue, at: &At) -> String {
+    fn attribute(&mut self, name: &str, path: &[String], found: &LocatedValue, at: &OutputPath) -> String {
         let attribute = path.first().map_or("", String::as_str);
         match (self.roles.get(name), attribute) {
-            (Some(Role::Service(service)), "network_ip" | "name") => return service.clone(),
+            (Some(ResourceRole::Service(service)), "network_ip" | "name") => return service.clone(),
             // The address within the details of the network.
-            (Some(Role::Service(service)), "network_info" | "info")
+            (Some(ResourceRole::Service(service)), "network_info" | "info")
                 if path.last().is_some_and(|last| last == "IPAddress") =>
             {
                 return service.clone();
             }
-            (Some(Role::Secret), "value") => return required(&self.invented(name), None, true),
+            (Some(ResourceRole::Secret), "value") => return required(&self.extra_variable(name), None, true),
             _ => {}
         }
-        let variable = self.invented(&format!("{name}_{}", path.join("_")));
+        let variable = self.extra_variable(&format!("{name}_{}", path.join("_")));
         let what = format!("get_attr [{name}, {}]", path.join(", "));
         let why = format!("the value is known only after the resource is created; set `{variable}`");
         self.conversion.not_converted(at.clone(), &what, &why, &found.place);
@@ -223,12 +229,12 @@ impl Translator<'_> {
     }
 
     /// Returns the texts of a list.
-    pub fn texts(&mut self, found: LocatedValue, at: &At) -> Vec<String> {
+    pub(crate) fn texts(&mut self, found: LocatedValue, at: &OutputPath) -> Vec<String> {
         found.items().iter().filter_map(|item| self.text(item, at)).collect()
     }
 
     /// Returns a boolean, or the variable that contains it.
-    pub fn flag(&mut self, found: &LocatedValue, at: &At) -> Option<Flag> {
+    pub(crate) fn flag(&mut self, found: &LocatedValue, at: &OutputPath) -> Option<BoolOrVariable> {
         if let Some(literal) = found.literal() {
             let known = truth_of(&literal);
             if known.is_none() {
@@ -237,24 +243,27 @@ impl Translator<'_> {
                 self.conversion
                     .not_converted_value(at.clone(), &what, Some(&literal), why, &found.place);
             }
-            return known.map(Flag::Known);
+            return known.map(BoolOrVariable::Known);
         }
         // Heat accepts more words for a boolean than Compose, so the default becomes `true` or
         // `false`.
-        if let Value::Text(pieces) = &found.value
+        if let HeatValue::Text(pieces) = &found.value
             && let [Piece::Parameter(name)] = pieces.as_slice()
             && let parameter = &self.template.parameters[name]
             && let Some(known) = parameter.default.as_ref().and_then(super::template::truth)
         {
             self.used_parameters.insert(name.clone());
-            return Some(Flag::Variable(format!("${{{}:-{known}}}", parameter.variable)));
+            return Some(BoolOrVariable::Variable(format!(
+                "${{{}:-{known}}}",
+                parameter.variable
+            )));
         }
         let text = self.text(found, at)?;
-        Some(truth_of(&text).map_or(Flag::Variable(text), Flag::Known))
+        Some(truth_of(&text).map_or(BoolOrVariable::Variable(text), BoolOrVariable::Known))
     }
 
     /// Returns a number, or the variable that contains it.
-    pub fn number(&mut self, found: &LocatedValue, at: &At) -> Option<Yaml> {
+    pub(crate) fn number(&mut self, found: &LocatedValue, at: &OutputPath) -> Option<Yaml> {
         let Some(literal) = found.literal() else {
             let text = self.text(found, at)?;
             return Some(text.parse::<i64>().map_or_else(|_| Yaml::from(text), Yaml::from));
@@ -272,14 +281,14 @@ impl Translator<'_> {
     }
 
     /// Returns the number of copies. If it is unknown, returns a variable that must be set.
-    pub fn count(&mut self, found: &LocatedValue, owner: &str, at: &At) -> Yaml {
+    pub(crate) fn count(&mut self, found: &LocatedValue, owner: &str, at: &OutputPath) -> Yaml {
         let number = self.number(found, at);
         number.unwrap_or_else(|| Yaml::from(self.variable_for(owner, "count")))
     }
 
     /// Returns the entries of a mapping as texts.
-    pub fn pairs(&mut self, found: &LocatedValue, at: &At) -> BTreeMap<String, String> {
-        let Value::Map(map) = &found.value else {
+    pub(crate) fn pairs(&mut self, found: &LocatedValue, at: &OutputPath) -> BTreeMap<String, String> {
+        let HeatValue::Map(map) = &found.value else {
             let (what, shown) = (self.name_of(&found.place), self.shown(found));
             self.conversion
                 .not_converted_value(at.clone(), &what, Some(&shown), "it is not a mapping", &found.place);
@@ -291,16 +300,16 @@ impl Translator<'_> {
     }
 
     /// Returns the text of any value for a comment, with known secrets replaced.
-    pub fn shown(&self, found: &LocatedValue) -> String {
+    pub(crate) fn shown(&self, found: &LocatedValue) -> String {
         match &found.value {
-            Value::Null => String::new(),
-            Value::Bool(value) => value.to_string(),
-            Value::Number(text) => text.clone(),
-            Value::List(list) => {
+            HeatValue::Null => String::new(),
+            HeatValue::Bool(value) => value.to_string(),
+            HeatValue::Number(text) => text.clone(),
+            HeatValue::List(list) => {
                 let items: Vec<String> = list.iter().map(|item| self.shown(item)).collect();
                 format!("[{}]", items.join(", "))
             }
-            Value::Map(map) => {
+            HeatValue::Map(map) => {
                 let items: Vec<String> = map
                     .iter()
                     .map(|(key, (_, item))| match types::is_secret(key) {
@@ -310,7 +319,7 @@ impl Translator<'_> {
                     .collect();
                 format!("{{{}}}", items.join(", "))
             }
-            Value::Text(pieces) => pieces
+            HeatValue::Text(pieces) => pieces
                 .iter()
                 .map(|piece| match piece {
                     Piece::Literal(text) | Piece::File(_, text) => text.clone(),
@@ -319,7 +328,7 @@ impl Translator<'_> {
                         parameter if parameter.hidden => format!("<{name}>"),
                         parameter => parameter.default_text().unwrap_or_else(|| format!("<{name}>")),
                     },
-                    Piece::Settled(_) => String::new(),
+                    Piece::FixedDefault(_) => String::new(),
                     Piece::Index(index) => index.clone(),
                     Piece::Unknown(unknown) => format!("<{}>", unknown.shown),
                     Piece::Resource(name) => format!("<{name}>"),
@@ -330,15 +339,15 @@ impl Translator<'_> {
     }
 
     /// Returns the placeholders in the text of a value, each with the reason if there is one.
-    pub fn placeholders(&self, found: &LocatedValue) -> Vec<String> {
+    pub(crate) fn placeholders(&self, found: &LocatedValue) -> Vec<String> {
         let mut open: Vec<String> = match &found.value {
-            Value::List(list) => list.iter().flat_map(|item| self.placeholders(item)).collect(),
-            Value::Map(map) => map.values().flat_map(|(_, item)| self.placeholders(item)).collect(),
-            Value::Text(pieces) => pieces
+            HeatValue::List(list) => list.iter().flat_map(|item| self.placeholders(item)).collect(),
+            HeatValue::Map(map) => map.values().flat_map(|(_, item)| self.placeholders(item)).collect(),
+            HeatValue::Text(pieces) => pieces
                 .iter()
                 .filter_map(|piece| self.placeholder(piece, found))
                 .collect(),
-            Value::Null | Value::Bool(_) | Value::Number(_) => Vec::new(),
+            HeatValue::Null | HeatValue::Bool(_) | HeatValue::Number(_) => Vec::new(),
         };
         let mut known = BTreeSet::new();
         open.retain(|text| known.insert(text.clone()));
@@ -347,7 +356,7 @@ impl Translator<'_> {
 
     fn placeholder(&self, piece: &Piece, found: &LocatedValue) -> Option<String> {
         let is_open = match piece {
-            Piece::Literal(_) | Piece::File(..) | Piece::Settled(_) | Piece::Index(_) => false,
+            Piece::Literal(_) | Piece::File(..) | Piece::FixedDefault(_) | Piece::Index(_) => false,
             Piece::Parameter(name) => {
                 let parameter = &self.template.parameters[name];
                 parameter.hidden || parameter.default.is_none()
@@ -355,7 +364,7 @@ impl Translator<'_> {
             Piece::StackName | Piece::Resource(_) | Piece::Attribute(..) | Piece::Unknown(_) => true,
         };
         let shown = self.shown(&LocatedValue {
-            value: Value::Text(vec![piece.clone()]),
+            value: HeatValue::Text(vec![piece.clone()]),
             place: found.place.clone(),
         });
         is_open.then(|| match piece {
@@ -365,7 +374,7 @@ impl Translator<'_> {
     }
 
     /// Returns the text of a value for a comment. A long list or mapping takes several lines.
-    pub fn outline(&self, found: &LocatedValue) -> String {
+    pub(crate) fn outline(&self, found: &LocatedValue) -> String {
         match self.data(found) {
             Data::String(text) => text,
             data @ (Data::Array(_) | Data::Object(_)) if self.shown(found).len() > SHORT => as_portable_yaml(&data),
@@ -375,18 +384,18 @@ impl Translator<'_> {
 
     fn data(&self, found: &LocatedValue) -> Data {
         match &found.value {
-            Value::Null => Data::Null,
-            Value::Bool(value) => Data::Bool(*value),
-            Value::Number(text) => serde_json::from_str(text).unwrap_or_else(|_| Data::from(text.as_str())),
-            Value::Text(pieces) => match pieces.as_slice() {
+            HeatValue::Null => Data::Null,
+            HeatValue::Bool(value) => Data::Bool(*value),
+            HeatValue::Number(text) => serde_json::from_str(text).unwrap_or_else(|_| Data::from(text.as_str())),
+            HeatValue::Text(pieces) => match pieces.as_slice() {
                 [Piece::Parameter(name)] if !self.template.parameters[name].hidden => {
                     let value = self.template.parameters[name].value();
                     value.unwrap_or_else(|| Data::String(self.shown(found)))
                 }
                 _ => Data::String(self.shown(found)),
             },
-            Value::List(list) => list.iter().map(|item| self.data(item)).collect(),
-            Value::Map(map) => map
+            HeatValue::List(list) => list.iter().map(|item| self.data(item)).collect(),
+            HeatValue::Map(map) => map
                 .iter()
                 .map(|(key, (_, item))| match types::is_secret(key) {
                     true => (key.clone(), Data::from(HIDDEN)),

@@ -9,7 +9,7 @@ use serde_yaml::Value as Yaml;
 use crate::conversion::at;
 use hoist_compose::source::Place;
 
-use super::functions::{LocatedValue, Value};
+use super::functions::{HeatValue, LocatedValue};
 use super::translator::Translator;
 use super::types;
 
@@ -29,7 +29,7 @@ const KEYS: [&str; 9] = [
 ];
 
 #[derive(Default)]
-struct Access {
+struct AccessRules {
     allow: Vec<String>,
     publish_to: Vec<String>,
     /// Location of a rule that opens SSH or the Docker API to all addresses.
@@ -37,10 +37,10 @@ struct Access {
 }
 
 /// Translates the security groups of the servers.
-pub fn translate(translator: &mut Translator<'_>) {
+pub(crate) fn translate(translator: &mut Translator<'_>) {
     let here = at(["x-openstack"]);
-    let mut access = Access::default();
-    for name in translator.guards.clone() {
+    let mut access = AccessRules::default();
+    for name in translator.server_security_groups.clone() {
         if translator
             .template
             .resources
@@ -60,7 +60,7 @@ pub fn translate(translator: &mut Translator<'_>) {
         if !of
             .as_ref()
             .and_then(LocatedValue::resource)
-            .is_some_and(|group| translator.guards.contains(group))
+            .is_some_and(|group| translator.server_security_groups.contains(group))
         {
             continue;
         }
@@ -82,21 +82,21 @@ pub fn translate(translator: &mut Translator<'_>) {
         // If a rule is a resource, its default protocol is TCP.
         let tcp = LocatedValue::text("tcp", &place);
         map.entry("protocol".to_owned()).or_insert((place.clone(), tcp));
-        let value = Value::Map(map);
+        let value = HeatValue::Map(map);
         rule(translator, LocatedValue { value, place }, &mut access);
         translator.leftover(&here, &name, opened);
     }
     write(translator, access);
 }
 
-fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Access) {
+fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut AccessRules) {
     let here = at(["x-openstack"]);
     let shown = translator.shown(&found);
     // `if` can yield no rule.
-    if matches!(found.value, Value::Null) {
+    if matches!(found.value, HeatValue::Null) {
         return;
     }
-    let Value::Map(map) = &found.value else {
+    let HeatValue::Map(map) = &found.value else {
         let why = found.unknown().map_or("it is not a mapping", |unknown| &unknown.why);
         return translator
             .conversion
@@ -119,7 +119,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Acces
     });
     let protocol = map
         .get("protocol")
-        .filter(|(_, found)| !matches!(found.value, Value::Null));
+        .filter(|(_, found)| !matches!(found.value, HeatValue::Null));
     let protocol = protocol.map(|(_, found)| translator.shown(found).to_lowercase());
     let mut not_converted = |why: &str| {
         translator
@@ -131,7 +131,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Acces
     }
     let group = |key: &str| {
         map.get(key)
-            .is_some_and(|(_, found)| !matches!(found.value, Value::Null))
+            .is_some_and(|(_, found)| !matches!(found.value, HeatValue::Null))
     };
     if group("remote_group") || group("remote_group_id") || literal("remote_mode").as_deref() == Some("remote_group_id")
     {
@@ -196,10 +196,10 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Acces
     }
 }
 
-fn write(translator: &mut Translator<'_>, access: Access) {
+fn write(translator: &mut Translator<'_>, access: AccessRules) {
     let here = at(["x-openstack", "allow"]);
     let list = |texts: Vec<String>| texts.into_iter().map(Yaml::from).collect::<Yaml>();
-    let Access {
+    let AccessRules {
         mut allow,
         publish_to,
         open,

@@ -6,17 +6,17 @@ use std::time::Duration;
 use indexmap::IndexMap;
 use serde_yaml::{Mapping, Value as Yaml};
 
-use crate::conversion::{At, at};
+use crate::conversion::{OutputPath, at};
 use hoist_compose::print::as_portable_yaml;
 use hoist_compose::source::Place;
 use hoist_compose::units;
 
-use super::functions::{LocatedValue, Value};
-use super::translator::{Properties, Role, Translator, Unit};
+use super::functions::{HeatValue, LocatedValue};
+use super::translator::{Properties, ResourceRole, ServerOrContainer, Translator};
 use super::{networks, types, user_data};
 
 /// Settings by their key in `x-openstack`.
-pub type Settings = IndexMap<&'static str, Yaml>;
+pub(crate) type ServerSettings = IndexMap<&'static str, Yaml>;
 
 /// Order of the settings in the output.
 const ORDER: &[&str] = &[
@@ -41,7 +41,7 @@ const ORDER: &[&str] = &[
 ];
 
 /// Translates all servers.
-pub fn translate(translator: &mut Translator<'_>) {
+pub(crate) fn translate(translator: &mut Translator<'_>) {
     let units = translator.units(types::SERVER);
     if units.is_empty() {
         return;
@@ -50,7 +50,7 @@ pub fn translate(translator: &mut Translator<'_>) {
     let mut groups = IndexMap::new();
     let mut section = Mapping::new();
     for unit in units {
-        let Some(Role::Group(name)) = translator.roles.get(&unit.resource).cloned() else {
+        let Some(ResourceRole::Group(name)) = translator.roles.get(&unit.resource).cloned() else {
             continue;
         };
         if let Some(group) = existing(translator, &unit.resource, &name) {
@@ -108,9 +108,9 @@ fn existing(translator: &mut Translator<'_>, resource: &str, group: &str) -> Opt
 /// pool share them. Returns those of the first group that has any, and reports different ones.
 fn common(
     translator: &mut Translator<'_>,
-    groups: &mut IndexMap<String, (Option<LocatedValue>, Settings)>,
-) -> Settings {
-    let mut common = Settings::new();
+    groups: &mut IndexMap<String, (Option<LocatedValue>, ServerSettings)>,
+) -> ServerSettings {
+    let mut common = ServerSettings::new();
     for key in ["network", "keypair", "ip_version"] {
         let mut first: Option<(String, Yaml)> = None;
         for (name, (_, settings)) in groups.iter_mut() {
@@ -129,7 +129,7 @@ fn common(
                 let what = format!("{key} of {name}");
                 let why = format!("all hosts of a pool share one `{key}`, that of `{owner}`");
                 let resource = translator.template.resources.iter().find(|(resource, _)| {
-                    matches!(translator.roles.get(*resource), Some(Role::Group(group)) if group == name)
+                    matches!(translator.roles.get(*resource), Some(ResourceRole::Group(group)) if group == name)
                 });
                 if let Some((_, resource)) = resource {
                     translator.conversion.not_converted_value(
@@ -148,7 +148,7 @@ fn common(
 }
 
 /// Returns the settings as a mapping, in the order of the output.
-pub fn in_order(settings: Settings) -> Mapping {
+pub(crate) fn in_order(settings: ServerSettings) -> Mapping {
     let mut settings: Vec<(&str, Yaml)> = settings.into_iter().collect();
     settings.sort_by_key(|(key, _)| ORDER.iter().position(|known| known == key));
     settings
@@ -157,7 +157,7 @@ pub fn in_order(settings: Settings) -> Mapping {
         .collect()
 }
 
-fn shared(groups: &IndexMap<String, (Option<LocatedValue>, Settings)>) -> Settings {
+fn shared(groups: &IndexMap<String, (Option<LocatedValue>, ServerSettings)>) -> ServerSettings {
     let mut all = groups.values().map(|(_, settings)| settings);
     let mut shared = all.next().cloned().unwrap_or_default();
     for settings in all {
@@ -224,10 +224,10 @@ fn duration_text(duration: Duration) -> String {
     text.strip_suffix("h0m").map(|text| format!("{text}h")).unwrap_or(text)
 }
 
-fn server(translator: &mut Translator<'_>, unit: Unit, group: &str) -> Settings {
+fn server(translator: &mut Translator<'_>, unit: ServerOrContainer, group: &str) -> ServerSettings {
     let here = at(["x-hosts", group]);
     let mut properties = unit.properties;
-    let mut settings = Settings::new();
+    let mut settings = ServerSettings::new();
     for key in ["image", "flavor"] {
         let text = translator.needed(&mut properties, key, &unit.resource, &here);
         settings.extend(text.map(|text| (key, Yaml::from(text))));
@@ -276,18 +276,23 @@ fn server(translator: &mut Translator<'_>, unit: Unit, group: &str) -> Settings 
     settings
 }
 
-fn key_pair(translator: &mut Translator<'_>, properties: &mut Properties, settings: &mut Settings, here: &At) {
+fn key_pair(
+    translator: &mut Translator<'_>,
+    properties: &mut Properties,
+    settings: &mut ServerSettings,
+    here: &OutputPath,
+) {
     let Some(found) = properties.take("key_name") else {
         return;
     };
-    let made = found.resource().filter(|name| {
+    let in_template = found.resource().filter(|name| {
         translator
             .template
             .resources
             .get(*name)
             .is_some_and(|resource| resource.kind == types::KEY_PAIR)
     });
-    match made.map(str::to_owned) {
+    match in_template.map(str::to_owned) {
         Some(name) => {
             let properties = translator.open(&name);
             translator.leftover(here, &name, properties);
@@ -296,11 +301,16 @@ fn key_pair(translator: &mut Translator<'_>, properties: &mut Properties, settin
     }
 }
 
-fn server_group(translator: &mut Translator<'_>, properties: &mut Properties, settings: &mut Settings, here: &At) {
+fn server_group(
+    translator: &mut Translator<'_>,
+    properties: &mut Properties,
+    settings: &mut ServerSettings,
+    here: &OutputPath,
+) {
     let Some(found) = properties.take("scheduler_hints") else {
         return;
     };
-    let Value::Map(hints) = &found.value else {
+    let HeatValue::Map(hints) = &found.value else {
         return properties.put_back("scheduler_hints", found);
     };
     for (hint, (_, value)) in hints {
@@ -338,11 +348,11 @@ fn block_devices(
     found: LocatedValue,
     property: &str,
     server: &str,
-    settings: &mut Settings,
-    here: &At,
+    settings: &mut ServerSettings,
+    here: &OutputPath,
 ) {
     for (number, device) in found.items().into_iter().enumerate() {
-        let Value::Map(mut map) = device.value.clone() else {
+        let HeatValue::Map(mut map) = device.value.clone() else {
             continue;
         };
         let boots = match map.get("boot_index") {
@@ -387,8 +397,8 @@ fn boot_volume(
     translator: &mut Translator<'_>,
     map: &mut IndexMap<String, (Place, LocatedValue)>,
     server: &str,
-    settings: &mut Settings,
-    here: &At,
+    settings: &mut ServerSettings,
+    here: &OutputPath,
 ) {
     let mut take = |key: &str| map.shift_remove(key).map(|(_, found)| found);
     take("boot_index");

@@ -17,7 +17,7 @@ use super::parameters::Parameter;
 use super::types;
 
 /// The sections of a template. Functions in their values are not evaluated yet.
-pub struct Template {
+pub(crate) struct HeatTemplate {
     /// Determines the functions that values can use.
     pub dialect: Dialect,
     pub parameters: IndexMap<String, Parameter>,
@@ -37,13 +37,13 @@ pub struct Template {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dialect {
+pub(crate) enum Dialect {
     Hot,
     /// `AWSTemplateFormatVersion` and `HeatTemplateFormatVersion`.
     Cfn,
 }
 
-pub struct Resource {
+pub(crate) struct Resource {
     pub kind: String,
     pub kind_place: Place,
     /// Location of the resource's name.
@@ -56,7 +56,7 @@ pub struct Resource {
 
 impl Resource {
     /// Returns the property with the definition that a group repeats.
-    pub fn definition_key(&self) -> Option<&'static str> {
+    pub(crate) fn definition_key(&self) -> Option<&'static str> {
         match self.kind.as_str() {
             types::RESOURCE_GROUP => Some("resource_def"),
             types::AUTO_SCALING_GROUP => Some("resource"),
@@ -65,12 +65,12 @@ impl Resource {
     }
 
     /// Returns the definition that a group of resources repeats.
-    pub fn definition(&self) -> Option<&Node> {
+    pub(crate) fn definition(&self) -> Option<&Node> {
         self.properties.as_ref()?.get(self.definition_key()?)
     }
 
     /// Returns the type. For a group, returns the type that it repeats.
-    pub fn repeated_kind(&self) -> &str {
+    pub(crate) fn repeated_kind(&self) -> &str {
         match self.definition() {
             Some(definition) => definition.get("type").and_then(Node::as_text).unwrap_or_default(),
             None => &self.kind,
@@ -78,7 +78,7 @@ impl Resource {
     }
 
     /// Changes the type that [`Resource::repeated_kind`] returns.
-    pub fn set_repeated_kind(&mut self, kind: &str) {
+    pub(crate) fn set_repeated_kind(&mut self, kind: &str) {
         let key = self.definition_key().filter(|_| self.definition().is_some());
         let Some(key) = key else {
             kind.clone_into(&mut self.kind);
@@ -105,9 +105,9 @@ const SECTIONS: &[(&str, &str)] = &[
     ("", "Metadata"),
 ];
 
-impl Template {
+impl HeatTemplate {
     /// Reads the template and its environment files. Returns `None` if there is no template.
-    pub fn read(documents: &[Node], conversion: &mut Conversion) -> Option<Template> {
+    pub(crate) fn read(documents: &[Node], conversion: &mut Conversion) -> Option<HeatTemplate> {
         let is_template = |node: &&Node| node.get("resources").or_else(|| node.get("Resources")).is_some();
         let mut templates = documents.iter().filter(is_template);
         let Some(document) = templates.next() else {
@@ -132,7 +132,7 @@ impl Template {
             Dialect::Hot => pair.0,
             Dialect::Cfn => pair.1,
         };
-        let mut template = Template {
+        let mut template = HeatTemplate {
             dialect,
             parameters: IndexMap::new(),
             resources: IndexMap::new(),
@@ -315,7 +315,7 @@ fn folder_from(first: &str, second: &str) -> PathBuf {
 }
 
 /// Returns whether a file has only the sections of an environment file.
-pub fn is_environment(document: &Node) -> bool {
+pub(crate) fn is_environment(document: &Node) -> bool {
     const SECTIONS: [&str; 6] = [
         "parameters",
         "parameter_defaults",
@@ -329,7 +329,7 @@ pub fn is_environment(document: &Node) -> bool {
 }
 
 /// Returns a boolean that is written in any form that Heat accepts.
-pub fn truth(node: &Node) -> Option<bool> {
+pub(crate) fn truth(node: &Node) -> Option<bool> {
     match &node.value {
         Value::Bool(value) => Some(*value),
         Value::Integer(1) => Some(true),
@@ -339,7 +339,7 @@ pub fn truth(node: &Node) -> Option<bool> {
     }
 }
 
-pub fn truth_of(text: &str) -> Option<bool> {
+pub(crate) fn truth_of(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "t" | "yes" | "y" | "on" | "1" => Some(true),
         "false" | "f" | "no" | "n" | "off" | "0" => Some(false),

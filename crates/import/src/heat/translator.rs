@@ -7,43 +7,43 @@ use std::collections::BTreeSet;
 use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::{At, Conversion, at};
+use crate::conversion::{Conversion, OutputPath, at};
 use crate::did_you_mean;
 use hoist_compose::load::FileReader;
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Node, Value as Plain};
 
-use super::functions::{LocatedValue, Piece, Usage, Value};
+use super::functions::{EvaluationUsage, HeatValue, LocatedValue, Piece};
 use super::parameters::variable_name;
-use super::template::{Resource, Template};
+use super::template::{HeatTemplate, Resource};
 use super::types;
 
-pub struct Translator<'a> {
-    pub template: &'a Template,
+pub(crate) struct Translator<'a> {
+    pub template: &'a HeatTemplate,
     pub read: &'a FileReader<'a>,
     pub conversion: &'a mut Conversion,
-    pub roles: IndexMap<String, Role>,
+    pub roles: IndexMap<String, ResourceRole>,
     /// Settings that all servers have in common, by their key in `x-openstack`.
     pub openstack: IndexMap<&'static str, Yaml>,
     /// Group of the server for each port and floating IP.
     pub stands_for: IndexMap<String, String>,
     /// Ports that containers publish on hosts.
-    pub published: Vec<super::ports::Published>,
+    pub published: Vec<super::ports::HeatPublishedPort>,
     /// Security groups of the servers.
-    pub guards: BTreeSet<String>,
+    pub server_security_groups: BTreeSet<String>,
     /// Whether the output has servers that Hoist creates.
     pub has_servers: bool,
     /// Parameters that have a variable in the output.
     pub used_parameters: BTreeSet<String>,
-    pub usage: Usage,
+    pub usage: EvaluationUsage,
     /// Variables for values that only Heat knows, by description of the value.
-    invented: IndexMap<String, String>,
+    extra_variables: IndexMap<String, String>,
     used: BTreeSet<String>,
 }
 
 /// Result of the translation of a resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum ResourceRole {
     Service(String),
     Group(String),
     /// A variable for a generated string.
@@ -53,7 +53,7 @@ pub enum Role {
 
 /// A server or a container. It is a resource of its own, or the definition that a resource group
 /// repeats.
-pub struct Unit {
+pub(crate) struct ServerOrContainer {
     pub resource: String,
     /// Number of copies. `None` for a resource of its own.
     pub count: Option<LocatedValue>,
@@ -61,15 +61,15 @@ pub struct Unit {
 }
 
 /// Properties of one resource. Each translation step takes the properties that it translates.
-pub struct Properties {
-    kind: &'static types::ResourceType,
+pub(crate) struct Properties {
+    kind: &'static types::HeatType,
     values: IndexMap<String, (Place, LocatedValue)>,
 }
 
 impl Properties {
     /// Takes a property. A value that cannot be evaluated stays, and is reported with the
     /// property's name.
-    pub fn take(&mut self, name: &str) -> Option<LocatedValue> {
+    pub(crate) fn take(&mut self, name: &str) -> Option<LocatedValue> {
         if self.values.get(name)?.1.unknown().is_some() {
             return None;
         }
@@ -77,33 +77,33 @@ impl Properties {
     }
 
     /// Takes a property for a comment, even if its value cannot be evaluated.
-    pub fn take_to_show(&mut self, name: &str) -> Option<LocatedValue> {
+    pub(crate) fn take_to_show(&mut self, name: &str) -> Option<LocatedValue> {
         let (_, found) = self.values.shift_remove(name)?;
-        (!matches!(found.value, Value::Null)).then_some(found)
+        (!matches!(found.value, HeatValue::Null)).then_some(found)
     }
 
     /// Takes a property that has two names. The old name only applies if the new one is missing.
-    pub fn either(&mut self, name: &str, old: &str) -> Option<LocatedValue> {
+    pub(crate) fn either(&mut self, name: &str, old: &str) -> Option<LocatedValue> {
         self.take(name).or_else(|| self.take(old))
     }
 
     /// Returns a property without taking it, for a step that takes only a part of the value.
-    pub fn get_mut(&mut self, name: &str) -> Option<&mut LocatedValue> {
+    pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut LocatedValue> {
         self.values.get_mut(name).map(|(_, found)| found)
     }
 
     /// Returns whether the properties belong to a resource of this type.
-    pub fn is(&self, kind: &str) -> bool {
+    pub(crate) fn is(&self, kind: &str) -> bool {
         self.kind.name == kind
     }
 
-    pub fn put_back(&mut self, name: &str, found: LocatedValue) {
+    pub(crate) fn put_back(&mut self, name: &str, found: LocatedValue) {
         self.values.insert(name.to_owned(), (found.place.clone(), found));
     }
 }
 
 impl<'a> Translator<'a> {
-    pub fn new(template: &'a Template, read: &'a FileReader<'a>, conversion: &'a mut Conversion) -> Self {
+    pub(crate) fn new(template: &'a HeatTemplate, read: &'a FileReader<'a>, conversion: &'a mut Conversion) -> Self {
         let mut translator = Translator {
             template,
             read,
@@ -112,24 +112,24 @@ impl<'a> Translator<'a> {
             openstack: IndexMap::new(),
             stands_for: IndexMap::new(),
             published: Vec::new(),
-            guards: BTreeSet::new(),
+            server_security_groups: BTreeSet::new(),
             has_servers: false,
             used_parameters: BTreeSet::new(),
-            usage: Usage::default(),
-            invented: IndexMap::new(),
+            usage: EvaluationUsage::default(),
+            extra_variables: IndexMap::new(),
             used: BTreeSet::new(),
         };
         for name in template.resources.keys() {
             let role = match translator.repeated(name) {
                 types::CONTAINER => {
-                    Role::Service(translator.unused(name, |c| c.is_ascii_alphanumeric() || "._-".contains(c)))
+                    ResourceRole::Service(translator.unused(name, |c| c.is_ascii_alphanumeric() || "._-".contains(c)))
                 }
                 types::SERVER => {
                     let name = name.to_lowercase();
-                    Role::Group(translator.unused(&name, |c| c.is_ascii_lowercase() || c.is_ascii_digit()))
+                    ResourceRole::Group(translator.unused(&name, |c| c.is_ascii_lowercase() || c.is_ascii_digit()))
                 }
-                types::RANDOM_STRING => Role::Secret,
-                _ => Role::Other,
+                types::RANDOM_STRING => ResourceRole::Secret,
+                _ => ResourceRole::Other,
             };
             translator.roles.insert(name.clone(), role);
         }
@@ -150,7 +150,7 @@ impl<'a> Translator<'a> {
             name = "unnamed".to_owned();
         }
         let taken = |name: &str| {
-            let same = |role: &Role| matches!(role, Role::Service(other) | Role::Group(other) if other == name);
+            let same = |role: &ResourceRole| matches!(role, ResourceRole::Service(other) | ResourceRole::Group(other) if other == name);
             self.roles.values().any(same)
         };
         let mut number = 2;
@@ -163,7 +163,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Returns all resources of a type, including those in resource groups.
-    pub fn units(&mut self, kind: &str) -> Vec<Unit> {
+    pub(crate) fn units(&mut self, kind: &str) -> Vec<ServerOrContainer> {
         let template = self.template;
         let mut units = Vec::new();
         for (name, resource) in &template.resources {
@@ -172,7 +172,7 @@ impl<'a> Translator<'a> {
             }
             if resource.kind == kind {
                 let properties = self.open(name);
-                units.push(Unit {
+                units.push(ServerOrContainer {
                     resource: name.clone(),
                     count: None,
                     properties,
@@ -186,7 +186,7 @@ impl<'a> Translator<'a> {
 
     /// Returns the definition that a resource group or an autoscaling group repeats, with the
     /// number of copies.
-    fn group(&mut self, name: &str, resource: &Resource, kind: &str) -> Unit {
+    fn group(&mut self, name: &str, resource: &Resource, kind: &str) -> ServerOrContainer {
         let mut group = self.open(name);
         let index = group.take("index_var").and_then(|found| found.literal());
         let index = index.filter(|index| !index.is_empty());
@@ -194,8 +194,8 @@ impl<'a> Translator<'a> {
         let count = ["count", "desired_capacity", "min_size"];
         let count = count.into_iter().find_map(|property| group.take_to_show(property));
         let place = match self.roles.get(name) {
-            Some(Role::Service(service)) => at(["services", service]),
-            Some(Role::Group(group)) => at(["x-hosts", group]),
+            Some(ResourceRole::Service(service)) => at(["services", service]),
+            Some(ResourceRole::Group(group)) => at(["x-hosts", group]),
             _ => at([]),
         };
         let of = group.take("resource_def").or_else(|| group.take("resource"));
@@ -210,7 +210,7 @@ impl<'a> Translator<'a> {
                 .not_converted_value(place, &what, Some(&shown), types::NO_METADATA, &metadata.place);
         }
         let count = count.unwrap_or(LocatedValue {
-            value: Value::Number("1".to_owned()),
+            value: HeatValue::Number("1".to_owned()),
             place: of.clone(),
         });
         let is_one = count.literal().as_deref() == Some("1");
@@ -222,7 +222,7 @@ impl<'a> Translator<'a> {
         for (_, found) in properties.values.values_mut() {
             mark_index(found, &index);
         }
-        Unit {
+        ServerOrContainer {
             resource: name.to_owned(),
             count: Some(count).filter(|_| !is_one),
             properties,
@@ -230,7 +230,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Returns the names of all resources of a type.
-    pub fn of_type(&self, kind: &str) -> Vec<String> {
+    pub(crate) fn of_type(&self, kind: &str) -> Vec<String> {
         let all = self.template.resources.iter();
         all.filter(|(_, resource)| resource.kind == kind)
             .map(|(name, _)| name.clone())
@@ -239,7 +239,7 @@ impl<'a> Translator<'a> {
 
     /// Returns the properties of a resource, and marks it as translated. Returns no properties if
     /// its type cannot be translated.
-    pub fn open(&mut self, name: &str) -> Properties {
+    pub(crate) fn open(&mut self, name: &str) -> Properties {
         let template = self.template;
         match template.resources.get(name) {
             Some(resource) if types::known(&resource.kind).is_some() => {
@@ -254,30 +254,32 @@ impl<'a> Translator<'a> {
     }
 
     /// Marks a resource as translated or reported.
-    pub fn mark_used(&mut self, name: &str) {
+    pub(crate) fn mark_used(&mut self, name: &str) {
         self.used.insert(name.to_owned());
     }
 
     /// Returns the name of the variable for a value that only Heat knows. No parameter has the same
     /// name.
-    pub fn invented(&mut self, what: &str) -> String {
-        if let Some(variable) = self.invented.get(what) {
+    pub(crate) fn extra_variable(&mut self, what: &str) -> String {
+        if let Some(variable) = self.extra_variables.get(what) {
             return variable.clone();
         }
         let mut variable = variable_name(what);
         let is_taken = |name: &String| {
             let parameters = self.template.parameters.values().map(|parameter| &parameter.variable);
-            parameters.chain(self.invented.values()).any(|other| other == name)
+            parameters
+                .chain(self.extra_variables.values())
+                .any(|other| other == name)
         };
         while is_taken(&variable) {
             variable.push('_');
         }
-        self.invented.insert(what.to_owned(), variable.clone());
+        self.extra_variables.insert(what.to_owned(), variable.clone());
         variable
     }
 
     /// Returns the `external_id` of a resource, which exists outside of the template.
-    pub fn existing_id(&mut self, name: &str) -> Option<LocatedValue> {
+    pub(crate) fn existing_id(&mut self, name: &str) -> Option<LocatedValue> {
         let template = self.template;
         let rest = &template.resources.get(name)?.rest;
         let (_, _, node) = rest.iter().find(|(key, ..)| key == "external_id")?;
@@ -285,13 +287,13 @@ impl<'a> Translator<'a> {
     }
 
     /// Returns whether a value refers to a resource of this type.
-    pub fn names(&self, found: &LocatedValue, kind: &str) -> bool {
+    pub(crate) fn names(&self, found: &LocatedValue, kind: &str) -> bool {
         let resource = found.resource().and_then(|name| self.template.resources.get(name));
         resource.is_some_and(|resource| resource.kind == kind)
     }
 
     /// Returns one property of a resource, without marking the resource as translated.
-    pub fn peek(&mut self, resource: &str, property: &str) -> Option<LocatedValue> {
+    pub(crate) fn peek(&mut self, resource: &str, property: &str) -> Option<LocatedValue> {
         let node = self
             .template
             .resources
@@ -334,7 +336,7 @@ impl<'a> Translator<'a> {
     }
 
     /// Reports the properties that no step took.
-    pub fn leftover(&mut self, at: &At, owner: &str, properties: Properties) {
+    pub(crate) fn leftover(&mut self, at: &OutputPath, owner: &str, properties: Properties) {
         for (name, (place, found)) in properties.values {
             let why = properties
                 .kind
@@ -364,9 +366,9 @@ impl<'a> Translator<'a> {
     }
 
     /// Returns the host group of a server, of its port or of its floating IP.
-    pub fn group_of(&self, resource: &str) -> Option<String> {
+    pub(crate) fn group_of(&self, resource: &str) -> Option<String> {
         match self.roles.get(resource) {
-            Some(Role::Group(group)) => Some(group.clone()),
+            Some(ResourceRole::Group(group)) => Some(group.clone()),
             _ => self.stands_for.get(resource).cloned(),
         }
     }
@@ -387,9 +389,9 @@ fn set_index(node: &mut Node, index: &str) {
 /// Separates the index, which is different for each copy, from the text around it.
 fn mark_index(found: &mut LocatedValue, index: &str) {
     match &mut found.value {
-        Value::List(list) => list.iter_mut().for_each(|item| mark_index(item, index)),
-        Value::Map(map) => map.values_mut().for_each(|(_, item)| mark_index(item, index)),
-        Value::Text(pieces) => {
+        HeatValue::List(list) => list.iter_mut().for_each(|item| mark_index(item, index)),
+        HeatValue::Map(map) => map.values_mut().for_each(|(_, item)| mark_index(item, index)),
+        HeatValue::Text(pieces) => {
             let mut marked = Vec::new();
             for piece in std::mem::take(pieces) {
                 let Piece::Literal(text) = &piece else {

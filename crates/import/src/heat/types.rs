@@ -4,51 +4,51 @@
 
 mod reasons;
 
-pub use reasons::{why_no_attribute, why_no_counterpart};
+pub(crate) use reasons::{why_no_attribute, why_no_counterpart};
 
-pub struct ResourceType {
+pub(crate) struct HeatType {
     pub name: &'static str,
     pub properties: &'static [(&'static str, &'static str)],
 }
 
 /// Reason for properties that are translated unless their value prevents it.
-pub const TAKEN: &str = "this value cannot be translated";
-pub const CLOUD: &str = "Hoist does not set it; the cloud's default applies";
+pub(crate) const TAKEN: &str = "this value cannot be translated";
+pub(crate) const CLOUD: &str = "Hoist does not set it; the cloud's default applies";
 const NAME: &str = "Hoist chooses the names of the resources that it creates";
-pub const USER_DATA: &str = "cloud-init runs user data, not Heat's agent";
-pub const NO_METADATA: &str = "only Heat's agent reads it, and Hoist does not install that agent";
+pub(crate) const USER_DATA: &str = "cloud-init runs user data, not Heat's agent";
+pub(crate) const NO_METADATA: &str = "only Heat's agent reads it, and Hoist does not install that agent";
 
 /// Reason for reporting an existing resource that Hoist cannot use.
-pub const EXISTS: &str = "this resource exists already, and Hoist uses only existing servers and networks; replace it by \
+pub(crate) const EXISTS: &str = "this resource exists already, and Hoist uses only existing servers and networks; replace it by \
                           the settings that it stands for";
 
-pub const SERVER: &str = "OS::Nova::Server";
-pub const CONTAINER: &str = "DockerInc::Docker::Container";
-pub const RESOURCE_GROUP: &str = "OS::Heat::ResourceGroup";
-pub const AUTO_SCALING_GROUP: &str = "OS::Heat::AutoScalingGroup";
-pub const RANDOM_STRING: &str = "OS::Heat::RandomString";
-pub const NET: &str = "OS::Neutron::Net";
-pub const SUBNET: &str = "OS::Neutron::Subnet";
-pub const ROUTER: &str = "OS::Neutron::Router";
-pub const ROUTER_INTERFACE: &str = "OS::Neutron::RouterInterface";
-pub const ROUTER_GATEWAY: &str = "OS::Neutron::RouterGateway";
-pub const PORT: &str = "OS::Neutron::Port";
-pub const FLOATING_IP: &str = "OS::Neutron::FloatingIP";
-pub const FLOATING_IP_ASSOCIATION: &str = "OS::Neutron::FloatingIPAssociation";
-pub const SECURITY_GROUP: &str = "OS::Neutron::SecurityGroup";
-pub const SECURITY_GROUP_RULE: &str = "OS::Neutron::SecurityGroupRule";
-pub const KEY_PAIR: &str = "OS::Nova::KeyPair";
-pub const SERVER_GROUP: &str = "OS::Nova::ServerGroup";
-pub const WAIT_CONDITION: &str = "OS::Heat::WaitCondition";
-pub const WAIT_CONDITION_HANDLE: &str = "OS::Heat::WaitConditionHandle";
-pub const SOFTWARE_CONFIG: &str = "OS::Heat::SoftwareConfig";
-pub const CLOUD_CONFIG: &str = "OS::Heat::CloudConfig";
-pub const MULTIPART_MIME: &str = "OS::Heat::MultipartMime";
-pub const VOLUME: &str = "OS::Cinder::Volume";
-pub const VOLUME_ATTACHMENT: &str = "OS::Cinder::VolumeAttachment";
+pub(crate) const SERVER: &str = "OS::Nova::Server";
+pub(crate) const CONTAINER: &str = "DockerInc::Docker::Container";
+pub(crate) const RESOURCE_GROUP: &str = "OS::Heat::ResourceGroup";
+pub(crate) const AUTO_SCALING_GROUP: &str = "OS::Heat::AutoScalingGroup";
+pub(crate) const RANDOM_STRING: &str = "OS::Heat::RandomString";
+pub(crate) const NET: &str = "OS::Neutron::Net";
+pub(crate) const SUBNET: &str = "OS::Neutron::Subnet";
+pub(crate) const ROUTER: &str = "OS::Neutron::Router";
+pub(crate) const ROUTER_INTERFACE: &str = "OS::Neutron::RouterInterface";
+pub(crate) const ROUTER_GATEWAY: &str = "OS::Neutron::RouterGateway";
+pub(crate) const PORT: &str = "OS::Neutron::Port";
+pub(crate) const FLOATING_IP: &str = "OS::Neutron::FloatingIP";
+pub(crate) const FLOATING_IP_ASSOCIATION: &str = "OS::Neutron::FloatingIPAssociation";
+pub(crate) const SECURITY_GROUP: &str = "OS::Neutron::SecurityGroup";
+pub(crate) const SECURITY_GROUP_RULE: &str = "OS::Neutron::SecurityGroupRule";
+pub(crate) const KEY_PAIR: &str = "OS::Nova::KeyPair";
+pub(crate) const SERVER_GROUP: &str = "OS::Nova::ServerGroup";
+pub(crate) const WAIT_CONDITION: &str = "OS::Heat::WaitCondition";
+pub(crate) const WAIT_CONDITION_HANDLE: &str = "OS::Heat::WaitConditionHandle";
+pub(crate) const SOFTWARE_CONFIG: &str = "OS::Heat::SoftwareConfig";
+pub(crate) const CLOUD_CONFIG: &str = "OS::Heat::CloudConfig";
+pub(crate) const MULTIPART_MIME: &str = "OS::Heat::MultipartMime";
+pub(crate) const VOLUME: &str = "OS::Cinder::Volume";
+pub(crate) const VOLUME_ATTACHMENT: &str = "OS::Cinder::VolumeAttachment";
 
 /// Values that match Hoist's default behaviour, and are not reported.
-pub const IMPLIED: &[(&str, &str)] = &[
+pub(crate) const IMPLIED: &[(&str, &str)] = &[
     ("admin_state_up", "true"),
     ("enable_dhcp", "true"),
     ("ip_version", "4"),
@@ -61,8 +61,8 @@ pub const IMPLIED: &[(&str, &str)] = &[
     ("count", "1"),
 ];
 
-pub const TYPES: &[ResourceType] = &[
-    ResourceType {
+pub(crate) const TYPES: &[HeatType] = &[
+    HeatType {
         name: CONTAINER,
         properties: &[
             ("docker_endpoint", TAKEN),
@@ -95,7 +95,7 @@ pub const TYPES: &[ResourceType] = &[
             ("cpu_set", TAKEN),
         ],
     },
-    ResourceType {
+    HeatType {
         name: SERVER,
         properties: &[
             ("name", "Hoist names hosts after their group: GROUP-1, GROUP-2"),
@@ -140,7 +140,7 @@ pub const TYPES: &[ResourceType] = &[
             ),
         ],
     },
-    ResourceType {
+    HeatType {
         name: KEY_PAIR,
         properties: &[
             ("name", "without `keypair`, Hoist imports your public key"),
@@ -153,11 +153,11 @@ pub const TYPES: &[ResourceType] = &[
             ),
         ],
     },
-    ResourceType {
+    HeatType {
         name: SERVER_GROUP,
         properties: &[("name", NAME), ("policies", TAKEN), ("rules", CLOUD)],
     },
-    ResourceType {
+    HeatType {
         name: NET,
         properties: &[
             ("name", TAKEN),
@@ -179,7 +179,7 @@ pub const TYPES: &[ResourceType] = &[
             ("tags", "Hoist tags resources with the pool's name"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: SUBNET,
         properties: &[
             ("network", TAKEN),
@@ -211,7 +211,7 @@ pub const TYPES: &[ResourceType] = &[
             ("tags", "Hoist tags resources with the pool's name"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: ROUTER,
         properties: &[
             ("name", NAME),
@@ -230,7 +230,7 @@ pub const TYPES: &[ResourceType] = &[
             ),
         ],
     },
-    ResourceType {
+    HeatType {
         name: ROUTER_INTERFACE,
         properties: &[
             ("router", TAKEN),
@@ -241,11 +241,11 @@ pub const TYPES: &[ResourceType] = &[
             ("port_id", "Hoist connects the router to the subnet itself"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: ROUTER_GATEWAY,
         properties: &[("router_id", TAKEN), ("network", TAKEN), ("network_id", TAKEN)],
     },
-    ResourceType {
+    HeatType {
         name: PORT,
         properties: &[
             ("name", NAME),
@@ -272,7 +272,7 @@ pub const TYPES: &[ResourceType] = &[
             ("no_fixed_ips", "hosts require an address"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: FLOATING_IP,
         properties: &[
             ("floating_network", TAKEN),
@@ -289,7 +289,7 @@ pub const TYPES: &[ResourceType] = &[
             ("dns_domain", CLOUD),
         ],
     },
-    ResourceType {
+    HeatType {
         name: FLOATING_IP_ASSOCIATION,
         properties: &[
             ("floatingip_id", TAKEN),
@@ -300,15 +300,15 @@ pub const TYPES: &[ResourceType] = &[
             ),
         ],
     },
-    ResourceType {
+    HeatType {
         name: "OS::Nova::FloatingIP",
         properties: &[("pool", TAKEN)],
     },
-    ResourceType {
+    HeatType {
         name: "OS::Nova::FloatingIPAssociation",
         properties: &[("server_id", TAKEN), ("floating_ip", TAKEN)],
     },
-    ResourceType {
+    HeatType {
         name: SECURITY_GROUP,
         properties: &[
             ("name", NAME),
@@ -317,7 +317,7 @@ pub const TYPES: &[ResourceType] = &[
             ("stateful", CLOUD),
         ],
     },
-    ResourceType {
+    HeatType {
         name: SECURITY_GROUP_RULE,
         properties: &[
             ("security_group", TAKEN),
@@ -331,7 +331,7 @@ pub const TYPES: &[ResourceType] = &[
             ("remote_ip_prefix", TAKEN),
         ],
     },
-    ResourceType {
+    HeatType {
         name: WAIT_CONDITION,
         properties: &[
             ("handle", TAKEN),
@@ -339,11 +339,11 @@ pub const TYPES: &[ResourceType] = &[
             ("count", "Hoist waits for every host of a group"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: WAIT_CONDITION_HANDLE,
         properties: &[("signal_transport", "Hoist polls the hosts; they send no signals")],
     },
-    ResourceType {
+    HeatType {
         name: "AWS::CloudFormation::WaitCondition",
         properties: &[
             ("Handle", TAKEN),
@@ -351,11 +351,11 @@ pub const TYPES: &[ResourceType] = &[
             ("Count", "Hoist waits for every host of a group"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: "AWS::CloudFormation::WaitConditionHandle",
         properties: &[],
     },
-    ResourceType {
+    HeatType {
         name: SOFTWARE_CONFIG,
         properties: &[
             ("group", USER_DATA),
@@ -365,15 +365,15 @@ pub const TYPES: &[ResourceType] = &[
             ("outputs", USER_DATA),
         ],
     },
-    ResourceType {
+    HeatType {
         name: CLOUD_CONFIG,
         properties: &[("cloud_config", TAKEN)],
     },
-    ResourceType {
+    HeatType {
         name: MULTIPART_MIME,
         properties: &[("parts", TAKEN), ("group", USER_DATA)],
     },
-    ResourceType {
+    HeatType {
         name: RESOURCE_GROUP,
         properties: &[
             ("count", TAKEN),
@@ -392,7 +392,7 @@ pub const TYPES: &[ResourceType] = &[
             ),
         ],
     },
-    ResourceType {
+    HeatType {
         name: AUTO_SCALING_GROUP,
         properties: &[
             ("desired_capacity", TAKEN),
@@ -412,7 +412,7 @@ pub const TYPES: &[ResourceType] = &[
             ("rolling_updates", "Hoist replaces hosts one at a time"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: RANDOM_STRING,
         properties: &[
             ("length", "a variable replaces the generated string"),
@@ -422,7 +422,7 @@ pub const TYPES: &[ResourceType] = &[
             ("salt", "a variable replaces the generated string"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: VOLUME,
         properties: &[
             ("availability_zone", CLOUD),
@@ -441,7 +441,7 @@ pub const TYPES: &[ResourceType] = &[
             ("multiattach", "a boot volume is attached to only one host"),
         ],
     },
-    ResourceType {
+    HeatType {
         name: VOLUME_ATTACHMENT,
         properties: &[
             (
@@ -461,17 +461,17 @@ pub const TYPES: &[ResourceType] = &[
 ];
 
 /// Returns whether a property contains a secret, which comments must not show.
-pub fn is_secret(property: &str) -> bool {
+pub(crate) fn is_secret(property: &str) -> bool {
     ["admin_pass", "password", "payload", "private_key", "secret_key"].contains(&property)
 }
 
 /// Used for all types that cannot be translated.
-pub const OTHER: &ResourceType = &ResourceType {
+pub(crate) const OTHER: &HeatType = &HeatType {
     name: "",
     properties: &[],
 };
 
 /// Returns the entry of a type.
-pub fn known(kind: &str) -> Option<&'static ResourceType> {
+pub(crate) fn known(kind: &str) -> Option<&'static HeatType> {
     TYPES.iter().find(|known| known.name == kind)
 }

@@ -5,11 +5,11 @@
 
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::At;
+use crate::conversion::OutputPath;
 use hoist_compose::source::Place;
 
-use super::functions::{LocatedValue, Piece, Value};
-use super::servers::Settings;
+use super::functions::{HeatValue, LocatedValue, Piece};
+use super::servers::ServerSettings;
 use super::translator::{Properties, Translator};
 use super::types;
 
@@ -26,7 +26,12 @@ fn why(text: &str) -> &'static str {
 }
 
 /// Translates the script or cloud-config that a server runs at its first start.
-pub fn of_server(translator: &mut Translator<'_>, properties: &mut Properties, settings: &mut Settings, here: &At) {
+pub(crate) fn of_server(
+    translator: &mut Translator<'_>,
+    properties: &mut Properties,
+    settings: &mut ServerSettings,
+    here: &OutputPath,
+) {
     let Some(found) = properties.take_to_show("user_data") else {
         return;
     };
@@ -45,9 +50,9 @@ pub fn of_server(translator: &mut Translator<'_>, properties: &mut Properties, s
 }
 
 /// Adds a comment with the text, and lists the placeholders in it.
-fn show(translator: &mut Translator<'_>, what: &str, found: &LocatedValue, place: &Place, here: &At) {
+fn show(translator: &mut Translator<'_>, what: &str, found: &LocatedValue, place: &Place, here: &OutputPath) {
     let mut shown = translator.outline(found);
-    if matches!(found.value, Value::Map(_)) {
+    if matches!(found.value, HeatValue::Map(_)) {
         shown.insert_str(0, "#cloud-config\n");
     }
     let mut why = why(&shown).to_owned();
@@ -62,7 +67,9 @@ fn show(translator: &mut Translator<'_>, what: &str, found: &LocatedValue, place
 
 /// Returns the file name if the value is exactly one file.
 fn file_of(found: &LocatedValue) -> Option<String> {
-    let Value::Text(pieces) = &found.value else { return None };
+    let HeatValue::Text(pieces) = &found.value else {
+        return None;
+    };
     let [Piece::File(file, _)] = pieces.as_slice() else {
         return None;
     };
@@ -82,7 +89,7 @@ fn is_configuration(translator: &Translator<'_>, name: &str) -> bool {
         .is_some_and(|resource| kinds.contains(&resource.kind.as_str()))
 }
 
-fn configuration_of(translator: &mut Translator<'_>, name: &str, here: &At) {
+fn configuration_of(translator: &mut Translator<'_>, name: &str, here: &OutputPath) {
     let mut opened = translator.open(name);
     let place = translator.template.resources[name].place.clone();
     for key in ["config", "cloud_config"] {
@@ -95,7 +102,7 @@ fn configuration_of(translator: &mut Translator<'_>, name: &str, here: &At) {
         .map(LocatedValue::items)
         .unwrap_or_default()
     {
-        if let Value::Map(map) = &part.value
+        if let HeatValue::Map(map) = &part.value
             && let Some((_, config)) = map.get("config")
         {
             match config

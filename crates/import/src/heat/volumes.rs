@@ -8,7 +8,7 @@ use super::types;
 
 /// Adds a comment for each attachment to its host. The general report covers the volumes
 /// themselves.
-pub fn translate(translator: &mut Translator<'_>) {
+pub(crate) fn translate(translator: &mut Translator<'_>) {
     for name in translator.of_type(types::VOLUME_ATTACHMENT) {
         let server = translator.peek(&name, "instance_uuid");
         let group = server

@@ -13,12 +13,12 @@ use crate::conversion::{Conversion, at};
 use hoist_compose::interpolate;
 use hoist_compose::source::Place;
 
-use super::stack::{Role, Stack, place_of, warn};
+use super::stack::{ServiceRole, Stack, place_of, warn};
 use super::values;
 
 /// Prefix of the labels with affinity rules.
-pub const RULE: &str = "io.rancher.scheduler.affinity:";
-pub const GLOBAL: &str = "io.rancher.scheduler.global";
+pub(crate) const RULE: &str = "io.rancher.scheduler.affinity:";
+pub(crate) const GLOBAL: &str = "io.rancher.scheduler.global";
 /// Labels with the names of the stack and the service, which Rancher adds to containers.
 const OF_SERVICE: [&str; 2] = ["io.rancher.stack_service.name", "io.rancher.project_service.name"];
 /// Labels with the name of the stack alone, which Rancher adds to containers.
@@ -44,22 +44,22 @@ const RULES: [&str; 12] = [
 /// The stack's name in a rule.
 const STACK_NAME: &str = "$${stack_name}";
 /// The stack's name in the output.
-pub const PROJECT: &str = "${COMPOSE_PROJECT_NAME}";
+pub(crate) const PROJECT: &str = "${COMPOSE_PROJECT_NAME}";
 
 /// Returns whether a text contains a variable. `$$` is not a variable.
-pub fn varies(text: &str) -> bool {
+pub(crate) fn varies(text: &str) -> bool {
     !interpolate::expressions(text).is_empty()
 }
 
 /// Returns whether a label limits the hosts of a service. The service's sidekicks inherit such
 /// labels.
-pub fn chooses_hosts(key: &str) -> bool {
+pub(crate) fn chooses_hosts(key: &str) -> bool {
     let rule = key.strip_prefix(RULE);
     key == GLOBAL || rule.is_some_and(|rule| rule == "host_label" || rule == "host_label_ne")
 }
 
 /// Returns the container labels that rules of the stack refer to.
-pub fn wanted(labels: &IndexMap<String, IndexMap<String, String>>) -> BTreeSet<String> {
+pub(crate) fn wanted(labels: &IndexMap<String, IndexMap<String, String>>) -> BTreeSet<String> {
     let rules = labels.values().flatten();
     let rules = rules.filter(|(key, _)| {
         key.strip_prefix(RULE)
@@ -72,7 +72,7 @@ pub fn wanted(labels: &IndexMap<String, IndexMap<String, String>>) -> BTreeSet<S
 }
 
 /// Adds labels with the stack's name to a service if a rule refers to them.
-pub fn name_the_stack(stack: &Stack, name: &str, own: &mut IndexMap<String, String>) {
+pub(crate) fn name_the_stack(stack: &Stack, name: &str, own: &mut IndexMap<String, String>) {
     for key in OF_STACK.iter().filter(|key| stack.wanted.contains(**key)) {
         let asked = format!("{key}={STACK_NAME}");
         let rules = stack
@@ -80,7 +80,7 @@ pub fn name_the_stack(stack: &Stack, name: &str, own: &mut IndexMap<String, Stri
             .values()
             .flatten()
             .filter(|(label, _)| label.starts_with(RULE));
-        if stack.role(name) == Role::Normal
+        if stack.role(name) == ServiceRole::Normal
             && rules
                 .clone()
                 .any(|(_, value)| value.split(',').any(|pair| pair.trim() == asked))
@@ -91,7 +91,7 @@ pub fn name_the_stack(stack: &Stack, name: &str, own: &mut IndexMap<String, Stri
 }
 
 /// Translates a rule. Returns the value of the label that must stay, because Hoist reads it.
-pub fn translate(
+pub(crate) fn translate(
     stack: &Stack,
     rule: &str,
     value: &str,
@@ -120,12 +120,12 @@ pub fn translate(
             for pair in pairs {
                 match (matches(stack, pair, name), rule) {
                     // Anti-affinity with the service itself allows one replica per host.
-                    (Match::Itself, "container_label_ne") => {
+                    (LabelMatch::Itself, "container_label_ne") => {
                         let path = at(["services", name, "deploy", "placement", "max_replicas_per_node"]);
                         conversion.untyped(path, Yaml::from(1));
                     }
-                    (Match::Itself | Match::Some, _) => kept.push(pair.replace(STACK_NAME, PROJECT)),
-                    (Match::None(why), _) => {
+                    (LabelMatch::Itself | LabelMatch::Some, _) => kept.push(pair.replace(STACK_NAME, PROJECT)),
+                    (LabelMatch::None(why), _) => {
                         conversion.not_converted_value(
                             place_of(name),
                             &format!("{RULE}{rule}"),
@@ -189,15 +189,15 @@ fn hosts(rule: &str, value: &str, place: &Place, name: &str, conversion: &mut Co
 }
 
 /// Target of a rule about a container label.
-enum Match {
+enum LabelMatch {
     Itself,
     Some,
     None(String),
 }
 
-fn matches(stack: &Stack, pair: &str, name: &str) -> Match {
+fn matches(stack: &Stack, pair: &str, name: &str) -> LabelMatch {
     if varies(pair) {
-        return Match::Some;
+        return LabelMatch::Some;
     }
     let (key, value) = pair
         .split_once('=')
@@ -205,25 +205,25 @@ fn matches(stack: &Stack, pair: &str, name: &str) -> Match {
     if OF_SERVICE.contains(&key) {
         let service = value.rsplit('/').next().unwrap_or(value);
         return match service {
-            _ if service == name || (service.contains("service_name") && service.contains('$')) => Match::Itself,
-            _ if stack.writes(service) => Match::Some,
+            _ if service == name || (service.contains("service_name") && service.contains('$')) => LabelMatch::Itself,
+            _ if stack.writes(service) => LabelMatch::Some,
             _ if stack.labels.contains_key(service) => {
-                Match::None(format!("the service `{service}` is not in the output"))
+                LabelMatch::None(format!("the service `{service}` is not in the output"))
             }
-            _ => Match::None(format!(
+            _ => LabelMatch::None(format!(
                 "the stack has no service `{service}`, and Hoist considers only containers of this project"
             )),
         };
     }
     if OF_STACK.contains(&key) && value == STACK_NAME {
-        return Match::Some;
+        return LabelMatch::Some;
     }
     let has = |labels: &IndexMap<String, String>| labels.get(key).is_some_and(|label| label == value || varies(label));
     let owners = stack.labels.iter().filter(|(_, labels)| has(labels));
     if owners.clone().any(|(service, _)| stack.writes(service)) {
-        return Match::Some;
+        return LabelMatch::Some;
     }
-    Match::None(match OF_STACK.contains(&key) || key.starts_with("io.rancher.") {
+    LabelMatch::None(match OF_STACK.contains(&key) || key.starts_with("io.rancher.") {
         true => format!("Rancher adds the label `{key}` to its containers, Hoist does not"),
         false => format!("no service in the output has the label `{pair}`"),
     })
@@ -235,5 +235,5 @@ fn is_named(stack: &Stack, wanted: &str) -> bool {
         || stack
             .container_names
             .iter()
-            .any(|(service, name)| stack.role(service) == Role::Normal && (name == wanted || varies(name)))
+            .any(|(service, name)| stack.role(service) == ServiceRole::Normal && (name == wanted || varies(name)))
 }

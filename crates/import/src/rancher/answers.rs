@@ -20,8 +20,8 @@ use super::{mounts, values};
 
 /// The variables of a stack and their answers.
 #[derive(Debug, Default)]
-pub struct Answers {
-    known: IndexMap<String, Answer>,
+pub(crate) struct Answers {
+    known: IndexMap<String, CatalogueAnswer>,
     /// Variables that their answers replace.
     fixed: BTreeSet<String>,
     /// Variables that occur in the files.
@@ -29,7 +29,7 @@ pub struct Answers {
 }
 
 #[derive(Debug)]
-enum Answer {
+enum CatalogueAnswer {
     Text(String),
     /// There is no answer, so the user must set the variable. Contains the description for the
     /// user.
@@ -39,7 +39,7 @@ enum Answer {
 impl Answers {
     /// Reads the questions of the documents, and the file of answers. `rendered` has the variables
     /// that template actions have used.
-    pub fn read(
+    pub(crate) fn read(
         documents: &[Node],
         file: Option<&(PathBuf, String)>,
         rendered: &BTreeSet<String>,
@@ -48,7 +48,7 @@ impl Answers {
         let given = file.map(|file| answers_of(file, conversion)).unwrap_or_default();
         let mut answers = Answers::default();
         for document in documents {
-            answers.look_at(document);
+            answers.collect_variables(document);
         }
         let asked: Vec<Question> = documents
             .iter()
@@ -75,11 +75,11 @@ impl Answers {
                 let message = format!("the answer `{name}` is unused: no question and no variable has this name");
                 conversion.warnings.push(Diagnostic::warning(message, place.clone()));
             }
-            answers.known.insert(name.clone(), Answer::Text(text.clone()));
+            answers.known.insert(name.clone(), CatalogueAnswer::Text(text.clone()));
         }
         for (name, answer) in &answers.known {
             // The default of a variable cannot safely contain these characters.
-            if matches!(answer, Answer::Text(text) if text.contains(['{', '}', '$', '\n', '\r'])) {
+            if matches!(answer, CatalogueAnswer::Text(text) if text.contains(['{', '}', '$', '\n', '\r'])) {
                 answers.fixed.insert(name.clone());
             }
         }
@@ -110,7 +110,7 @@ impl Answers {
                 // Without a place: the warning would show the line with the password.
                 conversion.warnings.push(Diagnostic::warning(message, None).hint(hint));
                 line.push_str(" (a password, must be set)");
-                Answer::Open(what)
+                CatalogueAnswer::Open(what)
             }
             (Some((text, place)), _) => {
                 if !question.options.is_empty() && !question.options.contains(text) {
@@ -120,7 +120,7 @@ impl Answers {
                         .warnings
                         .push(Diagnostic::warning(message, place.clone()).hint(hint));
                 }
-                Answer::Text(text.clone())
+                CatalogueAnswer::Text(text.clone())
             }
             (None, Some(default)) if !default.is_empty() || !question.required => {
                 if question.secret && !default.is_empty() {
@@ -131,7 +131,7 @@ impl Answers {
                         .push(Diagnostic::warning(message, Some(question.place.clone())).hint(hint));
                     line.push_str(" (a password with a public default: set another one)");
                 }
-                Answer::Text(default.clone())
+                CatalogueAnswer::Text(default.clone())
             }
             (None, _) if question.required => {
                 let message = format!("the question `{name}` requires an answer and has no default");
@@ -153,13 +153,13 @@ impl Answers {
                     .warnings
                     .push(Diagnostic::warning(message, Some(question.place.clone())).hint(hint));
                 line.push_str(note);
-                Answer::Open(what)
+                CatalogueAnswer::Open(what)
             }
-            (None, _) => Answer::Text(String::new()),
+            (None, _) => CatalogueAnswer::Text(String::new()),
         };
         if !self.used.contains(name) {
             line.push_str(" (unused)");
-        } else if self.fixed.contains(name) && matches!(answer, Answer::Text(_)) {
+        } else if self.fixed.contains(name) && matches!(answer, CatalogueAnswer::Text(_)) {
             line.push_str(" (fixed in the output: to change it, import again with `--answers`)");
         }
         conversion.head.push(line);
@@ -191,7 +191,7 @@ impl Answers {
     }
 
     /// Collects the variables of a file, and those that determine the structure of the output.
-    fn look_at(&mut self, document: &Node) {
+    fn collect_variables(&mut self, document: &Node) {
         self.note(document, false);
         for section in ["volumes", "networks", "secrets"] {
             for (_, entry) in document.get(section).and_then(Node::as_map).into_iter().flatten() {
@@ -269,7 +269,7 @@ impl Answers {
     }
 
     /// Inserts the answers into a document.
-    pub fn fill(&self, node: &mut Node) {
+    pub(crate) fn fill(&self, node: &mut Node) {
         match &mut node.value {
             Value::Text(text) => *text = self.filled(text),
             Value::List(list) => list.iter_mut().for_each(|item| self.fill(item)),
@@ -284,7 +284,7 @@ impl Answers {
     }
 
     /// Returns the text with the answers inserted.
-    pub fn filled(&self, text: &str) -> String {
+    pub(crate) fn filled(&self, text: &str) -> String {
         let mut output = String::with_capacity(text.len());
         let mut rest = text;
         while let Some(dollar) = rest.find('$') {
@@ -307,9 +307,9 @@ impl Answers {
         let name = written.strip_prefix("${")?.strip_suffix('}')?;
         let variable = variable_of(name);
         Some(match self.known.get(name).filter(|_| name.contains(UNUSUAL))? {
-            Answer::Text(text) if self.fixed.contains(name) => text.replace('$', "$$"),
-            Answer::Text(text) => format!("${{{variable}:-{text}}}"),
-            Answer::Open(what) => required(&variable, what),
+            CatalogueAnswer::Text(text) if self.fixed.contains(name) => text.replace('$', "$$"),
+            CatalogueAnswer::Text(text) => format!("${{{variable}:-{text}}}"),
+            CatalogueAnswer::Open(what) => required(&variable, what),
         })
     }
 
@@ -323,10 +323,10 @@ impl Answers {
             None => expression.name.to_owned(),
         };
         match (known, expression.operator) {
-            (Some(Answer::Open(what)), "") => required(&name, what),
+            (Some(CatalogueAnswer::Open(what)), "") => required(&name, what),
             (None, "") => written.to_owned(),
-            (None | Some(Answer::Open(_)), operator) => format!("${{{name}{colon}{operator}{word}}}"),
-            (Some(Answer::Text(text)), operator) => {
+            (None | Some(CatalogueAnswer::Open(_)), operator) => format!("${{{name}{colon}{operator}{word}}}"),
+            (Some(CatalogueAnswer::Text(text)), operator) => {
                 let there = !(strict && text.is_empty());
                 let plain = text.replace('$', "$$");
                 match operator {
@@ -390,10 +390,10 @@ fn required(name: &str, what: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Answer, Answers};
+    use super::{Answers, CatalogueAnswer};
 
     fn answers(known: &[(&str, &str)], fixed: &[&str]) -> Answers {
-        let answer = |(name, text): &(&str, &str)| ((*name).to_owned(), Answer::Text((*text).to_owned()));
+        let answer = |(name, text): &(&str, &str)| ((*name).to_owned(), CatalogueAnswer::Text((*text).to_owned()));
         let mut answers = Answers {
             known: known.iter().map(answer).collect(),
             fixed: fixed.iter().map(|name| (*name).to_owned()).collect(),
@@ -401,7 +401,7 @@ mod tests {
         };
         answers
             .known
-            .insert("OPEN".into(), Answer::Open("What ${it} is".into()));
+            .insert("OPEN".into(), CatalogueAnswer::Open("What ${it} is".into()));
         answers
     }
 

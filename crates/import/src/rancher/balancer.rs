@@ -15,13 +15,13 @@ use hoist_compose::tree::Node;
 
 use super::labels::{Label, placed};
 use super::service_links::missing;
-use super::stack::{Keys, Role, Stack, place_of, warn_if_variable};
+use super::stack::{ServiceKeys, ServiceRole, Stack, place_of, warn_if_variable};
 use super::{health, values};
-pub use ingress::write;
+pub(crate) use ingress::write;
 
 /// One ingress route: from a port, a host and a path to a port of a service.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct RouteSpec {
+pub(crate) struct RouteSpec {
     source: Option<String>,
     target: Option<String>,
     host: Option<String>,
@@ -55,7 +55,7 @@ const CONFIG: [&str; 5] = ["port_rules", "certs", "default_cert", "config", "sti
 const OWN_INGRESS: &str = "Hoist's ingress replaces the balancer";
 
 /// Translates one balancer: its rules become ingress routes of the services that they name.
-pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
+pub(crate) fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
     let Some(mut keys) = stack.services.shift_remove(name) else {
         return;
     };
@@ -78,7 +78,7 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
     if let Some(node) = keys.get("ports") {
         check_ports(node, name, conversion);
     }
-    if stack.role(name) == Role::OldBalancer {
+    if stack.role(name) == ServiceRole::OldBalancer {
         rules.extend(older::rules(&mut keys, name, conversion));
     } else {
         exposed(&mut keys, &mut rules, name, conversion);
@@ -92,7 +92,7 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
         for service in targets(stack, &rule, name, conversion) {
             conversion.refer(&service, format!("a port rule of {name}"), &rule.place);
             let rule = rule.clone();
-            routes.push(Route { service, rule });
+            routes.push(ResolvedRule { service, rule });
         }
     }
     if let Some(node) = keys.take("scale") {
@@ -114,13 +114,13 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
     }
     let place = keys.place.clone();
     keys.leftover(&Vec::new(), name, Some(OWN_INGRESS), conversion);
-    let told = conversion.comments.split_off(before);
+    let rule_comments = conversion.comments.split_off(before);
     if routes.iter().any(|route| !route.rule.internal) {
         let text = format!("The balancer `{name}` becomes `x-ingress` of its services, which listens on every host.");
         conversion.add_comment(Vec::new(), text);
     }
     inside::name(stack, name, &routes, &place, links, conversion);
-    conversion.comments.extend(told);
+    conversion.comments.extend(rule_comments);
     for route in routes.into_iter().filter(|route| !route.rule.internal) {
         let mut spec = route.rule.spec;
         if spec.is_tcp() {
@@ -154,7 +154,7 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
 
 /// A port rule with its target and its location.
 #[derive(Clone)]
-struct Rule {
+struct PortRule {
     spec: RouteSpec,
     service: Option<String>,
     selector: Option<String>,
@@ -166,12 +166,18 @@ struct Rule {
 }
 
 /// A rule and one service of the output that it leads to.
-struct Route {
+struct ResolvedRule {
     service: String,
-    rule: Rule,
+    rule: PortRule,
 }
 
-fn configured(config: &Node, name: &str, common: &mut RouteSpec, rules: &mut Vec<Rule>, conversion: &mut Conversion) {
+fn configured(
+    config: &Node,
+    name: &str,
+    common: &mut RouteSpec,
+    rules: &mut Vec<PortRule>,
+    conversion: &mut Conversion,
+) {
     for (key, entry) in config.as_map().into_iter().flatten() {
         match key.as_str() {
             "port_rules" => {
@@ -230,7 +236,7 @@ fn sticky(node: &Node, name: &str, common: &mut RouteSpec, conversion: &mut Conv
     }
 }
 
-fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<Rule> {
+fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<PortRule> {
     let mapping = node.as_map()?;
     for (key, entry) in mapping {
         match key.as_str() {
@@ -249,7 +255,7 @@ fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<Rule> {
         }
     }
     let part = |key: &str| node.get(key).and_then(values::text).filter(|text| !text.is_empty());
-    Some(Rule {
+    Some(PortRule {
         spec: RouteSpec {
             source: part("source_port"),
             target: part("target_port"),
@@ -273,7 +279,7 @@ fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<Rule> {
 }
 
 /// Takes the balancer's published ports. A rule for any other port applies only inside the stack.
-fn exposed(keys: &mut Keys, rules: &mut [Rule], name: &str, conversion: &mut Conversion) {
+fn exposed(keys: &mut ServiceKeys, rules: &mut [PortRule], name: &str, conversion: &mut Conversion) {
     let node = keys.take("ports");
     // The port rules define the internal ports and the target services.
     for key in ["expose", "links", "external_links"] {
@@ -300,7 +306,7 @@ fn exposed(keys: &mut Keys, rules: &mut [Rule], name: &str, conversion: &mut Con
         }
     }
     for (text, port, item) in ports {
-        let uses = |rule: &Rule| !rule.internal && rule.spec.source.as_deref() == Some(port.source);
+        let uses = |rule: &PortRule| !rule.internal && rule.spec.source.as_deref() == Some(port.source);
         if !rules.iter().any(uses) {
             let why = "no port rule uses it";
             conversion.not_converted_value(Vec::new(), &format!("ports of {name}"), Some(text), why, &item.place);
@@ -309,18 +315,18 @@ fn exposed(keys: &mut Keys, rules: &mut [Rule], name: &str, conversion: &mut Con
 }
 
 /// A port of the form `[ADDRESS:]SOURCE[:TARGET][/PROTOCOL]`.
-struct Port<'t> {
+struct BalancerPort<'t> {
     address: Option<&'t str>,
     source: &'t str,
     target: &'t str,
     protocol: Option<&'t str>,
 }
 
-fn port(text: &str) -> Port<'_> {
+fn port(text: &str) -> BalancerPort<'_> {
     let (ports, protocol) = values::cut(text, '/');
     let mut parts = values::split(ports, ':');
     let target = parts.pop().unwrap_or_default();
-    Port {
+    BalancerPort {
         source: parts.pop().unwrap_or(target),
         address: parts.pop(),
         target,
@@ -328,7 +334,7 @@ fn port(text: &str) -> Port<'_> {
     }
 }
 
-/// Warns about published ports that the ingress publishes in another way.
+/// Warns about published ports that the ingress publishes differently.
 fn check_ports(node: &Node, name: &str, conversion: &mut Conversion) {
     for (text, item) in values::items(node) {
         let why = match port(&text).address {
@@ -347,7 +353,7 @@ fn same_port(one: &str, other: &str) -> bool {
 }
 
 /// Returns the services of the output that a rule names or selects.
-fn targets(stack: &Stack, rule: &Rule, name: &str, conversion: &mut Conversion) -> Vec<String> {
+fn targets(stack: &Stack, rule: &PortRule, name: &str, conversion: &mut Conversion) -> Vec<String> {
     let mut not_converted = |value: Option<&str>, why: &str| {
         conversion.not_converted_value(Vec::new(), &format!("a port rule of {name}"), value, why, &rule.place);
         Vec::new()
@@ -419,7 +425,7 @@ fn selects(selector: &str, labels: &IndexMap<String, String>) -> bool {
 }
 
 /// Reads the `lb_config` of a normal service. It applies to balancers that select the service.
-pub fn selected(keys: &mut Keys, stack: &mut Stack, name: &str, conversion: &mut Conversion) {
+pub(crate) fn selected(keys: &mut ServiceKeys, stack: &mut Stack, name: &str, conversion: &mut Conversion) {
     let Some(config) = keys.take("lb_config") else { return };
     stack.selectable.insert(name.to_owned(), config.place.clone());
     let (mut common, mut rules) = (RouteSpec::default(), Vec::new());

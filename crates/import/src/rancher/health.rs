@@ -7,7 +7,7 @@ use serde_yaml::Value as Yaml;
 use crate::conversion::{Conversion, at};
 use hoist_compose::tree::Node;
 
-use super::stack::{Keys, place_of, warn_if_variable};
+use super::stack::{ServiceKeys, place_of, warn_if_variable};
 use super::values;
 
 const KEYS: [&str; 11] = [
@@ -25,7 +25,7 @@ const KEYS: [&str; 11] = [
 ];
 
 /// Translates `health_check` of a service to `healthcheck`.
-pub fn translate(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+pub(crate) fn translate(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     let Some(node) = keys.take("health_check") else { return };
     let part = |key: &str| node.get(key).and_then(values::text).filter(|text| !text.is_empty());
     let Some(port) = part("port") else {
@@ -127,7 +127,7 @@ fn quoted(text: &str) -> String {
 }
 
 /// Reports the health check of a balancer. It checked the balancer itself, not its services.
-pub fn of_balancer(node: &Node, name: &str, conversion: &mut Conversion) {
+pub(crate) fn of_balancer(node: &Node, name: &str, conversion: &mut Conversion) {
     let shown = values::shown(node);
     conversion.not_converted_value(
         Vec::new(),

@@ -25,7 +25,7 @@ const KEYS: [&str; 6] = [
 ];
 
 /// Checks the services of the output, before their translation takes the keys.
-pub fn check(stack: &Stack, conversion: &mut Conversion) {
+pub(crate) fn check(stack: &Stack, conversion: &mut Conversion) {
     for (service, keys) in stack.services.iter().filter(|(service, _)| stack.writes(service)) {
         for node in KEYS.into_iter().filter_map(|key| keys.get(key)) {
             check_value(node, service, conversion);

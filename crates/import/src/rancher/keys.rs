@@ -2,19 +2,19 @@
 //! them.
 
 /// Prefix for keys of `rancher-compose.yml` that have another meaning in `docker-compose.yml`.
-pub const SECOND: &str = "rancher:";
+pub(crate) const SECOND: &str = "rancher:";
 
 /// Reason for dropping the networks of a file.
-pub const ONE_NETWORK: &str = "Rancher ignores it and connects all services to one network, as the output does";
+pub(crate) const ONE_NETWORK: &str = "Rancher ignores it and connects all services to one network, as the output does";
 
 const TAKEN: &str = "this syntax has no equivalent in Compose";
 const MACHINE: &str = "virtual machines are not supported";
 const RANCHER: &str = "only Rancher's API uses it";
 
 /// Values that match Hoist's default behaviour, and are not reported.
-pub const IMPLIED: &[(&str, &str)] = &[("start_on_create", "true"), ("retain_ip", "false"), ("scale", "1")];
+pub(crate) const IMPLIED: &[(&str, &str)] = &[("start_on_create", "true"), ("retain_ip", "false"), ("scale", "1")];
 
-pub const KEYS: &[(&str, &str)] = &[
+pub(crate) const KEYS: &[(&str, &str)] = &[
     ("blkio_weight", TAKEN),
     ("blkio_weight_device", TAKEN),
     ("build", TAKEN),

@@ -9,12 +9,12 @@ use crate::links::Links;
 use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
 
-use super::stack::{Keys, Role, Stack, place_of};
+use super::stack::{ServiceKeys, ServiceRole, Stack, place_of};
 use super::{affinity, values};
 
 /// A label with its location.
 #[derive(Debug, Clone)]
-pub struct Label {
+pub(crate) struct Label {
     pub key: String,
     pub value: String,
     pub place: Place,
@@ -58,19 +58,19 @@ const SPACES: [&str; 11] = [
 /// Translates sidekicks. A sidekick gets the scale of its primary service and its rules about
 /// hosts, because both run together. If the output does not keep them on one host, this is
 /// reported.
-pub fn sidekicks(stack: &mut Stack, conversion: &mut Conversion) {
+pub(crate) fn sidekicks(stack: &mut Stack, conversion: &mut Conversion) {
     let primaries: Vec<(String, String)> = stack
         .labels
         .iter()
         .filter_map(|(name, labels)| Some((name.clone(), labels.get("io.rancher.sidekicks")?.clone())))
         .collect();
     for (primary, sidekicks) in primaries {
-        if matches!(stack.role(&primary), Role::Other(_)) {
+        if matches!(stack.role(&primary), ServiceRole::Other(_)) {
             continue;
         }
-        let said = stack.services.get(&primary);
-        let scale = said.and_then(|keys| keys.get("scale")).cloned();
-        let labels = said.and_then(|keys| keys.get("labels")).map(placed);
+        let primary_keys = stack.services.get(&primary);
+        let scale = primary_keys.and_then(|keys| keys.get("scale")).cloned();
+        let labels = primary_keys.and_then(|keys| keys.get("labels")).map(placed);
         let mut rules = labels.unwrap_or_default();
         rules.retain(|label| affinity::chooses_hosts(&label.key));
         for sidekick in values::list(&sidekicks) {
@@ -94,7 +94,7 @@ pub fn sidekicks(stack: &mut Stack, conversion: &mut Conversion) {
             }
             let inherited = stack.inherited.entry(sidekick.to_owned()).or_default();
             inherited.extend(rules.iter().cloned());
-            if role == Role::Normal && !together(stack, &primary, sidekick) {
+            if role == ServiceRole::Normal && !together(stack, &primary, sidekick) {
                 let why = format!(
                     "Rancher runs it on the host of `{primary}`; Hoist does so only if one of them uses the other's \
                      volumes or network"
@@ -139,7 +139,13 @@ fn together(stack: &Stack, one: &str, other: &str) -> bool {
 }
 
 /// Translates the labels of a service. Labels that do not belong to Rancher stay.
-pub fn translate(keys: &mut Keys, stack: &Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
+pub(crate) fn translate(
+    keys: &mut ServiceKeys,
+    stack: &Stack,
+    name: &str,
+    links: &mut Links,
+    conversion: &mut Conversion,
+) {
     keys.drop_collections("labels", name, conversion);
     let mut labels = keys.take("labels").as_ref().map(placed).unwrap_or_default();
     for rule in stack.inherited.get(name).into_iter().flatten() {
@@ -194,7 +200,7 @@ pub fn translate(keys: &mut Keys, stack: &Stack, name: &str, links: &mut Links, 
 }
 
 /// Returns the labels of a mapping or a list, with their locations.
-pub fn placed(node: &Node) -> Vec<Label> {
+pub(crate) fn placed(node: &Node) -> Vec<Label> {
     let label = |(key, value), place: &Place| Label {
         key,
         value,

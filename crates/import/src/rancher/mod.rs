@@ -18,7 +18,7 @@ mod service;
 mod service_links;
 mod shared;
 mod stack;
-pub mod templates;
+pub(crate) mod templates;
 mod values;
 
 use std::collections::BTreeSet;
@@ -31,12 +31,12 @@ use hoist_compose::tree::Node;
 
 use answers::Answers;
 #[cfg(test)]
-pub use keys::KEYS;
-use stack::{Role, Stack};
-pub use stack::{is_rancher_compose, is_service, services_of};
+pub(crate) use keys::KEYS;
+use stack::{ServiceRole, Stack};
+pub(crate) use stack::{is_rancher_compose, is_service, services_of};
 
 /// Translates the files of one stack. `rendered` has the variables that template actions have used.
-pub fn translate(
+pub(crate) fn translate(
     documents: &[Node],
     answers: Option<&(PathBuf, String)>,
     rendered: &BTreeSet<String>,
@@ -49,7 +49,7 @@ pub fn translate(
     let mut links = Links::default();
     let names: Vec<String> = stack.services.keys().cloned().collect();
     for name in &names {
-        if stack.role(name) == Role::Normal {
+        if stack.role(name) == ServiceRole::Normal {
             conversion.service(name);
         }
     }
@@ -60,17 +60,17 @@ pub fn translate(
     for turn in 0..3 {
         for name in &names {
             match (turn, stack.role(name)) {
-                (0, Role::External) => service_links::external(&mut stack, name, conversion),
-                (0, Role::Other(why)) => {
+                (0, ServiceRole::External) => service_links::external(&mut stack, name, conversion),
+                (0, ServiceRole::Other(why)) => {
                     if let Some(keys) = stack.services.shift_remove(name) {
                         keys.dropped(name, why, conversion);
                     }
                 }
-                (1, Role::Balancer | Role::OldBalancer) => {
+                (1, ServiceRole::Balancer | ServiceRole::OldBalancer) => {
                     balancer::translate(&mut stack, name, &mut links, conversion)
                 }
-                (1, Role::Alias) => service_links::alias(&mut stack, name, &mut links, conversion),
-                (2, Role::Normal) => service::translate(&mut stack, name, &mut links, conversion),
+                (1, ServiceRole::Alias) => service_links::alias(&mut stack, name, &mut links, conversion),
+                (2, ServiceRole::Normal) => service::translate(&mut stack, name, &mut links, conversion),
                 _ => {}
             }
         }

@@ -14,17 +14,17 @@ use hoist_compose::tree::Node;
 
 use super::affinity::varies;
 use super::resources::{check_driver, empty_volume};
-use super::stack::{Keys, Stack, place_of, warn};
+use super::stack::{ServiceKeys, Stack, place_of, warn};
 use super::values;
 
 /// Returns the source of a mount, and the text after its colon.
-pub fn parts(mount: &str) -> (&str, Option<&str>) {
+pub(crate) fn parts(mount: &str) -> (&str, Option<&str>) {
     values::cut(mount, ':')
 }
 
 /// Type of a mount source.
 #[derive(Debug, PartialEq, Eq)]
-enum Source {
+enum MountSource {
     /// A directory of the host, written as a path.
     Folder,
     /// Probably a directory. The variable at its start can also contain the name of a volume.
@@ -36,42 +36,42 @@ enum Source {
     Empty,
 }
 
-fn source(text: &str) -> Source {
+fn source(text: &str) -> MountSource {
     const PATH: [char; 3] = ['/', '.', '~'];
     if text.starts_with(PATH) {
-        return Source::Folder;
+        return MountSource::Folder;
     }
     if text.is_empty() {
-        return Source::Empty;
+        return MountSource::Empty;
     }
     if !varies(text) {
         return if text.contains('/') {
-            Source::Relative
+            MountSource::Relative
         } else {
-            Source::Named
+            MountSource::Named
         };
     }
     let expressions = interpolate::expressions(text);
     let first = &expressions[0];
     if !text.starts_with('$') {
         return if plain(text).contains('/') {
-            Source::Relative
+            MountSource::Relative
         } else {
-            Source::Named
+            MountSource::Named
         };
     }
     if first.operator == "-" && first.word.starts_with(PATH) {
-        return Source::Folder;
+        return MountSource::Folder;
     }
     if plain(text).contains('/') {
-        return Source::Unknown;
+        return MountSource::Unknown;
     }
     let whole = plain(text).is_empty() && expressions.len() == 1 && first.operator != "-";
     let name = first.name.to_ascii_lowercase();
     let path = ["dir", "path", "folder", "root", "home", "pwd", "mount", "host"];
     match whole && path.iter().any(|word| name.contains(word)) {
-        true => Source::Unknown,
-        false => Source::Named,
+        true => MountSource::Unknown,
+        false => MountSource::Named,
     }
 }
 
@@ -92,7 +92,7 @@ fn plain(text: &str) -> String {
 }
 
 /// Translates `volumes` of a service, and declares its named volumes.
-pub fn translate(conversion: &mut Conversion, stack: &mut Stack, name: &str, node: &Node) {
+pub(crate) fn translate(conversion: &mut Conversion, stack: &mut Stack, name: &str, node: &Node) {
     let items = node.as_list().map_or_else(|| vec![node], |list| list.iter().collect());
     let mut mounts = Vec::new();
     for item in items {
@@ -127,24 +127,24 @@ fn one(conversion: &mut Conversion, stack: &mut Stack, name: &str, mount: &str, 
     };
     let here = at(["services", name, "volumes"]);
     match source(text) {
-        Source::Folder => Yaml::from(mount),
-        Source::Relative => {
+        MountSource::Folder => Yaml::from(mount),
+        MountSource::Relative => {
             let why = format!("`{text}` is not a volume name: the output uses the directory `./{text}`");
             warn(conversion, here, &why, place, None);
             Yaml::from(format!("./{mount}"))
         }
-        Source::Empty => {
+        MountSource::Empty => {
             let why = format!("the mount `{mount}` has no source: it becomes an anonymous volume");
             warn(conversion, here, &why, place, None);
             Yaml::from(parts(rest).0)
         }
-        Source::Unknown => {
+        MountSource::Unknown => {
             let why = format!("`{text}` can be a directory or a volume name: the output uses it as a directory");
             let hint = "set the variable in a file for `--answers`";
             warn(conversion, here, &why, place, Some(hint));
             folder(text, rest).map_or_else(|| Yaml::from(mount), Yaml::Mapping)
         }
-        Source::Named => {
+        MountSource::Named => {
             let key = stack.key("volumes", text);
             if text.contains('$') {
                 let volume = named(text);
@@ -214,7 +214,7 @@ fn folder(source: &str, rest: &str) -> Option<Mapping> {
 }
 
 /// Translates `volume_driver`, the driver of the service's named volumes.
-pub fn driver(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+pub(crate) fn driver(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     let Some(place) = keys.get("volume_driver").map(|node| node.place.clone()) else {
         return;
     };
@@ -248,26 +248,26 @@ pub fn driver(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
 
 #[cfg(test)]
 mod tests {
-    use super::{Source, parts, source};
+    use super::{MountSource, parts, source};
 
     #[test]
     fn type_of_mount_source_is_detected() {
         for (text, expected) in [
-            ("/srv", Source::Folder),
-            ("./x", Source::Folder),
-            ("${D:-/srv}", Source::Folder),
-            ("${D:-./x}/y", Source::Folder),
-            ("data/x", Source::Relative),
-            ("data/${x}", Source::Relative),
-            ("${a}/${b}", Source::Unknown),
-            ("${DATA_DIR}", Source::Unknown),
-            ("$HOST_PATH", Source::Unknown),
-            ("data", Source::Named),
-            ("${stack}-data", Source::Named),
-            ("data_$stack", Source::Named),
-            ("${VOLUME:-data}", Source::Named),
-            ("${VOLUME}", Source::Named),
-            ("", Source::Empty),
+            ("/srv", MountSource::Folder),
+            ("./x", MountSource::Folder),
+            ("${D:-/srv}", MountSource::Folder),
+            ("${D:-./x}/y", MountSource::Folder),
+            ("data/x", MountSource::Relative),
+            ("data/${x}", MountSource::Relative),
+            ("${a}/${b}", MountSource::Unknown),
+            ("${DATA_DIR}", MountSource::Unknown),
+            ("$HOST_PATH", MountSource::Unknown),
+            ("data", MountSource::Named),
+            ("${stack}-data", MountSource::Named),
+            ("data_$stack", MountSource::Named),
+            ("${VOLUME:-data}", MountSource::Named),
+            ("${VOLUME}", MountSource::Named),
+            ("", MountSource::Empty),
         ] {
             assert_eq!(source(text), expected, "{text}");
         }

@@ -14,7 +14,7 @@ use hoist_compose::tree::{Node, Value};
 use super::values;
 
 /// One question of the catalogue.
-pub struct Question {
+pub(crate) struct Question {
     pub variable: String,
     pub place: Place,
     pub label: Option<String>,
@@ -28,14 +28,14 @@ pub struct Question {
 }
 
 /// Returns the section for Rancher's catalogue.
-pub fn catalogue(document: &Node) -> Option<&Node> {
+pub(crate) fn catalogue(document: &Node) -> Option<&Node> {
     document
         .get(".catalog")
         .or_else(|| document.get("catalog").filter(|node| !super::is_service(node)))
 }
 
 /// Returns the questions of a file.
-pub fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Question> {
+pub(crate) fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Question> {
     let Some(node) = catalogue(document).and_then(|catalogue| catalogue.get("questions")) else {
         return Vec::new();
     };
@@ -84,7 +84,7 @@ fn question(node: &Node, conversion: &mut Conversion) -> Option<Question> {
 
 /// Returns the text of a scalar as written. Answers are texts, so `0640` and `1.10` must not
 /// change.
-pub fn as_written(node: &Node) -> Option<String> {
+pub(crate) fn as_written(node: &Node) -> Option<String> {
     match &node.value {
         Value::Null => Some(String::new()),
         Value::Bool(_) | Value::Integer(_) | Value::Float(_) | Value::Timestamp(_) => {
@@ -105,7 +105,10 @@ pub fn as_written(node: &Node) -> Option<String> {
 ///
 /// Locations refer to a masked copy of the file, because a message shows the lines around its
 /// location, and these can contain passwords.
-pub fn answers_of(file: &(PathBuf, String), conversion: &mut Conversion) -> IndexMap<String, (String, Option<Place>)> {
+pub(crate) fn answers_of(
+    file: &(PathBuf, String),
+    conversion: &mut Conversion,
+) -> IndexMap<String, (String, Option<Place>)> {
     let mut messages = Conversion::default();
     let mut answers = parse_answers(file, &mut messages);
     let source = Source::new(file.0.display().to_string(), &file.1);

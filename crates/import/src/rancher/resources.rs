@@ -6,7 +6,7 @@ use docker_compose_types::{
 use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::{At, Conversion, at};
+use crate::conversion::{Conversion, OutputPath, at};
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Node};
 
@@ -14,7 +14,7 @@ use super::stack::{Stack, warn_if_variable};
 use super::values;
 
 /// Translates both sections.
-pub fn translate(stack: &mut Stack, conversion: &mut Conversion) {
+pub(crate) fn translate(stack: &mut Stack, conversion: &mut Conversion) {
     for (section, nodes) in std::mem::take(&mut stack.resources) {
         for (text, entry) in nodes.iter().filter_map(Node::as_map).flatten() {
             let name = &stack.key(section, text);
@@ -32,7 +32,7 @@ pub fn translate(stack: &mut Stack, conversion: &mut Conversion) {
 }
 
 /// Warns about a volume driver that runs as a service of Rancher.
-pub fn check_driver(driver: &str, place: &Place, at: At, conversion: &mut Conversion) {
+pub(crate) fn check_driver(driver: &str, place: &Place, at: OutputPath, conversion: &mut Conversion) {
     if ["rancher-", "convoy-"].iter().any(|prefix| driver.contains(prefix)) {
         let text = format!("the volume driver `{driver}` requires Rancher: use `local`, or a plugin of your hosts");
         conversion.warn(at, &text, place);
@@ -40,7 +40,7 @@ pub fn check_driver(driver: &str, place: &Place, at: At, conversion: &mut Conver
 }
 
 /// Returns a volume without settings.
-pub fn empty_volume() -> ComposeVolume {
+pub(crate) fn empty_volume() -> ComposeVolume {
     ComposeVolume {
         driver: None,
         driver_opts: IndexMap::new(),
@@ -80,7 +80,7 @@ fn volume(name: &str, called: Option<String>, entry: &Entry, conversion: &mut Co
     let exists = entry.value.get("external").is_some_and(|node| external(node).0);
     for (key, entry) in entry.value.as_map().into_iter().flatten() {
         match key.as_str() {
-            "driver" | "driver_opts" | "labels" if exists => made_already(conversion, name, key, entry),
+            "driver" | "driver_opts" | "labels" if exists => report_external_setting(conversion, name, key, entry),
             "driver" => {
                 volume.driver = values::text(&entry.value);
                 check_driver(
@@ -147,7 +147,7 @@ fn secret(name: &str, called: Option<String>, entry: &Entry, conversion: &mut Co
     }
 }
 
-fn made_already(conversion: &mut Conversion, name: &str, key: &str, entry: &Entry) {
+fn report_external_setting(conversion: &mut Conversion, name: &str, key: &str, entry: &Entry) {
     let shown = values::shown(&entry.value);
     conversion.not_converted_value(
         at(["volumes", name]),

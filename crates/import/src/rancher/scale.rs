@@ -8,11 +8,11 @@ use crate::conversion::{Conversion, at};
 use hoist_compose::tree::Node;
 
 use super::affinity::varies;
-use super::stack::{Keys, place_of, warn_if_variable};
+use super::stack::{ServiceKeys, place_of, warn_if_variable};
 use super::values;
 
 /// Translates these keys to `deploy`.
-pub fn translate(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+pub(crate) fn translate(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     replicas(keys, name, conversion);
     if let Some(node) = keys.take("upgrade_strategy") {
         upgrade(&node, name, conversion);
@@ -52,7 +52,7 @@ fn drain(node: &Node, name: &str, conversion: &mut Conversion) {
     conversion.add_comment(at(["services", name, "stop_grace_period"]), text);
 }
 
-fn replicas(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+fn replicas(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     let policy = keys.take("scale_policy");
     let smallest = policy.as_ref().and_then(|node| node.get("min")).cloned();
     let scale = keys.take("scale").or(smallest);
@@ -115,7 +115,7 @@ fn replicas(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
 
 /// Translates `container_name`. Drops it if the service can have several replicas, because a name
 /// must be unique.
-fn container_name(keys: &mut Keys, scale: Option<&Node>, name: &str, conversion: &mut Conversion) {
+fn container_name(keys: &mut ServiceKeys, scale: Option<&Node>, name: &str, conversion: &mut Conversion) {
     let Some(node) = keys.take("container_name") else {
         return;
     };

@@ -12,11 +12,11 @@ use crate::links::Links;
 use hoist_compose::tree::{Node, Value};
 
 use super::affinity::varies;
-use super::stack::{Keys, Stack, place_of};
+use super::stack::{ServiceKeys, Stack, place_of};
 use super::{health, labels, mounts, scale, service_links, shared, values};
 
 /// Translates all keys of a normal service.
-pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
+pub(crate) fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
     let Some(mut keys) = stack.services.shift_remove(name) else {
         return;
     };
@@ -40,8 +40,8 @@ pub fn translate(stack: &mut Stack, name: &str, links: &mut Links, conversion: &
     keys.leftover(&place_of(name), name, None, conversion);
 }
 
-/// Sets the restart policy. Rancher restarts every stopped container, unless a label says that it
-/// runs once.
+/// Sets the restart policy. Rancher restarts every stopped container, unless a label makes it run
+/// once.
 fn restart(name: &str, conversion: &mut Conversion) {
     let service = conversion.service(name);
     let policy = match service.restart.as_deref() {
@@ -114,7 +114,8 @@ fn flag(conversion: &mut Conversion, name: &str, key: &str, node: &Node) -> bool
     true
 }
 
-/// Translates keys of the specification that `docker-compose-types` rejects. See [`Conversion::beyond`].
+/// Translates keys of the specification that `docker-compose-types` rejects. See
+/// [`Conversion::untyped`].
 fn unknown_to_the_types(conversion: &mut Conversion, name: &str, key: &str, node: &Node) -> bool {
     let value = match key {
         "cpuset" | "isolation" | "mac_address" | "memswap_limit" | "uts" => match values::text(node) {
@@ -272,7 +273,7 @@ fn secrets(conversion: &mut Conversion, stack: &mut Stack, name: &str, node: &No
     true
 }
 
-fn build(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+fn build(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     if keys.get("build").is_none() {
         return;
     }
@@ -306,7 +307,7 @@ fn build(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
     conversion.service(name).build_ = Some(step);
 }
 
-fn logging(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+fn logging(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     let (driver, options) = (keys.scalar("log_driver"), keys.take("log_opt"));
     let whole = keys.take("logging");
     for (key, entry) in whole.as_ref().and_then(Node::as_map).into_iter().flatten() {
@@ -330,7 +331,7 @@ fn logging(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
     }
 }
 
-fn block_io(keys: &mut Keys, name: &str, conversion: &mut Conversion) {
+fn block_io(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     let at = |key: &str| at(["services", name, "blkio_config", key]);
     if let Some(node) = keys.take("blkio_weight") {
         conversion.untyped(at("weight"), values::number(&node));

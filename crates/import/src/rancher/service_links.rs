@@ -10,14 +10,14 @@ use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
 
 use super::affinity::varies;
-use super::stack::{Keys, Stack, place_of};
+use super::stack::{ServiceKeys, Stack, place_of};
 use super::values;
 
 const NO_ANSWER: &str = "the name depends on a variable: set it in a file for `--answers`";
 
 /// Targets of a name that has no container of its own: a balancer, an alias or an external service.
 #[derive(Debug, Clone, Default)]
-pub struct AliasTarget {
+pub(crate) struct AliasTarget {
     /// Services of the output.
     pub services: Vec<String>,
     /// Services of other stacks, as `STACK/SERVICE`.
@@ -29,19 +29,25 @@ pub struct AliasTarget {
 }
 
 /// One entry of `links` or `external_links`. Rancher treats both alike.
-struct Link<'l> {
+struct LinkEntry<'l> {
     key: &'l str,
     text: &'l str,
     place: &'l Place,
 }
 
 /// Translates `links`, `external_links` and `depends_on` of a service.
-pub fn links(keys: &mut Keys, stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
+pub(crate) fn links(
+    keys: &mut ServiceKeys,
+    stack: &mut Stack,
+    name: &str,
+    links: &mut Links,
+    conversion: &mut Conversion,
+) {
     for key in ["links", "external_links"] {
         let Some(node) = keys.take(key) else { continue };
         for (text, item) in values::items(&node) {
             let (text, place) = (text.as_str(), &item.place);
-            Link { key, text, place }.translate(stack, name, links, conversion);
+            LinkEntry { key, text, place }.translate(stack, name, links, conversion);
         }
     }
     if let Some(node) = keys.take("depends_on") {
@@ -70,7 +76,7 @@ pub fn links(keys: &mut Keys, stack: &mut Stack, name: &str, links: &mut Links, 
 }
 
 /// Returns the reason why a name refers to no service of the output.
-pub fn missing(stack: &Stack, name: &str) -> String {
+pub(crate) fn missing(stack: &Stack, name: &str) -> String {
     if varies(name) {
         return NO_ANSWER.to_owned();
     }
@@ -83,7 +89,7 @@ pub fn missing(stack: &Stack, name: &str) -> String {
     }
 }
 
-impl Link<'_> {
+impl LinkEntry<'_> {
     /// Translates the link for the service `name`, which contains it.
     fn translate(&self, stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
         let (to, alias) = values::cut(self.text, ':');
@@ -179,7 +185,7 @@ impl Link<'_> {
 }
 
 /// Translates a service that is only an alias: the services in its links get its name.
-pub fn alias(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
+pub(crate) fn alias(stack: &mut Stack, name: &str, links: &mut Links, conversion: &mut Conversion) {
     let Some(mut keys) = stack.services.shift_remove(name) else {
         return;
     };
@@ -247,7 +253,7 @@ fn is_linked(stack: &Stack, name: &str) -> bool {
 }
 
 /// Translates an external service: all services get its name and addresses as `extra_hosts`.
-pub fn external(stack: &mut Stack, name: &str, conversion: &mut Conversion) {
+pub(crate) fn external(stack: &mut Stack, name: &str, conversion: &mut Conversion) {
     let Some(mut keys) = stack.services.shift_remove(name) else {
         return;
     };

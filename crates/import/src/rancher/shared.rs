@@ -9,11 +9,11 @@ use indexmap::IndexMap;
 use crate::conversion::Conversion;
 use hoist_compose::tree::Node;
 
-use super::stack::{Role, Stack, place_of, warn_if_variable};
+use super::stack::{ServiceRole, Stack, place_of, warn_if_variable};
 use super::values;
 
 /// Target of `container:NAME` or `service:NAME`.
-enum Owner {
+enum NamespaceOwner {
     Service(String),
     /// A container outside of the stack, or one whose name is a variable.
     Container(String),
@@ -21,20 +21,20 @@ enum Owner {
     Gone(String),
 }
 
-fn owner(stack: &Stack, text: &str) -> Option<Owner> {
+fn owner(stack: &Stack, text: &str) -> Option<NamespaceOwner> {
     let name = text
         .strip_prefix("container:")
         .or_else(|| text.strip_prefix("service:"))?;
     Some(match stack.role(name) {
-        _ if name.is_empty() => Owner::Gone("the name of the container is empty".to_owned()),
-        _ if !stack.labels.contains_key(name) => Owner::Container(format!("container:{name}")),
-        Role::Normal => Owner::Service(name.to_owned()),
-        _ => Owner::Gone(format!("the service `{name}` is not in the output")),
+        _ if name.is_empty() => NamespaceOwner::Gone("the name of the container is empty".to_owned()),
+        _ if !stack.labels.contains_key(name) => NamespaceOwner::Container(format!("container:{name}")),
+        ServiceRole::Normal => NamespaceOwner::Service(name.to_owned()),
+        _ => NamespaceOwner::Gone(format!("the service `{name}` is not in the output")),
     })
 }
 
 /// Translates `net` and `network_mode`. Returns `false` if the value is not a text.
-pub fn network_mode(conversion: &mut Conversion, stack: &Stack, name: &str, key: &str, node: &Node) -> bool {
+pub(crate) fn network_mode(conversion: &mut Conversion, stack: &Stack, name: &str, key: &str, node: &Node) -> bool {
     let Some(mode) = node.as_text() else { return false };
     warn_if_variable(
         conversion,
@@ -44,16 +44,19 @@ pub fn network_mode(conversion: &mut Conversion, stack: &Stack, name: &str, key:
         "a network mode of Docker, not `managed` or a service",
     );
     let mode = match owner(stack, mode) {
-        Some(Owner::Service(service)) => format!("service:{service}"),
-        Some(Owner::Container(container)) => container,
-        Some(Owner::Gone(why)) => {
+        Some(NamespaceOwner::Service(service)) => format!("service:{service}"),
+        Some(NamespaceOwner::Container(container)) => container,
+        Some(NamespaceOwner::Gone(why)) => {
             let why = format!("{why}; this service uses the project's network instead");
             conversion.not_converted_value(place_of(name), key, Some(mode), &why, &node.place);
             return true;
         }
         // The project's network replaces Rancher's own network and the engine's default network.
         None if mode.is_empty() || mode == "managed" || mode == "bridge" => return true,
-        None if mode == "ipsec" || mode == "vxlan" || stack.networks_of_drivers.iter().any(|made| made == mode) => {
+        None if mode == "ipsec"
+            || mode == "vxlan"
+            || stack.networks_of_drivers.iter().any(|network| network == mode) =>
+        {
             let text = format!("{key}: {mode} (the project's network replaces Rancher's own network)");
             conversion.add_comment(place_of(name), text);
             return true;
@@ -65,12 +68,12 @@ pub fn network_mode(conversion: &mut Conversion, stack: &Stack, name: &str, key:
 }
 
 /// Translates `pid` and `ipc`. Returns `false` if the value is not a scalar.
-pub fn namespace(conversion: &mut Conversion, stack: &Stack, name: &str, key: &str, node: &Node) -> bool {
+pub(crate) fn namespace(conversion: &mut Conversion, stack: &Stack, name: &str, key: &str, node: &Node) -> bool {
     let Some(text) = values::text(node) else { return false };
     let text = match owner(stack, &text) {
-        Some(Owner::Service(service)) => format!("service:{service}"),
-        Some(Owner::Container(container)) => container,
-        Some(Owner::Gone(why)) => {
+        Some(NamespaceOwner::Service(service)) => format!("service:{service}"),
+        Some(NamespaceOwner::Container(container)) => container,
+        Some(NamespaceOwner::Gone(why)) => {
             conversion.not_converted_value(place_of(name), key, Some(&text), &why, &node.place);
             return true;
         }
@@ -87,7 +90,7 @@ pub fn namespace(conversion: &mut Conversion, stack: &Stack, name: &str, key: &s
 }
 
 /// Translates `volumes_from`, which refers to services or to other containers.
-pub fn volumes_from(conversion: &mut Conversion, stack: &Stack, name: &str, node: &Node) {
+pub(crate) fn volumes_from(conversion: &mut Conversion, stack: &Stack, name: &str, node: &Node) {
     warn_if_variable(
         conversion,
         place_of(name),
@@ -103,9 +106,9 @@ pub fn volumes_from(conversion: &mut Conversion, stack: &Stack, name: &str, node
             .map_or((plain, None), |(from, mode)| (from, Some(mode)));
         let with_mode = |from: &str| mode.map_or_else(|| from.to_owned(), |mode| format!("{from}:{mode}"));
         match owner(stack, &format!("container:{from}")) {
-            Some(Owner::Service(service)) => kept.push(with_mode(&service)),
-            Some(Owner::Container(container)) => kept.push(with_mode(&container)),
-            Some(Owner::Gone(why)) => {
+            Some(NamespaceOwner::Service(service)) => kept.push(with_mode(&service)),
+            Some(NamespaceOwner::Container(container)) => kept.push(with_mode(&container)),
+            Some(NamespaceOwner::Gone(why)) => {
                 conversion.not_converted_value(place_of(name), "volumes_from", Some(&text), &why, &node.place);
             }
             None => kept.push(text),
@@ -118,13 +121,13 @@ pub fn volumes_from(conversion: &mut Conversion, stack: &Stack, name: &str, node
 }
 
 /// Translates `extends`.
-pub fn extends(conversion: &mut Conversion, stack: &Stack, name: &str, node: &Node) {
+pub(crate) fn extends(conversion: &mut Conversion, stack: &Stack, name: &str, node: &Node) {
     let extends = match node.as_text() {
         Some(service) => IndexMap::from([("service".to_owned(), service.to_owned())]),
         None => values::pairs(node),
     };
     let service = extends.get("service").filter(|_| !extends.contains_key("file"));
-    if let Some(Owner::Gone(why)) = service.and_then(|service| owner(stack, &format!("service:{service}"))) {
+    if let Some(NamespaceOwner::Gone(why)) = service.and_then(|service| owner(stack, &format!("service:{service}"))) {
         let shown = values::shown(node);
         return conversion.not_converted_value(place_of(name), "extends", Some(&shown), &why, &node.place);
     }

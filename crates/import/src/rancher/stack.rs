@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use indexmap::IndexMap;
 
-use crate::conversion::{At, Conversion, at};
+use crate::conversion::{Conversion, OutputPath, at};
 use crate::did_you_mean;
 use hoist_compose::interpolate;
 use hoist_compose::source::{Diagnostic, Place};
@@ -19,14 +19,14 @@ use super::keys::{self, KEYS};
 use super::labels::Label;
 use super::service_links::AliasTarget;
 use super::{affinity, mounts, values};
-pub use files::{is_rancher_compose, is_service, services_of};
+pub(crate) use files::{is_rancher_compose, is_service, services_of};
 
 const EXTENSION: &str = "it extends a service that is not in the output";
 const SIDEKICK: &str = "it is a sidekick of a service that is not in the output";
 
-pub struct Stack {
-    pub services: IndexMap<String, Keys>,
-    roles: IndexMap<String, Role>,
+pub(crate) struct Stack {
+    pub services: IndexMap<String, ServiceKeys>,
+    roles: IndexMap<String, ServiceRole>,
     /// Labels of each service, for the selectors of balancers.
     pub labels: IndexMap<String, IndexMap<String, String>>,
     /// Ingress routes by service. The prefix `own:` marks those in the service's own `lb_config`.
@@ -54,7 +54,7 @@ pub struct Stack {
 
 /// Type of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub(crate) enum ServiceRole {
     Normal,
     /// A balancer: its `lb_config` has source ports, or it has the balancer image.
     Balancer,
@@ -69,38 +69,38 @@ pub enum Role {
 }
 
 /// Keys of one service. Each translation step takes the keys that it translates.
-pub struct Keys {
+pub(crate) struct ServiceKeys {
     pub place: Place,
     values: IndexMap<String, (Place, Node)>,
 }
 
-impl Keys {
-    pub fn take(&mut self, name: &str) -> Option<Node> {
+impl ServiceKeys {
+    pub(crate) fn take(&mut self, name: &str) -> Option<Node> {
         let (_, node) = self.values.shift_remove(name)?;
         (!node.is_null()).then_some(node)
     }
 
     /// Takes the text of a scalar. Any other value stays and is reported later.
-    pub fn scalar(&mut self, name: &str) -> Option<String> {
+    pub(crate) fn scalar(&mut self, name: &str) -> Option<String> {
         let text = self.get(name)?.scalar_text()?;
         self.values.shift_remove(name);
         Some(text)
     }
 
-    pub fn get(&self, name: &str) -> Option<&Node> {
+    pub(crate) fn get(&self, name: &str) -> Option<&Node> {
         self.values.get(name).map(|(_, node)| node)
     }
 
-    pub fn put_back(&mut self, name: &str, node: Node) {
+    pub(crate) fn put_back(&mut self, name: &str, node: Node) {
         self.values.insert(name.to_owned(), (node.place.clone(), node));
     }
 
-    pub fn names(&self) -> Vec<String> {
+    pub(crate) fn names(&self) -> Vec<String> {
         self.values.keys().cloned().collect()
     }
 
     /// Removes and reports the entries of a mapping whose values are not scalars.
-    pub fn drop_collections(&mut self, key: &str, service: &str, conversion: &mut Conversion) {
+    pub(crate) fn drop_collections(&mut self, key: &str, service: &str, conversion: &mut Conversion) {
         let Some(mapping) = self.values.get_mut(key).and_then(|(_, node)| node.as_map_mut()) else {
             return;
         };
@@ -116,7 +116,7 @@ impl Keys {
     }
 
     /// Reports a service that is not in the output, with all its keys.
-    pub fn dropped(self, name: &str, why: &str, conversion: &mut Conversion) {
+    pub(crate) fn dropped(self, name: &str, why: &str, conversion: &mut Conversion) {
         let line = |(key, (_, node)): (&String, &(Place, Node))| {
             let key = key.strip_prefix(keys::SECOND).unwrap_or(key);
             format!("{key}: {}\n", values::shown(node))
@@ -126,7 +126,7 @@ impl Keys {
     }
 
     /// Reports the keys that no step took, with this reason or with the reason of each key.
-    pub fn leftover(self, at: &At, owner: &str, reason: Option<&str>, conversion: &mut Conversion) {
+    pub(crate) fn leftover(self, at: &OutputPath, owner: &str, reason: Option<&str>, conversion: &mut Conversion) {
         for (name, (place, node)) in self.values {
             let plain = name.strip_prefix(keys::SECOND).unwrap_or(&name);
             if keys::IMPLIED
@@ -148,7 +148,7 @@ impl Keys {
 }
 
 impl Stack {
-    pub fn read(documents: &[Node], answers: &Answers, conversion: &mut Conversion) -> Option<Stack> {
+    pub(crate) fn read(documents: &[Node], answers: &Answers, conversion: &mut Conversion) -> Option<Stack> {
         let mut documents = documents.to_vec();
         for document in &mut documents {
             answers.fill(document);
@@ -177,10 +177,10 @@ impl Stack {
             stack.container_names.extend(own.map(|own| (name.clone(), own)));
             let mode = keys.get("net").or(keys.get("network_mode")).and_then(values::text);
             stack.network_modes.extend(mode.map(|mode| (name.clone(), mode)));
-            let made = keys
+            let driver_network = keys
                 .get("network_driver")
                 .and_then(|node| node.get("default_network")?.get("name"));
-            stack.networks_of_drivers.extend(made.and_then(values::text));
+            stack.networks_of_drivers.extend(driver_network.and_then(values::text));
         }
         stack.drop_sidekicks();
         stack.drop_extensions();
@@ -219,7 +219,7 @@ impl Stack {
                 .unwrap_or_default();
             for sidekick in sidekicks.split(',').map(str::trim) {
                 match self.role(primary) {
-                    Role::Other(_) => dropped.push(sidekick.to_owned()),
+                    ServiceRole::Other(_) => dropped.push(sidekick.to_owned()),
                     _ => {
                         kept.insert(sidekick.to_owned());
                     }
@@ -229,9 +229,9 @@ impl Stack {
         for sidekick in dropped {
             if !kept.contains(&sidekick)
                 && self.services.contains_key(&sidekick)
-                && self.role(&sidekick) == Role::Normal
+                && self.role(&sidekick) == ServiceRole::Normal
             {
-                self.roles.insert(sidekick, Role::Other(SIDEKICK));
+                self.roles.insert(sidekick, ServiceRole::Other(SIDEKICK));
             }
         }
     }
@@ -239,24 +239,25 @@ impl Stack {
     /// Drops services that have no image of their own and extend a service that is not in the
     /// output.
     fn drop_extensions(&mut self) {
-        let bare = |keys: &Keys| keys.get("image").is_none() && keys.get("build").is_none();
-        let from = |keys: &Keys| {
+        let bare = |keys: &ServiceKeys| keys.get("image").is_none() && keys.get("build").is_none();
+        let from = |keys: &ServiceKeys| {
             let node = keys.get("extends").filter(|node| node.get("file").is_none())?;
             values::text(node).or_else(|| values::text(node.get("service")?))
         };
-        let gone =
-            |roles: &IndexMap<String, Role>, name: &str| roles.get(name).is_some_and(|role| *role != Role::Normal);
+        let gone = |roles: &IndexMap<String, ServiceRole>, name: &str| {
+            roles.get(name).is_some_and(|role| *role != ServiceRole::Normal)
+        };
         while let Some(name) = self.services.iter().find_map(|(name, keys)| {
             let lost = bare(keys) && from(keys).is_some_and(|from| gone(&self.roles, &from));
             (lost && !gone(&self.roles, name)).then(|| name.clone())
         }) {
-            self.roles.insert(name, Role::Other(EXTENSION));
+            self.roles.insert(name, ServiceRole::Other(EXTENSION));
         }
     }
 
     /// Returns the key of a resource in the output. It is the name itself, unless that contains a
     /// dollar sign, or is a single letter.
-    pub fn key(&mut self, section: &'static str, name: &str) -> String {
+    pub(crate) fn key(&mut self, section: &'static str, name: &str) -> String {
         // Compose reads a volume with a name of one letter as a drive of Windows.
         let is_drive = |key: &str| section == "volumes" && key.len() == 1;
         if is_drive(name) {
@@ -301,22 +302,22 @@ impl Stack {
     }
 
     /// Returns whether the files declare a volume with this name.
-    pub fn declares_volume(&self, name: &str) -> bool {
+    pub(crate) fn declares_volume(&self, name: &str) -> bool {
         let nodes = self.resources.get("volumes").into_iter().flatten();
         nodes.filter_map(Node::as_map).any(|volumes| volumes.contains_key(name))
     }
 
     /// Returns whether the output has a service with this name.
-    pub fn writes(&self, service: &str) -> bool {
-        self.labels.contains_key(service) && self.role(service) == Role::Normal
+    pub(crate) fn writes(&self, service: &str) -> bool {
+        self.labels.contains_key(service) && self.role(service) == ServiceRole::Normal
     }
 
-    pub fn role(&self, service: &str) -> Role {
-        self.roles.get(service).copied().unwrap_or(Role::Normal)
+    pub(crate) fn role(&self, service: &str) -> ServiceRole {
+        self.roles.get(service).copied().unwrap_or(ServiceRole::Normal)
     }
 }
 
-fn role(name: &str, keys: &Keys) -> Role {
+fn role(name: &str, keys: &ServiceKeys) -> ServiceRole {
     let image = keys.get("image").and_then(Node::scalar_text).unwrap_or_default();
     let base = values::repository(&image);
     let rules = keys
@@ -329,28 +330,28 @@ fn role(name: &str, keys: &Keys) -> Role {
         || keys.get("rancher:hostname").is_some()
         || base == "rancher/external-service"
     {
-        Role::External
+        ServiceRole::External
     } else if !runs {
-        Role::Other("it has no image in `docker-compose.yml`")
+        ServiceRole::Other("it has no image in `docker-compose.yml`")
     } else if base == "rancher/load-balancer-service" {
-        Role::OldBalancer
+        ServiceRole::OldBalancer
     } else if base == "rancher/lb-service-haproxy" || rules.is_some_and(|rules| rules.iter().any(has_source)) {
-        Role::Balancer
+        ServiceRole::Balancer
     } else if affinity::varies(name) {
-        Role::Other("its name depends on a variable: set it in a file for `--answers`, or rename the service")
+        ServiceRole::Other("its name depends on a variable: set it in a file for `--answers`, or rename the service")
     } else if base == "rancher/dns-service" {
-        Role::Alias
+        ServiceRole::Alias
     } else if keys.get("type").and_then(Node::as_text) == Some("virtualMachine") || keys.get("disks").is_some() {
-        Role::Other("virtual machines are not supported")
+        ServiceRole::Other("virtual machines are not supported")
     } else if keys.get("storage_driver").is_some() || keys.get("network_driver").is_some() {
-        Role::Other("it is a Rancher driver, not a Compose service; set `driver` for the volume or network")
+        ServiceRole::Other("it is a Rancher driver, not a Compose service; set `driver` for the volume or network")
     } else {
-        Role::Normal
+        ServiceRole::Normal
     }
 }
 
 /// Adds a comment and a warning about a translated value.
-pub fn warn(conversion: &mut Conversion, at: At, text: &str, place: &Place, hint: Option<&str>) {
+pub(crate) fn warn(conversion: &mut Conversion, at: OutputPath, text: &str, place: &Place, hint: Option<&str>) {
     conversion.add_comment(at, text);
     let mut found = Diagnostic::warning(text, Some(place.clone()));
     found.hint = hint.map(str::to_owned);
@@ -361,7 +362,7 @@ pub fn warn(conversion: &mut Conversion, at: At, text: &str, place: &Place, hint
 
 /// Warns if a value decides how to translate, but contains a variable without an answer. `assumed`
 /// completes the sentence "the output assumes".
-pub fn warn_if_variable(conversion: &mut Conversion, at: At, key: &str, node: &Node, assumed: &str) {
+pub(crate) fn warn_if_variable(conversion: &mut Conversion, at: OutputPath, key: &str, node: &Node, assumed: &str) {
     if values::texts(node, ':').iter().any(|text| affinity::varies(text)) {
         let text = format!("`{key}` depends on a variable without an answer: the output assumes {assumed}");
         warn(
@@ -375,6 +376,6 @@ pub fn warn_if_variable(conversion: &mut Conversion, at: At, key: &str, node: &N
 }
 
 /// Returns the path for comments about a service.
-pub fn place_of(service: &str) -> At {
+pub(crate) fn place_of(service: &str) -> OutputPath {
     at(["services", service])
 }

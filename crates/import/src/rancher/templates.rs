@@ -16,7 +16,7 @@ use std::sync::Arc;
 use gotmpl::{Value, tmap};
 
 use crate::conversion::Conversion;
-use hoist_compose::parse::Foreign;
+use hoist_compose::parse::ForeignYaml;
 use hoist_compose::source::{Diagnostic, Source};
 use hoist_compose::tree::Node;
 
@@ -26,7 +26,7 @@ use program::Program;
 
 /// The values for the templates of a stack.
 #[derive(Clone, Default)]
-pub struct Renderer {
+pub(crate) struct Renderer {
     /// Answers by variable. `None` if the user sets the variable later.
     answers: BTreeMap<String, Option<String>>,
     /// Version of the catalogue entry.
@@ -37,7 +37,7 @@ pub struct Renderer {
 
 impl Renderer {
     /// Collects the answers from a file, and from the questions in the documents.
-    pub fn new(documents: &[Node], file: Option<&(PathBuf, String)>) -> Self {
+    pub(crate) fn new(documents: &[Node], file: Option<&(PathBuf, String)>) -> Self {
         // The translation reads questions and answers again, and reports their errors.
         let unreported = &mut Conversion::default();
         let given = file.map(|file| answers_of(file, unreported)).unwrap_or_default();
@@ -64,7 +64,7 @@ impl Renderer {
     }
 
     /// Forgets the answers to the documents' questions for passwords. Returns whether there were any.
-    pub fn hide_passwords(&mut self, documents: &[Node]) -> bool {
+    pub(crate) fn hide_passwords(&mut self, documents: &[Node]) -> bool {
         let asked = documents
             .iter()
             .flat_map(|document| questions(document, &mut Conversion::default()));
@@ -77,7 +77,11 @@ impl Renderer {
     }
 
     /// Renders a template and parses the result. All locations refer to the template.
-    pub fn parse(&mut self, source: &Arc<Source>, conversion: &mut Conversion) -> Result<Foreign, Box<Diagnostic>> {
+    pub(crate) fn parse(
+        &mut self,
+        source: &Arc<Source>,
+        conversion: &mut Conversion,
+    ) -> Result<ForeignYaml, Box<Diagnostic>> {
         let program = Program::parse(source)?;
         let rendered = program.execute(&self.data(&program))?;
         let executed = rendered.executed();

@@ -3,7 +3,7 @@
 use std::io;
 
 use super::outcome;
-use crate::{Kind, Request, import};
+use crate::{ImportRequest, InputKind, import};
 
 #[test]
 fn go_templates_have_limits() {
@@ -20,7 +20,7 @@ fn go_templates_have_limits() {
         (large(r#"{{env "HOME"}}"#), "env"),
         ("{{if 0}}".to_owned() + &"{{else if 0}}".repeat(20_000), "too large"),
     ] {
-        let found = outcome(Kind::Rancher, &[("docker-compose.yml.tpl", text)]);
+        let found = outcome(InputKind::Rancher, &[("docker-compose.yml.tpl", text)]);
         assert!(found.starts_with("refused") && found.contains(words), "{found}");
     }
 }
@@ -42,7 +42,7 @@ fn heat_functions_have_limits() {
         let text = "heat_template_version: 2018-08-31
 parameters: {loop: {type: json, default: {a: {get_param: loop}}}}
 resources: {s: {type: OS::Nova::Server, properties: {flavor: f, image: i, user_data: VALUE}}}";
-        let found = outcome(Kind::Heat, &[("t.yaml", text.replace("VALUE", &value))]);
+        let found = outcome(InputKind::Heat, &[("t.yaml", text.replace("VALUE", &value))]);
         assert!(found.contains(words), "{words}");
     }
 }
@@ -61,7 +61,7 @@ fn password_answer_appears_in_no_output() {
         ),
     ] {
         let service = "a: {image: x, command: '{{.Values.PW}} $PW'}".to_owned();
-        let result = import(&Request {
+        let result = import(&ImportRequest {
             files: vec![
                 ("docker-compose.yml.tpl".into(), service),
                 (

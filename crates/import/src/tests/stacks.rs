@@ -1,7 +1,7 @@
 //! Tests that every known key of a Rancher stack changes the output or causes a message.
 
 use super::outcome;
-use crate::{Kind, rancher};
+use crate::{InputKind, rancher};
 
 /// Returns a value for a key of a Rancher service.
 fn rancher_sample(key: &str) -> &'static str {
@@ -54,7 +54,7 @@ fn stack(key: &str, value: &str) -> String {
         let first = format!("version: '2'\nservices:\n  web: {{image: x{first}}}\n  other: {{image: y}}\n");
         let second = format!("version: '2'\nservices:\n  web: {{{second}}}\n");
         outcome(
-            Kind::Rancher,
+            InputKind::Rancher,
             &[("docker-compose.yml", first), ("rancher-compose.yml", second)],
         )
     };

@@ -1,7 +1,7 @@
 //! The cluster of the engines (Swarm).
 //!
-//! After each change, [`State::settle`] replaces and starts tasks until every service is as its
-//! specification says, as far as the nodes allow.
+//! After each change, [`State::reconcile`] replaces and starts tasks until every service matches
+//! its specification, as far as the nodes allow.
 
 mod constraints;
 mod networks;
@@ -18,27 +18,27 @@ use indexmap::IndexMap;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::networks::Network;
+use super::networks::SimulatedNetwork;
 use super::routes::unknown;
-use super::{Host, State};
-use crate::call::{Answer, Call, Outcome, Refusal};
-use nodes::Node;
-use objects::Object;
-use services::Service;
-use tasks::Task;
+use super::{SimulatedHost, State};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
+use nodes::SimulatedNode;
+use objects::ConfigOrSecret;
+use services::SimulatedService;
+use tasks::SimulatedTask;
 
 #[derive(Debug)]
-pub(super) struct Cluster {
+pub(super) struct SimulatedCluster {
     id: String,
     meta: Meta,
     spec: Value,
-    nodes: IndexMap<String, Node>,
-    services: IndexMap<String, Service>,
+    nodes: IndexMap<String, SimulatedNode>,
+    services: IndexMap<String, SimulatedService>,
     /// In the order of their creation.
-    tasks: IndexMap<String, Task>,
-    pub networks: IndexMap<String, Network>,
-    configs: IndexMap<String, Object>,
-    secrets: IndexMap<String, Object>,
+    tasks: IndexMap<String, SimulatedTask>,
+    pub networks: IndexMap<String, SimulatedNetwork>,
+    configs: IndexMap<String, ConfigOrSecret>,
+    secrets: IndexMap<String, ConfigOrSecret>,
     /// The version of the newest change.
     version: u64,
 }
@@ -61,7 +61,7 @@ impl Meta {
     }
 
     /// Checks the version that an update names.
-    fn check(&self, call: &Call) -> Result<(), Refusal> {
+    fn check(&self, call: &ApiCall) -> Result<(), Refusal> {
         let text = call.parameter("version");
         let version: u64 = text.parse().map_err(|_| {
             let reason = format!("strconv.ParseUint: parsing \"{text}\": invalid syntax");
@@ -89,7 +89,7 @@ impl State {
             updated: now,
         };
         let ingress = self.ingress_network();
-        let mut cluster = Cluster {
+        let mut cluster = SimulatedCluster {
             id: self.ids.of_cluster(),
             meta,
             spec: json!({
@@ -110,7 +110,7 @@ impl State {
         };
         for host in 0..self.hosts.len() {
             let id = self.ids.of_cluster();
-            cluster.nodes.insert(id, Node::new(host, meta));
+            cluster.nodes.insert(id, SimulatedNode::new(host, meta));
         }
         self.cluster = Some(cluster);
     }
@@ -144,7 +144,7 @@ impl State {
     }
 
     /// Returns the cluster if the host is one of its managers.
-    fn managed(&self, host: usize) -> Result<&Cluster, Refusal> {
+    fn managed(&self, host: usize) -> Result<&SimulatedCluster, Refusal> {
         let Some(cluster) = &self.cluster else {
             return Err(Refusal::unavailable(NO_CLUSTER));
         };
@@ -155,7 +155,7 @@ impl State {
         }
     }
 
-    fn cluster_mut(&mut self) -> Result<&mut Cluster, Refusal> {
+    fn cluster_mut(&mut self) -> Result<&mut SimulatedCluster, Refusal> {
         let cluster = self.cluster.as_mut();
         cluster.ok_or_else(|| Refusal::unavailable(NO_CLUSTER))
     }
@@ -186,7 +186,7 @@ impl State {
         report
     }
 
-    pub(super) fn cluster_route(&mut self, host: usize, call: &Call, path: &[&str]) -> Outcome {
+    pub(super) fn cluster_route(&mut self, host: usize, call: &ApiCall, path: &[&str]) -> ApiResult {
         if let ["swarm", "init" | "join" | "leave" | "unlock"] = path {
             return Err(unknown(call));
         }
@@ -209,17 +209,17 @@ impl State {
         }
     }
 
-    fn inspect_cluster(&self, host: usize) -> Outcome {
+    fn inspect_cluster(&self, host: usize) -> ApiResult {
         let cluster = self.managed(host)?;
         let mut report = cluster.report();
         report["JoinTokens"] = json!({
             "Worker": format!("SWMTKN-1-{}-worker", cluster.id),
             "Manager": format!("SWMTKN-1-{}-manager", cluster.id),
         });
-        Answer::ok(report)
+        SimulatedResponse::ok(report)
     }
 
-    fn update_cluster(&mut self, call: &Call) -> Outcome {
+    fn update_cluster(&mut self, call: &ApiCall) -> ApiResult {
         let spec = call.json()?;
         let meta = self.cluster_mut()?.meta;
         meta.check(call)?;
@@ -227,11 +227,11 @@ impl State {
         let cluster = self.cluster_mut()?;
         cluster.meta = meta;
         cluster.spec = spec;
-        Ok(Answer::Empty(200))
+        Ok(SimulatedResponse::Empty(200))
     }
 }
 
-impl Cluster {
+impl SimulatedCluster {
     fn report(&self) -> Value {
         self.meta.report(json!({
             "ID": self.id, "Spec": self.spec, "TLSInfo": {}, "RootRotationInProgress": false,
@@ -246,7 +246,7 @@ impl Cluster {
     }
 }
 
-impl Host {
+impl SimulatedHost {
     /// Returns the address at which the other nodes reach a host.
     fn address(index: usize) -> String {
         format!("192.0.2.{}", index + 1)

@@ -18,13 +18,13 @@ use super::identity::find;
 use crate::call::Refusal;
 use crate::fields::Fields;
 
-pub(super) use files::Files;
+pub(super) use files::StoredFiles;
 pub(super) use lifecycle::KILLED;
 pub(super) use settings::PROCESSORS;
 
 /// A container, running or not.
 #[derive(Debug, Clone)]
-pub(super) struct Container {
+pub(super) struct SimulatedContainer {
     pub id: String,
     /// Without the slash that the API puts before it.
     pub name: String,
@@ -38,11 +38,11 @@ pub(super) struct Container {
     pub ports: Value,
     /// *MountPoint*
     pub mounts: Vec<Value>,
-    pub files: Files,
+    pub files: StoredFiles,
     pub state: RunState,
     pub exit_code: i64,
     pub restarts: i64,
-    pub health: Option<Health>,
+    pub health: Option<SimulatedHealth>,
     /// Why the last start failed.
     pub error: String,
     created: Timestamp,
@@ -57,19 +57,19 @@ pub(super) enum RunState {
     Created,
     Running,
     Paused,
-    /// Ends again and again.
+    /// Exits and restarts repeatedly.
     Restarting,
     Exited,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Health {
+pub(super) enum SimulatedHealth {
     Starting,
     Healthy,
     Unhealthy,
 }
 
-impl Container {
+impl SimulatedContainer {
     /// Returns whether the engine treats it as running, which includes pauses between restarts.
     pub(super) fn is_running(&self) -> bool {
         matches!(self.state, RunState::Running | RunState::Paused | RunState::Restarting)
@@ -82,7 +82,7 @@ impl Container {
 }
 
 impl State {
-    /// Returns the id of the container with this id or name, or whose id begins so.
+    /// Returns the id of the container with this id or name, or with this id prefix.
     pub(super) fn container_id(&self, host: usize, wanted: &str) -> Result<String, Refusal> {
         let containers = self.hosts[host].containers.values();
         let wanted = wanted.trim_start_matches('/');
@@ -97,7 +97,7 @@ impl State {
         })
     }
 
-    pub(super) fn container(&self, host: usize, wanted: &str) -> Result<&Container, Refusal> {
+    pub(super) fn container(&self, host: usize, wanted: &str) -> Result<&SimulatedContainer, Refusal> {
         let id = self.container_id(host, wanted)?;
         Ok(&self.hosts[host].containers[&id])
     }

@@ -3,11 +3,11 @@
 use serde_json::Value;
 
 use super::State;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 
-/// An answer that replaces the usual rule.
+/// A prepared response that replaces the handler of a call.
 #[derive(Debug, Clone)]
-pub(super) struct Fault {
+pub(super) struct InjectedFault {
     call: String,
     times: usize,
     answer: Result<Value, Refusal>,
@@ -19,17 +19,17 @@ impl State {
     pub fn answer_instead(&mut self, host: &str, call: &str, times: usize, answer: Result<Value, Refusal>) {
         if let Some(host) = self.hosts.get_mut(host) {
             let call = call.to_owned();
-            host.faults.push(Fault { call, times, answer });
+            host.faults.push(InjectedFault { call, times, answer });
         }
     }
 
-    pub(super) fn prepared_answer(&mut self, host: usize, call: &Call) -> Option<Outcome> {
+    pub(super) fn prepared_answer(&mut self, host: usize, call: &ApiCall) -> Option<ApiResult> {
         let mut path = call.path.clone();
         *path.get_mut(1)? = "*".to_owned();
         let call = format!("{} /{}", call.method, path.join("/"));
         let mut faults = self.hosts[host].faults.iter_mut();
         let fault = faults.find(|fault| fault.times > 0 && fault.call == call)?;
         fault.times -= 1;
-        Some(fault.answer.clone().and_then(Answer::ok))
+        Some(fault.answer.clone().and_then(SimulatedResponse::ok))
     }
 }

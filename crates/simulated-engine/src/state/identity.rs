@@ -1,6 +1,6 @@
 //! Generates ids, and finds objects by id, name or the beginning of an id.
 
-/// Generates ids that look random but are the same in each run.
+/// Generates pseudo-random ids that are the same in each run.
 #[derive(Debug, Default)]
 pub(super) struct Ids(u64);
 

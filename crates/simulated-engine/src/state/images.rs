@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::State;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::version::ApiVersion;
@@ -17,7 +17,7 @@ pub type ImageConfig = Value;
 /// The registry that all engines pull from. It has every image. Those that no test describes have
 /// only a command.
 #[derive(Debug, Default)]
-pub(super) struct Registry {
+pub(super) struct SimulatedRegistry {
     /// The current digests of described images, by `repository:tag`.
     current: BTreeMap<String, String>,
     configs: BTreeMap<String, ImageConfig>,
@@ -25,7 +25,7 @@ pub(super) struct Registry {
 
 /// An image that an engine has.
 #[derive(Debug, Clone)]
-pub(super) struct Image {
+pub(super) struct SimulatedImage {
     /// `sha256:…`
     pub id: String,
     /// Names with a tag: `nginx:latest`.
@@ -38,14 +38,14 @@ pub(super) struct Image {
 
 /// The parts of an image's name as engines show it: without `docker.io/` and `library/`.
 #[derive(Debug, PartialEq, Eq)]
-struct Reference<'a> {
+struct ImageReference<'a> {
     repository: &'a str,
     tag: Option<&'a str>,
     digest: Option<&'a str>,
 }
 
-impl Reference<'_> {
-    fn parse(name: &str) -> Reference<'_> {
+impl ImageReference<'_> {
+    fn parse(name: &str) -> ImageReference<'_> {
         let name = name.strip_prefix("docker.io/").unwrap_or(name);
         let name = name.strip_prefix("library/").unwrap_or(name);
         let (name, digest) = match name.split_once('@') {
@@ -57,7 +57,7 @@ impl Reference<'_> {
             Some(colon) => (&name[..folder + colon], Some(&name[folder + colon + 1..])),
             None => (name, None),
         };
-        Reference {
+        ImageReference {
             repository,
             tag,
             digest,
@@ -79,10 +79,10 @@ fn sha256(text: &str) -> String {
     format!("sha256:{digits}")
 }
 
-impl Registry {
+impl SimulatedRegistry {
     /// Adds an image, or gives its name to a new one.
     pub(super) fn push(&mut self, name: &str, config: ImageConfig) {
-        let name = Reference::parse(name).listed();
+        let name = ImageReference::parse(name).listed();
         let digest = sha256(&format!("{name} {config}"));
         self.configs.insert(digest.clone(), config);
         self.current.insert(name, digest);
@@ -90,7 +90,7 @@ impl Registry {
 
     /// Returns the digest that a name refers to now.
     fn digest(&self, name: &str) -> String {
-        let reference = Reference::parse(name);
+        let reference = ImageReference::parse(name);
         if let Some(digest) = reference.digest {
             return digest.to_owned();
         }
@@ -112,12 +112,12 @@ impl State {
     }
 
     /// Returns the image with this name or id.
-    pub(super) fn image(&self, host: usize, name: &str) -> Option<&Image> {
+    pub(super) fn image(&self, host: usize, name: &str) -> Option<&SimulatedImage> {
         let images = &self.hosts[host].images;
         let id = name.strip_prefix("sha256:").unwrap_or(name);
-        let listed = Reference::parse(name).listed();
-        let named = |image: &&Image| image.tags.contains(&listed) || image.digests.contains(&listed);
-        let by_id = |image: &&Image| id.len() >= 4 && image.id["sha256:".len()..].starts_with(id);
+        let listed = ImageReference::parse(name).listed();
+        let named = |image: &&SimulatedImage| image.tags.contains(&listed) || image.digests.contains(&listed);
+        let by_id = |image: &&SimulatedImage| id.len() >= 4 && image.id["sha256:".len()..].starts_with(id);
         images.iter().find(named).or_else(|| images.iter().find(by_id))
     }
 
@@ -125,7 +125,7 @@ impl State {
     pub(super) fn no_image(name: &str) -> Refusal {
         let shown = match name.starts_with("sha256:") {
             true => name.to_owned(),
-            false => Reference::parse(name).listed(),
+            false => ImageReference::parse(name).listed(),
         };
         Refusal::not_found(format!("No such image: {shown}"))
     }
@@ -134,8 +134,8 @@ impl State {
     pub(super) fn pull(&mut self, host: usize, name: &str) {
         let digest = self.registry.digest(name);
         let config = self.registry.config(&digest);
-        let reference = Reference::parse(name);
-        let image = Image {
+        let reference = ImageReference::parse(name);
+        let image = SimulatedImage {
             id: sha256(&digest),
             tags: Vec::new(),
             digests: vec![format!("{}@{digest}", reference.repository)],
@@ -146,8 +146,8 @@ impl State {
         self.add_image(host, image, tag);
     }
 
-    /// Adds an image or its names, and takes the tag from the image that had it before.
-    fn add_image(&mut self, host: usize, image: Image, tag: Option<String>) {
+    /// Adds an image or its names, and moves the tag from its previous image.
+    fn add_image(&mut self, host: usize, image: SimulatedImage, tag: Option<String>) {
         let images = &mut self.hosts[host].images;
         for other in images.iter_mut() {
             other.tags.retain(|other| Some(other) != tag.as_ref());
@@ -164,11 +164,15 @@ impl State {
         added.digests.extend(new);
     }
 
-    pub(super) fn create_image(&mut self, host: usize, call: &Call) -> Outcome {
-        let message = |text: String| Ok(Answer::Stream(format!("{}\n", json!({ "status": text })).into_bytes()));
+    pub(super) fn create_image(&mut self, host: usize, call: &ApiCall) -> ApiResult {
+        let message = |text: String| {
+            Ok(SimulatedResponse::Stream(
+                format!("{}\n", json!({ "status": text })).into_bytes(),
+            ))
+        };
         if call.parameter("fromSrc") == "-" {
             let name = format!("{}:{}", call.parameter("repo"), call.parameter("tag"));
-            let image = Image {
+            let image = SimulatedImage {
                 id: sha256(&self.ids.of_engine()),
                 tags: Vec::new(),
                 digests: Vec::new(),
@@ -176,7 +180,7 @@ impl State {
                 created: self.tick().to_string(),
             };
             let id = image.id.clone();
-            self.add_image(host, image, Some(Reference::parse(&name).listed()));
+            self.add_image(host, image, Some(ImageReference::parse(&name).listed()));
             return message(id);
         }
         let (repository, tag) = (call.parameter("fromImage"), call.parameter("tag"));
@@ -189,7 +193,7 @@ impl State {
         message(format!("Status: Downloaded newer image for {name}"))
     }
 
-    pub(super) fn list_images(&self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn list_images(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         if let Some(other) = filters
             .keys()
@@ -197,7 +201,7 @@ impl State {
         {
             return Err(Refusal::not_simulated(format!("the filter `{other}` for images")));
         }
-        let wanted = |image: &&Image| {
+        let wanted = |image: &&SimulatedImage| {
             let named = |pattern: &String| {
                 let pattern = pattern.replace('\\', "");
                 image.tags.contains(&pattern) || image.digests.contains(&pattern)
@@ -212,13 +216,13 @@ impl State {
                 "Size": 0, "VirtualSize": 0,
             })
         });
-        Answer::ok(summaries.collect())
+        SimulatedResponse::ok(summaries.collect())
     }
 
-    pub(super) fn inspect_image(&self, host: usize, name: &str) -> Outcome {
+    pub(super) fn inspect_image(&self, host: usize, name: &str) -> ApiResult {
         let image = self.image(host, name).ok_or_else(|| State::no_image(name))?;
         let config = form("Config", image.config.clone(), self.hosts[host].api)?;
-        Answer::ok(json!({
+        SimulatedResponse::ok(json!({
             "Id": image.id, "RepoTags": image.tags, "RepoDigests": image.digests, "Parent": "",
             "Comment": "", "Created": image.created, "DockerVersion": "", "Author": "", "Config": config,
             "Architecture": "amd64", "Os": "linux", "Size": 0,
@@ -228,28 +232,29 @@ impl State {
         }))
     }
 
-    pub(super) fn tag_image(&mut self, host: usize, name: &str, call: &Call) -> Outcome {
+    pub(super) fn tag_image(&mut self, host: usize, name: &str, call: &ApiCall) -> ApiResult {
         let image = self.image(host, name).ok_or_else(|| State::no_image(name))?.clone();
         let tag = match call.parameter("tag") {
             "" => "latest",
             tag => tag,
         };
-        let tag = Reference::parse(&format!("{}:{tag}", call.parameter("repo"))).listed();
+        let tag = ImageReference::parse(&format!("{}:{tag}", call.parameter("repo"))).listed();
         self.add_image(host, image, Some(tag));
-        Ok(Answer::Empty(201))
+        Ok(SimulatedResponse::Empty(201))
     }
 
     /// Removes a name of an image, and the image with its last name.
-    pub(super) fn remove_image(&mut self, host: usize, name: &str, call: &Call) -> Outcome {
+    pub(super) fn remove_image(&mut self, host: usize, name: &str, call: &ApiCall) -> ApiResult {
         let found = self.image(host, name).ok_or_else(|| State::no_image(name))?;
         let (id, by_id) = (found.id.clone(), found.id.contains(name));
-        let listed = Reference::parse(name).listed();
+        let listed = ImageReference::parse(name).listed();
         let last = by_id
             || found.tags.iter().chain(&found.digests).all(|own| {
-                let of_same_repository = Reference::parse(own).repository == Reference::parse(name).repository;
+                let of_same_repository =
+                    ImageReference::parse(own).repository == ImageReference::parse(name).repository;
                 *own == listed || (own.contains('@') && of_same_repository)
             });
-        let of_image = |container: &&super::Container| container.image_id == id;
+        let of_image = |container: &&super::SimulatedContainer| container.image_id == id;
         let user = self.hosts[host].containers.values().find(of_image);
         if let (true, Some(user)) = (last, user)
             && (user.is_running() || !call.flag("force"))
@@ -277,13 +282,13 @@ impl State {
                 .iter_mut()
                 .for_each(|image| image.tags.retain(|tag| *tag != listed)),
         }
-        Answer::ok(json!([{ "Untagged": listed }]))
+        SimulatedResponse::ok(json!([{ "Untagged": listed }]))
     }
 
     /// Returns the description of an image in the registry.
-    pub(super) fn distribution(&self, name: &str) -> Outcome {
+    pub(super) fn distribution(&self, name: &str) -> ApiResult {
         let digest = self.registry.digest(name);
-        Answer::ok(json!({
+        SimulatedResponse::ok(json!({
             "Descriptor": {
                 "mediaType": "application/vnd.docker.distribution.manifest.list.v2+json",
                 "digest": digest, "size": 1000,
@@ -361,7 +366,7 @@ mod tests {
 
     #[test]
     fn names_have_the_form_in_which_engines_list_them() {
-        let listed = |name| Reference::parse(name).listed();
+        let listed = |name| ImageReference::parse(name).listed();
         assert_eq!(listed("nginx"), "nginx:latest");
         assert_eq!(listed("docker.io/library/nginx:1"), "nginx:1");
         assert_eq!(listed("localhost:5000/a/b"), "localhost:5000/a/b:latest");

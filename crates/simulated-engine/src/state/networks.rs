@@ -8,24 +8,24 @@ use serde_json::{Value, json};
 
 use super::State;
 use super::identity::find;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::version::ApiVersion;
-pub(super) use subnet::{Subnet, Subnet6, of_configuration};
+pub(super) use subnet::{Subnet4, Subnet6, of_configuration};
 
 /// A network of an engine or of the cluster.
 #[derive(Debug, Clone)]
-pub(super) struct Network {
+pub(super) struct SimulatedNetwork {
     pub id: String,
     /// As the API reports it, without containers.
     pub report: Value,
     /// The IPv4 address range. The networks `host` and `none` have none.
-    pub subnet: Option<Subnet>,
+    pub subnet: Option<Subnet4>,
     pub subnet6: Option<Subnet6>,
 }
 
-impl Network {
+impl SimulatedNetwork {
     pub(super) fn name(&self) -> &str {
         self.report.text("Name")
     }
@@ -37,7 +37,7 @@ impl Network {
 
 impl State {
     /// Returns the networks that every engine has.
-    pub(super) fn predefined_networks(&mut self) -> IndexMap<String, Network> {
+    pub(super) fn predefined_networks(&mut self) -> IndexMap<String, SimulatedNetwork> {
         let bridge = json!({
             "com.docker.network.bridge.default_bridge": "true",
             "com.docker.network.bridge.enable_icc": "true",
@@ -47,7 +47,7 @@ impl State {
             "com.docker.network.driver.mtu": "1500",
         });
         let all = [
-            ("bridge", "bridge", Some(Subnet::default_of_engine(0)), bridge),
+            ("bridge", "bridge", Some(Subnet4::default_of_engine(0)), bridge),
             ("host", "host", None, json!({})),
             ("none", "null", None, json!({})),
         ];
@@ -55,10 +55,10 @@ impl State {
             let id = self.ids.of_engine();
             let report = json!({
                 "Name": name, "Id": id, "Created": self.tick().to_string(), "Scope": "local", "Driver": driver,
-                "IPAM": {"Driver": "default", "Config": subnet.iter().map(Subnet::report).collect::<Value>()},
+                "IPAM": {"Driver": "default", "Config": subnet.iter().map(Subnet4::report).collect::<Value>()},
                 "Options": options, "Labels": {}, "Containers": {},
             });
-            let network = Network {
+            let network = SimulatedNetwork {
                 id: id.clone(),
                 report,
                 subnet,
@@ -69,7 +69,7 @@ impl State {
         networks.into_iter().collect()
     }
 
-    pub(super) fn create_network(&mut self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn create_network(&mut self, host: usize, call: &ApiCall) -> ApiResult {
         let version = self.hosts[host].api;
         let request = form("NetworkCreate", call.json()?, version)?;
         let name = request.text("Name");
@@ -100,7 +100,7 @@ impl State {
             "" | "bridge" | "macvlan" | "ipvlan" => self.create_local_network(host, &request)?,
             other => return Err(Refusal::not_found(format!("plugin \"{other}\" not found"))),
         };
-        Ok(Answer::Json(201, json!({"Id": id, "Warning": warning})))
+        Ok(SimulatedResponse::Json(201, json!({"Id": id, "Warning": warning})))
     }
 
     fn create_local_network(&mut self, host: usize, request: &Value) -> Result<String, Refusal> {
@@ -120,7 +120,7 @@ impl State {
             ranges.pools.push(subnet.report());
             ranges.subnet6 = Some(subnet);
         }
-        let used: Vec<Subnet> = self.hosts[host]
+        let used: Vec<Subnet4> = self.hosts[host]
             .networks
             .values()
             .filter_map(|network| network.subnet)
@@ -131,7 +131,7 @@ impl State {
             }
             Some(subnet) => subnet,
             None => {
-                let free = (0..31).map(Subnet::default_of_engine);
+                let free = (0..31).map(Subnet4::default_of_engine);
                 let mut free = free.filter(|subnet| !used.iter().any(|other| other.overlaps(subnet)));
                 let subnet = free.next().ok_or_else(|| {
                     Refusal::not_found(
@@ -161,7 +161,7 @@ impl State {
             "Internal": field("Internal"), "Attachable": field("Attachable"),
             "Options": map("Options"), "Labels": map("Labels"), "Containers": {},
         });
-        let network = Network {
+        let network = SimulatedNetwork {
             id: id.clone(),
             report,
             subnet: Some(subnet),
@@ -172,7 +172,7 @@ impl State {
     }
 
     /// Returns a network that this engine knows, by id, name or the beginning of an id.
-    pub(super) fn network(&self, host: usize, wanted: &str) -> Result<&Network, Refusal> {
+    pub(super) fn network(&self, host: usize, wanted: &str) -> Result<&SimulatedNetwork, Refusal> {
         let networks = &self.hosts[host].networks;
         let local = find(
             wanted,
@@ -188,7 +188,7 @@ impl State {
         }
     }
 
-    pub(super) fn inspect_network(&self, host: usize, wanted: &str) -> Outcome {
+    pub(super) fn inspect_network(&self, host: usize, wanted: &str) -> ApiResult {
         let network = self.network(host, wanted)?;
         let mut report = network.report.clone();
         let mut connected = self.connected(host, &network.id);
@@ -204,10 +204,10 @@ impl State {
         if report.text("Scope") == "local" || !connected.is_empty() {
             report["Containers"] = Value::Object(connected);
         }
-        Answer::ok(form("Network", report, self.hosts[host].api)?)
+        SimulatedResponse::ok(form("Network", report, self.hosts[host].api)?)
     }
 
-    pub(super) fn list_networks(&self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn list_networks(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         if let Some(other) = filters.keys().find(|name| *name != "label") {
             return Err(Refusal::not_simulated(format!("the filter `{other}` for networks")));
@@ -215,15 +215,15 @@ impl State {
         let all = self.networks_of_cluster(host).chain(self.hosts[host].networks.values());
         let wanted = all.filter(|network| has_labels(network.report.get("Labels"), filters.get("label")));
         let reports = wanted.map(|network| form("Network", network.report.clone(), self.hosts[host].api));
-        Answer::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
     }
 
-    pub(super) fn remove_network(&mut self, host: usize, wanted: &str) -> Outcome {
+    pub(super) fn remove_network(&mut self, host: usize, wanted: &str) -> ApiResult {
         let network = self.network(host, wanted)?;
         let (id, name) = (network.id.clone(), network.name().to_owned());
         if network.report.text("Scope") == "swarm" {
             self.remove_cluster_network(&id)?;
-            return Answer::done();
+            return SimulatedResponse::done();
         }
         if network.is_predefined() {
             return Err(Refusal::forbidden(format!(
@@ -236,6 +236,6 @@ impl State {
             )));
         }
         self.hosts[host].networks.shift_remove(&id);
-        Answer::done()
+        SimulatedResponse::done()
     }
 }

@@ -3,12 +3,13 @@
 use serde_json::{Map, Value, json};
 
 use super::State;
-use super::containers::Files;
+use super::containers::StoredFiles;
 use crate::comparable::comparable;
 use crate::fields::Fields;
 
 impl State {
-    /// Returns all objects by kind and name, without what differs between two equal deployments.
+    /// Returns all objects by kind and name, without the values that differ between two equal
+    /// deployments.
     pub fn objects(&mut self) -> Value {
         let hosts: Vec<String> = self.hosts.keys().cloned().collect();
         let mut reports = json!({});
@@ -60,7 +61,7 @@ impl State {
     }
 }
 
-fn summaries(files: &Files) -> Value {
+fn summaries(files: &StoredFiles) -> Value {
     let files = files.iter().map(|(path, file)| (path.clone(), json!(file.summary())));
     Value::Object(files.collect())
 }

@@ -1,23 +1,23 @@
-//! Finds the rule for a call: method and path of the Engine API.
+//! Finds the handler for a call by its method and its path in the Engine API.
 
 use super::State;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 
 impl State {
-    pub(super) fn route(&mut self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn route(&mut self, host: usize, call: &ApiCall) -> ApiResult {
         if let Some(answer) = self.prepared_answer(host, call) {
             return answer;
         }
         let path: Vec<&str> = call.path.iter().map(String::as_str).collect();
         match (call.method.as_str(), path.as_slice()) {
-            ("GET" | "HEAD", ["_ping"]) => Ok(Answer::Stream(b"OK".to_vec())),
+            ("GET" | "HEAD", ["_ping"]) => Ok(SimulatedResponse::Stream(b"OK".to_vec())),
             ("GET", ["version"]) => self.version(host),
             ("GET", ["info"]) => self.info(host),
             (_, ["containers" | "exec", ..]) => self.container_route(host, call, &path),
             (_, ["images" | "distribution", ..]) => self.image_route(host, call, &path),
             ("GET", ["volumes"]) => self.list_volumes(host, call),
             ("POST", ["volumes", "create"]) => self.create_volume(host, call),
-            ("GET", ["volumes", name]) => Answer::ok(self.volume_report(host, name)?),
+            ("GET", ["volumes", name]) => SimulatedResponse::ok(self.volume_report(host, name)?),
             ("DELETE", ["volumes", name]) => self.remove_volume(host, name, call),
             ("GET", ["networks"]) => self.list_networks(host, call),
             ("POST", ["networks", "create"]) => self.create_network(host, call),
@@ -32,7 +32,7 @@ impl State {
         }
     }
 
-    fn container_route(&mut self, host: usize, call: &Call, path: &[&str]) -> Outcome {
+    fn container_route(&mut self, host: usize, call: &ApiCall, path: &[&str]) -> ApiResult {
         match (call.method.as_str(), path) {
             ("GET", ["containers", "json"]) => self.list_containers(host, call),
             ("POST", ["containers", "create"]) => self.create_container(host, call),
@@ -56,8 +56,8 @@ impl State {
         }
     }
 
-    /// Finds the rule for a call about images, whose names can contain slashes.
-    fn image_route(&mut self, host: usize, call: &Call, path: &[&str]) -> Outcome {
+    /// Finds the handler for a call about images, whose names can contain slashes.
+    fn image_route(&mut self, host: usize, call: &ApiCall, path: &[&str]) -> ApiResult {
         match (call.method.as_str(), path) {
             ("GET", ["images", "json"]) => self.list_images(host, call),
             ("POST", ["images", "create"]) => self.create_image(host, call),
@@ -70,6 +70,6 @@ impl State {
     }
 }
 
-pub(super) fn unknown(call: &Call) -> Refusal {
+pub(super) fn unknown(call: &ApiCall) -> Refusal {
     Refusal::not_simulated(format!("the call {} /{}", call.method, call.path.join("/")))
 }

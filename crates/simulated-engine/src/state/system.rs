@@ -1,28 +1,28 @@
-//! What an engine reports about itself.
+//! The version and system information of an engine.
 
 use serde_json::json;
 
 use super::State;
 use super::containers::PROCESSORS;
-use crate::call::{Answer, Outcome};
+use crate::call::{ApiResult, SimulatedResponse};
 
 /// Memory of each host in bytes.
 pub(super) const MEMORY: i64 = 8 << 30;
 
 impl State {
-    pub(super) fn version(&self, host: usize) -> Outcome {
+    pub(super) fn version(&self, host: usize) -> ApiResult {
         let api = self.hosts[host].api;
-        Answer::ok(json!({
+        SimulatedResponse::ok(json!({
             "Version": api.engine(), "ApiVersion": api.to_string(), "MinAPIVersion": "1.12", "Os": "linux",
             "Arch": "amd64", "KernelVersion": "6.1.0", "GitCommit": "", "GoVersion": "", "BuildTime": "",
             "Platform": {"Name": ""}, "Components": [],
         }))
     }
 
-    pub(super) fn info(&self, host: usize) -> Outcome {
+    pub(super) fn info(&self, host: usize) -> ApiResult {
         let own = &self.hosts[host];
         let running = own.containers.values().filter(|container| container.is_running());
-        Answer::ok(json!({
+        SimulatedResponse::ok(json!({
             "ID": format!("engine-{host}"), "Name": self.hosts.get_index(host).map(|(name, _)| name),
             "Containers": own.containers.len(), "ContainersRunning": running.count(), "Images": own.images.len(),
             "Driver": "overlay2", "NCPU": PROCESSORS, "MemTotal": MEMORY, "OSType": "linux",

@@ -3,27 +3,27 @@
 use serde_json::{Value, json};
 
 use super::State;
-use super::containers::Files;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::containers::StoredFiles;
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 
 #[derive(Debug)]
-pub(super) struct Volume {
+pub(super) struct SimulatedVolume {
     /// As the API reports it, without the name.
     report: Value,
-    pub files: Files,
+    pub files: StoredFiles,
 }
 
 impl State {
-    pub(super) fn create_volume(&mut self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn create_volume(&mut self, host: usize, call: &ApiCall) -> ApiResult {
         let request = form("VolumeCreate", call.json()?, self.hosts[host].api)?;
         let name = match request.text("Name") {
             "" => self.ids.of_engine(),
             name => name.to_owned(),
         };
         self.ensure_volume(host, &name, &request)?;
-        Ok(Answer::Json(201, self.volume_report(host, &name)?))
+        Ok(SimulatedResponse::Json(201, self.volume_report(host, &name)?))
     }
 
     /// Creates a volume unless it exists. The options are those of *VolumeCreate*.
@@ -62,10 +62,10 @@ impl State {
             "Options": options_of("DriverOpts"),
             "Scope": "local",
         });
-        let files = Files::default();
+        let files = StoredFiles::default();
         self.hosts[host]
             .volumes
-            .insert(name.to_owned(), Volume { report, files });
+            .insert(name.to_owned(), SimulatedVolume { report, files });
         Ok(())
     }
 
@@ -77,7 +77,7 @@ impl State {
         form("Volume", report, self.hosts[host].api)
     }
 
-    pub(super) fn list_volumes(&self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn list_volumes(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         if let Some(other) = filters.keys().find(|name| *name != "label") {
             return Err(Refusal::not_simulated(format!("the filter `{other}` for volumes")));
@@ -86,13 +86,13 @@ impl State {
         let wanted = volumes.filter(|(_, volume)| has_labels(volume.report.get("Labels"), filters.get("label")));
         let reports = wanted.map(|(name, _)| self.volume_report(host, name));
         let reports = reports.collect::<Result<Vec<Value>, _>>()?;
-        Answer::ok(json!({"Volumes": reports, "Warnings": null}))
+        SimulatedResponse::ok(json!({"Volumes": reports, "Warnings": null}))
     }
 
-    pub(super) fn remove_volume(&mut self, host: usize, name: &str, call: &Call) -> Outcome {
+    pub(super) fn remove_volume(&mut self, host: usize, name: &str, call: &ApiCall) -> ApiResult {
         if !self.hosts[host].volumes.contains_key(name) {
             return match call.flag("force") {
-                true => Answer::done(),
+                true => SimulatedResponse::done(),
                 false => Err(Refusal::not_found(format!("get {name}: no such volume"))),
             };
         }
@@ -106,6 +106,6 @@ impl State {
             )));
         }
         self.hosts[host].volumes.shift_remove(name);
-        Answer::done()
+        SimulatedResponse::done()
     }
 }

@@ -114,27 +114,34 @@ fn check_safety(members: &[Member], managers: usize) {
     }
     let step = next_step(members, managers);
     let safe = match &step {
-        Step::CreateCluster(_) => members.iter().all(|member| *member == outside()),
-        Step::Join(joining) => {
-            (joining.iter()).all(|place| !members[*place].votes() && members[*place].engine == EngineState::Inactive)
+        MembershipStep::CreateCluster(_) => members.iter().all(|member| *member == outside()),
+        MembershipStep::Join(joining) => {
+            (joining.iter()).all(|index| !members[*index].votes() && members[*index].engine == EngineState::Inactive)
         }
-        Step::Reset(place) => !members[*place].votes() && (led || members[*place].engine == EngineState::Orphaned),
-        Step::Leave(place) => !members[*place].votes() && led,
-        Step::Promote(place) => members[*place].can_manage() && (voters == 1 || reachable >= majority(voters + 1)),
-        Step::Demote(place) => {
-            let left = reachable - usize::from(members[*place].reachable());
+        MembershipStep::Reset(index) => {
+            !members[*index].votes() && (led || members[*index].engine == EngineState::Orphaned)
+        }
+        MembershipStep::Leave(index) => !members[*index].votes() && led,
+        MembershipStep::Promote(index) => {
+            members[*index].can_manage() && (voters == 1 || reachable >= majority(voters + 1))
+        }
+        MembershipStep::Demote(index) => {
+            let left = reachable - usize::from(members[*index].reachable());
             voters > 1 && left >= majority(voters - 1)
         }
-        Step::Wait(_) | Step::Refuse(_) => true,
-        Step::Done => !members.iter().any(|member| member.leaves && member.node.is_some()),
+        MembershipStep::Wait(_) | MembershipStep::Refuse(_) => true,
+        MembershipStep::Done => !members.iter().any(|member| member.leaves && member.node.is_some()),
     };
     assert!(safe, "{step:?} for {managers} managers of {members:#?}");
 }
 
 #[test]
 fn cluster_without_answers_waits_for_a_leader() {
-    assert_eq!(next_step(&[], 3), Step::Wait(Pending::Leader));
-    assert_eq!(next_step(&[leaving(outside())], 3), Step::Wait(Pending::Leader));
+    assert_eq!(next_step(&[], 3), MembershipStep::Wait(Pending::Leader));
+    assert_eq!(
+        next_step(&[leaving(outside())], 3),
+        MembershipStep::Wait(Pending::Leader)
+    );
 }
 
 #[test]
@@ -176,16 +183,16 @@ fn steps_keep_the_majority_while_hosts_leave() {
 
 /// Applies a step in which nothing fails. If the leader is demoted, the first reachable manager
 /// becomes the new one.
-fn carry_out(members: &mut [Member], step: &Step) {
+fn carry_out(members: &mut [Member], step: &MembershipStep) {
     match step {
-        Step::CreateCluster(place) => members[*place] = leader(),
-        Step::Join(joining) => joining.iter().for_each(|place| members[*place] = worker()),
-        Step::Reset(place) => members[*place] = outside(),
-        Step::Leave(place) => members[*place] = leaving(outside()),
-        Step::Promote(place) => members[*place] = manager(),
-        Step::Demote(place) => {
-            let before = members[*place];
-            members[*place] = Member {
+        MembershipStep::CreateCluster(index) => members[*index] = leader(),
+        MembershipStep::Join(joining) => joining.iter().for_each(|index| members[*index] = worker()),
+        MembershipStep::Reset(index) => members[*index] = outside(),
+        MembershipStep::Leave(index) => members[*index] = leaving(outside()),
+        MembershipStep::Promote(index) => members[*index] = manager(),
+        MembershipStep::Demote(index) => {
+            let before = members[*index];
+            members[*index] = Member {
                 engine: match before.engine {
                     EngineState::Manager => EngineState::Worker,
                     other => other,
@@ -200,16 +207,16 @@ fn carry_out(members: &mut [Member], step: &Step) {
                 next.node = Some(LEADER);
             }
         }
-        Step::Wait(_) | Step::Refuse(_) | Step::Done => unreachable!("{step:?}"),
+        MembershipStep::Wait(_) | MembershipStep::Refuse(_) | MembershipStep::Done => unreachable!("{step:?}"),
     }
 }
 
 /// Returns all steps from these members on, and the final members.
-fn steps(mut members: Vec<Member>, managers: usize) -> (Vec<Step>, Vec<Member>) {
+fn steps(mut members: Vec<Member>, managers: usize) -> (Vec<MembershipStep>, Vec<Member>) {
     let mut steps = Vec::new();
     while steps.len() < 30 {
         let step = next_step(&members, managers);
-        if step == Step::Done {
+        if step == MembershipStep::Done {
             return (steps, members);
         }
         carry_out(&mut members, &step);
@@ -263,10 +270,10 @@ fn new_pool_adds_one_manager_at_a_time() {
     assert_eq!(
         steps,
         [
-            Step::CreateCluster(0),
-            Step::Join(vec![1, 2]),
-            Step::Promote(1),
-            Step::Promote(2)
+            MembershipStep::CreateCluster(0),
+            MembershipStep::Join(vec![1, 2]),
+            MembershipStep::Promote(1),
+            MembershipStep::Promote(2)
         ]
     );
 }
@@ -277,26 +284,43 @@ fn existing_worker_is_promoted_before_a_new_one() {
         joined_now: true,
         ..worker()
     };
-    assert_eq!(next_step(&[leader(), new, worker()], 3), Step::Promote(2));
+    assert_eq!(next_step(&[leader(), new, worker()], 3), MembershipStep::Promote(2));
 }
 
 #[test]
 fn leaving_manager_without_replacement_reduces_three_to_one() {
     let (steps, _) = steps(vec![manager(), leaving(leader()), manager()], 3);
-    assert_eq!(steps, [Step::Demote(2), Step::Demote(1), Step::Leave(1)]);
+    assert_eq!(
+        steps,
+        [
+            MembershipStep::Demote(2),
+            MembershipStep::Demote(1),
+            MembershipStep::Leave(1)
+        ]
+    );
 }
 
 #[test]
 fn spare_worker_is_promoted_before_a_manager_leaves() {
     let (steps, _) = steps(vec![leaving(leader()), manager(), manager(), worker()], 3);
-    assert_eq!(steps, [Step::Promote(3), Step::Demote(0), Step::Leave(0)]);
+    assert_eq!(
+        steps,
+        [
+            MembershipStep::Promote(3),
+            MembershipStep::Demote(0),
+            MembershipStep::Leave(0)
+        ]
+    );
 }
 
 #[test]
 fn silent_manager_is_demoted_only_if_replaceable() {
-    assert_eq!(next_step(&[leader(), manager(), silent_manager()], 3), Step::Done);
+    assert_eq!(
+        next_step(&[leader(), manager(), silent_manager()], 3),
+        MembershipStep::Done
+    );
     let (steps, _) = steps(vec![leader(), manager(), silent_manager(), worker()], 3);
-    assert_eq!(steps, [Step::Demote(2), Step::Promote(3)]);
+    assert_eq!(steps, [MembershipStep::Demote(2), MembershipStep::Promote(3)]);
 }
 
 #[test]
@@ -304,10 +328,10 @@ fn no_cluster_is_created_if_a_silent_host_may_have_one() {
     let silent = member(EngineState::Silent, None);
     assert_eq!(
         next_step(&[outside(), silent], 1),
-        Step::Refuse(Refusal::MayKnowCluster(1))
+        MembershipStep::Refuse(MembershipBlocker::MayKnowCluster(1))
     );
     let lost = member(EngineState::Error, None);
-    assert_eq!(next_step(&[outside(), lost], 1), Step::Wait(Pending::Leader));
+    assert_eq!(next_step(&[outside(), lost], 1), MembershipStep::Wait(Pending::Leader));
 }
 
 #[test]
@@ -315,7 +339,7 @@ fn last_manager_cannot_leave() {
     let silent = member(EngineState::Silent, Some(NodeState::Worker { ready: false }));
     assert_eq!(
         next_step(&[leaving(leader()), silent], 1),
-        Step::Refuse(Refusal::LastManager(0))
+        MembershipStep::Refuse(MembershipBlocker::LastManager(0))
     );
 }
 
@@ -327,7 +351,7 @@ fn nodes_outside_the_pool_count_for_the_majority() {
     };
     // The group has three members and one is silent, so both remaining managers are needed.
     let step = next_step(&[leader(), manager(), foreign], 1);
-    assert_eq!(step, Step::Refuse(Refusal::MajorityNeeds(1)));
+    assert_eq!(step, MembershipStep::Refuse(MembershipBlocker::MajorityNeeds(1)));
 }
 
 #[test]

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::bootstrap::membership::next_step::{Pending, Step, next_step};
+use crate::bootstrap::membership::next_step::{MembershipStep, Pending, next_step};
 use hoist_engine::Endpoint;
 
 /// Starts an engine that reports this cluster state and lists these nodes. With `None`, listing the
@@ -31,7 +31,7 @@ async fn engine(name: &str, swarm: Value, nodes: Option<Value>) -> Engine {
             let body = body.to_string();
             let length = body.len();
             let head = format!(
-                "HTTP/1.1 {status} Said\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n"
+                "HTTP/1.1 {status} Status\r\nconnection: close\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n"
             );
             connection.write_all((head + &body).as_bytes()).await.ok();
         }
@@ -73,7 +73,7 @@ fn node(number: u8, pool: &str, state: &str, leads: bool) -> Value {
 }
 
 /// Returns the next step for the hosts `lab-1`, `lab-2` and so on, whose engines answer as given.
-async fn step(answers: Vec<(Value, Option<Value>)>) -> (Step, Membership) {
+async fn step(answers: Vec<(Value, Option<Value>)>) -> (MembershipStep, Membership) {
     let mut engines = Vec::new();
     for (number, (swarm, nodes)) in (1..).zip(answers) {
         let name = format!("lab-{number}");
@@ -91,7 +91,7 @@ async fn step(answers: Vec<(Value, Option<Value>)>) -> (Step, Membership) {
 #[tokio::test]
 async fn next_step_waits_if_the_manager_cannot_list_nodes() {
     let (next, _) = step(vec![(manager(1, "c1", &[1]), None)]).await;
-    assert_eq!(next, Step::Wait(Pending::Leader));
+    assert_eq!(next, MembershipStep::Wait(Pending::Leader));
 }
 
 #[tokio::test]
@@ -113,7 +113,7 @@ async fn foreign_cluster_does_not_replace_a_leaderless_one() {
     let foreign = Some(json!([node(2, "", "ready", true)]));
     let answers = vec![(manager(1, "", &[1, 3]), None), (manager(2, "c2", &[2]), foreign)];
     let (next, _) = step(answers).await;
-    assert_eq!(next, Step::Wait(Pending::Leader));
+    assert_eq!(next, MembershipStep::Wait(Pending::Leader));
 }
 
 #[tokio::test]
@@ -123,7 +123,7 @@ async fn interrupted_run_continues_without_node_labels() {
     });
     let created = Some(json!([node(1, "", "ready", true)]));
     let (next, membership) = step(vec![(manager(1, "c1", &[1]), created), (joining, None)]).await;
-    assert_eq!(next, Step::Wait(Pending::Member(1)));
+    assert_eq!(next, MembershipStep::Wait(Pending::Member(1)));
     assert!(membership.identities[1].belongs);
 }
 
@@ -137,8 +137,8 @@ async fn expired_manager_is_demoted_only_if_in_the_node_list() {
     ]);
     let third = (manager(3, "c1", &[1, 3]), Some(counted.clone()));
     let (next, _) = step(vec![leader(counted), (expired(), None), third]).await;
-    assert_eq!(next, Step::Demote(1));
+    assert_eq!(next, MembershipStep::Demote(1));
     let (next, membership) = step(vec![leader(json!([node(1, "lab", "ready", true)])), (expired(), None)]).await;
-    assert_eq!(next, Step::Wait(Pending::Member(1)));
+    assert_eq!(next, MembershipStep::Wait(Pending::Member(1)));
     assert!(!membership.identities[1].belongs);
 }

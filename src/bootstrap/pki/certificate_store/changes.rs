@@ -1,15 +1,16 @@
-//! Changes the trust record on this machine: creates it, takes it from hosts, or signs a new version.
+//! Changes the trust record on this machine: creates it, takes it from hosts, or signs a new
+//! version.
 
 use std::sync::Arc;
 
 use super::{CAS, CERTIFICATE, CertificateStore, KEY, NEXT_KEY, POOL_KEY, RECORD, Trust};
 use crate::bootstrap::known_cluster;
 use crate::bootstrap::pki::record::{Relation, SignedRecord};
-use crate::bootstrap::pki::x509::{Authority, Certificate, PublicKey, now, random};
-use crate::bootstrap::pki::{Enrolment, HostTrust, Protection, Record, TrustError, ca_key, client_certificate};
+use crate::bootstrap::pki::x509::{Certificate, CertificateAuthority, PublicKey, now, random};
+use crate::bootstrap::pki::{Enrolment, HostTrust, Protection, TrustError, TrustRecord, ca_key, client_certificate};
 
 impl CertificateStore {
-    /// Returns what this machine knows, and creates the CA and the pool key of a new pool.
+    /// Returns this machine's trust in the pool. For a new pool, creates the CA and the pool key.
     pub fn trust_or_create(&self) -> Result<Arc<Trust>, TrustError> {
         match (self.trust()?, self.unmigrated_ca()?) {
             (Some(trust), _) => Ok(trust),
@@ -18,7 +19,8 @@ impl CertificateStore {
         }
     }
 
-    /// Creates the trust record for a pool of a former version. A new CA follows its former one.
+    /// Creates the trust record for a pool of a former version. A new CA succeeds the pool's former
+    /// CA.
     pub fn start_migration(&self) -> Result<Arc<Trust>, TrustError> {
         self.create(true)
     }
@@ -31,40 +33,43 @@ impl CertificateStore {
         let pool_key = self.pool_key()?.unwrap_or(random::<32>()?.to_vec());
         self.write(POOL_KEY, &hex::encode(&pool_key))?;
         let own = self.own_enrolment(None)?;
-        let (mut record, authority) = match self.unmigrated_ca()? {
+        let (mut record, signing_ca) = match self.unmigrated_ca()? {
             Some(ca) => {
-                let mut record = Record::new(&self.pool, &pool_key, 0, &ca, own);
-                let former = self.authority(&record)?;
+                let mut record = TrustRecord::new(&self.pool, &pool_key, 0, &ca, own);
+                let former = self.signing_ca(&record)?;
                 let next = self.add_ca(&mut record, Some(&former))?;
                 (record, next)
             }
             None => {
-                let first = Authority::create(&self.pool, 1, now())?;
-                (Record::new(&self.pool, &pool_key, 1, &first.certificate, own), first)
+                let first = CertificateAuthority::create(&self.pool, 1, now())?;
+                (
+                    TrustRecord::new(&self.pool, &pool_key, 1, &first.certificate, own),
+                    first,
+                )
             }
         };
         record.migrating = migrating;
-        (self.access).prepare(&self.folder, &authority, self.access.default_protection())?;
-        self.sign(record, &authority)
+        (self.access).prepare(&self.folder, &signing_ca, self.access.default_protection())?;
+        self.sign(record, &signing_ca)
     }
 
     /// Stores the CA that a former version left on hosts, as that version did.
     pub fn adopt_unmigrated_ca(&self, ca: &Certificate, key: &str) -> Result<(), TrustError> {
         let _lock = self.lock()?;
-        let authority = Authority::with_key(ca, key).ok_or(TrustError::NoCaKey { generation: 0 })?;
+        let signing_ca = CertificateAuthority::with_key(ca, key).ok_or(TrustError::NoCaKey { generation: 0 })?;
         let own = self.own_enrolment(None)?;
-        self.write(CERTIFICATE, &authority.sign_operator(&own.name, &own.key, now())?.pem)?;
+        self.write(CERTIFICATE, &signing_ca.sign_operator(&own.name, &own.key, now())?.pem)?;
         self.write(ca_key::PLAIN, key)?;
         self.write(CAS, &ca.pem)
     }
 
     /// Changes the record and signs it with the CA key.
-    pub fn update(&self, change: impl FnOnce(&mut Record)) -> Result<Arc<Trust>, TrustError> {
+    pub fn update(&self, change: impl FnOnce(&mut TrustRecord)) -> Result<Arc<Trust>, TrustError> {
         let _lock = self.lock()?;
         let mut record = self.load(Vec::new())?.record().clone();
-        let authority = self.authority(&record)?;
+        let signing_ca = self.signing_ca(&record)?;
         change(&mut record);
-        self.sign(record, &authority)
+        self.sign(record, &signing_ca)
     }
 
     /// Replaces the CA and revokes operators, in one change. With `key_is_lost`, this works without
@@ -73,13 +78,14 @@ impl CertificateStore {
         let _lock = self.lock()?;
         let trust = self.load(Vec::new())?;
         let mut record = trust.record().clone();
-        let current = match self.authority(&record) {
+        let current = match self.signing_ca(&record) {
             Err(TrustError::NoCaKey { .. }) if key_is_lost => None,
             found => Some(found?),
         };
         let is_kept = |operator: &Enrolment| match current {
             Some(_) => !revoke.contains(operator),
-            // The machine with the lost key is among the operators, and its finder can add more.
+            // The machine with the lost key is an operator, and whoever finds the key can add more
+            // operators.
             None => operator.key == trust.key,
         };
         let (kept, revoked): (Vec<_>, Vec<_>) = record.operators.drain(..).partition(is_kept);
@@ -94,37 +100,42 @@ impl CertificateStore {
         self.sign(record, &next)
     }
 
-    fn add_ca(&self, record: &mut Record, current: Option<&Authority>) -> Result<Authority, TrustError> {
+    fn add_ca(
+        &self,
+        record: &mut TrustRecord,
+        current: Option<&CertificateAuthority>,
+    ) -> Result<CertificateAuthority, TrustError> {
         let key = PublicKey::of(&self.key_pair()?);
-        // In a rotation, the key is new already, and only it has a certificate of the oldest CA.
+        // During a rotation, the key is already new, and only that key has a certificate of the
+        // oldest CA.
         let replaces_key = !record.is_rotating_ca();
         if let Some((ca, own)) = current.zip(record.operators.iter_mut().find(|own| own.key == key)) {
             if replaces_key {
-                // A thief who has copied the CA key from this folder has this machine's key too.
+                // An attacker who copied the CA key from this folder also has this machine's key.
                 own.key = PublicKey::of(&self.new_key_pair(NEXT_KEY)?);
             }
-            // The current CA key is deleted next, but engines use its CA until their turn.
+            // The current CA key is deleted next, but engines use its CA until they are updated.
             let last = ca.sign_operator(&own.name, &own.key, now())?;
             self.write(CERTIFICATE, &(self.read(CERTIFICATE)?.unwrap_or_default() + &last.pem))?;
         }
         record.add_ca(current, now())
     }
 
-    fn sign(&self, mut record: Record, authority: &Authority) -> Result<Arc<Trust>, TrustError> {
+    fn sign(&self, mut record: TrustRecord, signing_ca: &CertificateAuthority) -> Result<Arc<Trust>, TrustError> {
         record.serial = record.serial.saturating_add(1);
         record.signed_until = now() + client_certificate::SIGNED_AHEAD;
-        let signed = SignedRecord::sign(record, authority)?;
+        let signed = SignedRecord::sign(record, signing_ca)?;
         self.write(RECORD, &signed.text)?;
         self.commit_keys(&signed.record)?;
-        let own = self.sign_own(&signed.record, authority)?;
+        let own = self.sign_own(&signed.record, signing_ca)?;
         self.load(own.into_iter().collect())
     }
 
-    /// Stores the CA key in another way.
+    /// Changes the protection of the stored CA key.
     pub fn protect(&self, protection: Protection) -> Result<(), TrustError> {
         let _lock = self.lock()?;
-        let authority = self.authority(self.load(Vec::new())?.record())?;
-        self.access.prepare(&self.folder, &authority, protection)?;
+        let signing_ca = self.signing_ca(self.load(Vec::new())?.record())?;
+        self.access.prepare(&self.folder, &signing_ca, protection)?;
         self.load(Vec::new()).map(drop)
     }
 
@@ -148,15 +159,15 @@ impl CertificateStore {
         let trust = self.load(offered.collect())?;
         // An encrypted key is the last resort, because its command may ask the user.
         if trust.certificate_is_due()
-            && let Ok(authority) = self.authority(trust.record())
+            && let Ok(signing_ca) = self.signing_ca(trust.record())
         {
-            return self.load(self.sign_own(trust.record(), &authority)?.into_iter().collect());
+            return self.load(self.sign_own(trust.record(), &signing_ca)?.into_iter().collect());
         }
         Ok(trust)
     }
 
-    /// Takes the record and the pool key from hosts, in place of any that this machine has. SSH
-    /// alone vouches for them, so the hosts must agree.
+    /// Replaces this machine's record and pool key with those of the hosts. Only SSH authenticates
+    /// them, so all hosts must agree.
     pub fn enrol(&self, hosts: &[&HostTrust]) -> Result<Arc<Trust>, TrustError> {
         let refused = |reason, hint| TrustError::Refused { reason, hint };
         let members = hosts.iter().filter(|host| host.is_member_of(&self.pool));
@@ -184,7 +195,7 @@ impl CertificateStore {
         let is_stale = |own: Arc<Trust>| own.record().compare(record) == Relation::SameOrOlder;
         let keeps_own = self.trust().ok().flatten().is_some_and(is_stale);
         let lock = self.lock()?;
-        if !known_cluster::had_cluster(&self.folder) {
+        if !known_cluster::is_cluster_recorded(&self.folder) {
             known_cluster::remember_cluster(&self.folder, "").map_err(TrustError::of_file("write", &self.folder))?;
         }
         self.write(POOL_KEY, &hex::encode(source.pool_key().unwrap_or_default()))?;
@@ -202,7 +213,7 @@ impl CertificateStore {
     }
 
     /// Returns the name and the key of this machine. Replaces a key that `record` has revoked.
-    fn own_enrolment(&self, record: Option<&Record>) -> Result<Enrolment, TrustError> {
+    fn own_enrolment(&self, record: Option<&TrustRecord>) -> Result<Enrolment, TrustError> {
         let mut key = PublicKey::of(&self.key_pair()?);
         if record.is_some_and(|record| record.revoked.iter().any(|operator| operator.key == key)) {
             key = PublicKey::of(&self.new_key_pair(KEY)?);

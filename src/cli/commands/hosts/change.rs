@@ -11,14 +11,15 @@ use crate::ui::output::Output;
 use hoist_compose::Project;
 
 #[derive(Debug, Args)]
-pub struct UpArguments {
+pub struct HostsUpArguments {
     /// Replace hosts whose image or other creation settings changed, one at a time, drained first
     #[arg(long)]
     replace_hosts: bool,
     /// Restart engines with changed settings all at once instead of one host at a time
     #[arg(long)]
     all_at_once: bool,
-    /// Make hosts leave the cluster and join it again if they cannot return to it; restarts their replicas
+    /// Make hosts leave the cluster and join it again if they cannot return to it; restarts their
+    /// replicas
     #[arg(long)]
     rejoin: bool,
 }
@@ -56,7 +57,7 @@ pub struct LabelArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct RmArguments {
+pub struct HostsRmArguments {
     /// Names of the hosts, as in `hoist hosts ls`
     #[arg(required = true, value_name = "HOST")]
     names: Vec<String>,
@@ -69,7 +70,7 @@ pub struct RmArguments {
 }
 
 #[derive(Debug, Args)]
-pub struct DownArguments {
+pub struct HostsDownArguments {
     /// Remove hosts even if projects run on them
     #[arg(long)]
     force: bool,
@@ -77,7 +78,7 @@ pub struct DownArguments {
 
 /// Creates and updates the hosts of the Compose files, without services.
 pub async fn up(
-    arguments: UpArguments,
+    arguments: HostsUpArguments,
     project: &Project,
     settings: &Settings,
     output: &Output,
@@ -148,7 +149,7 @@ pub async fn label(
 
 /// Removes single hosts.
 pub async fn rm(
-    arguments: RmArguments,
+    arguments: HostsRmArguments,
     project: &Project,
     settings: &Settings,
     output: &Output,
@@ -161,7 +162,7 @@ pub async fn rm(
 
 /// Removes all hosts of the Compose files.
 pub async fn down(
-    arguments: DownArguments,
+    arguments: HostsDownArguments,
     project: &Project,
     settings: &Settings,
     output: &Output,

@@ -7,14 +7,14 @@ use serde_json::{Map, Value, json};
 
 use crate::cli::error::CliError;
 use crate::cli::options::process::ProcessOptions;
-use crate::cli::project::Files;
+use crate::cli::project::ProjectTexts;
 use crate::cli::settings::Settings;
 use crate::plan::resources::volumes;
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
-use hoist_compose::{Project, Request, Service, Stages, reserved_labels};
+use hoist_compose::{LoadRequest, Project, Service, Stages, reserved_labels};
 
-/// Options that take the place of attributes of the service.
+/// Options that override attributes of the service.
 #[derive(Debug, Args)]
 pub struct Overrides {
     #[command(flatten)]
@@ -67,7 +67,7 @@ impl Overrides {
                 unused_left_out: false,
                 ..Stages::default()
             };
-            let defined = Files::read(settings, output)?
+            let defined = ProjectTexts::read(settings, output)?
                 .load(&[name.to_owned()], stages)?
                 .project
                 .volumes;
@@ -104,7 +104,7 @@ impl Overrides {
         Ok(())
     }
 
-    /// Lets the loader read the options that have the syntax of a Compose file.
+    /// Uses the loader to parse the options that have the syntax of a Compose file.
     fn parse(&self, settings: &Settings, output: &Output) -> Result<Service, CliError> {
         let sources = self.volume.iter().filter_map(|volume| Some(volume.split_once(':')?.0));
         let named: Map<String, Value> = sources
@@ -114,7 +114,7 @@ impl Overrides {
         let service =
             json!({"image": "none", "ports": self.publish, "volumes": self.volume, "entrypoint": self.entrypoint});
         let text = format!("{:#}", json!({"services": {"run": service}, "volumes": named}));
-        let request = Request {
+        let request = LoadRequest {
             files: vec![("options of `run`".into(), text.replace('$', "$$"))],
             directory: settings.environment.directory.clone(),
             name: Some("run".to_owned()),

@@ -13,17 +13,17 @@ use crate::cli::commands::{logs, watch};
 use crate::cli::error::CliError;
 use crate::cli::interrupt;
 use crate::cli::options::lifecycle::exit_with;
-use crate::cli::options::waiting::WaitOptions;
+use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
-use crate::deploy::commands::attached_up::{Phases, Report, Runs};
+use crate::deploy::commands::attached_up::{ContainerReport, Phases, Runs};
 use crate::deploy::commands::lifecycle::{self, StopOptions};
 use crate::deploy::commands::up;
-use crate::deploy::commands::watch::Watch;
+use crate::deploy::commands::watch::ProjectWatch;
 use crate::deploy::event::{Events, HookLine};
 use crate::deploy::selection::Selection;
 use crate::deploy::{DeployError, Operator};
 use crate::plan::{Intent, UpOptions};
-use crate::ui::logs::{LogLine, LogOptions, LogPrinter};
+use crate::ui::logs::{LogPrinter, LogStyle, ReplicaLine};
 use crate::ui::output::{Output, Stream};
 use hoist_compose::Project;
 use hoist_engine::logs::log_name;
@@ -33,7 +33,7 @@ const DETACHED: [&str; 3] = ["detach", "wait", "no_start"];
 
 /// The options of `up` that concern the output and the end of containers.
 #[derive(Debug, Args)]
-pub struct AttachArguments {
+pub struct AttachedUpArguments {
     /// Show the output of this service only; without a name, attach to all services, also on a pool
     #[arg(long, value_name = "SERVICE", num_args = 0..=1, default_missing_value = "", conflicts_with_all = DETACHED)]
     attach: Vec<String>,
@@ -76,7 +76,7 @@ fn parse_menu(text: &str) -> Result<bool, &'static str> {
     }
 }
 
-impl AttachArguments {
+impl AttachedUpArguments {
     /// Returns whether an option asks for an attached `up`, where that is not the default.
     pub fn is_requested(&self) -> bool {
         !self.attach.is_empty() || self.attach_dependencies || self.aborts() || self.watch
@@ -118,20 +118,20 @@ impl AttachArguments {
         Ok([shown, awaited])
     }
 
-    fn look(&self) -> LogOptions {
-        LogOptions {
+    fn log_style(&self) -> LogStyle {
+        LogStyle {
             prefix: !self.no_log_prefix,
             colour: !self.no_color,
-            ..LogOptions::default()
+            ..LogStyle::default()
         }
     }
 }
 
 /// One attached `up`.
-struct Attached<'a> {
-    arguments: &'a AttachArguments,
+struct AttachedUp<'a> {
+    arguments: &'a AttachedUpArguments,
     options: &'a UpOptions,
-    waiting: &'a WaitOptions,
+    waiting: &'a WaitFlags,
     settings: &'a Settings,
     output: &'a Output,
     /// The services that Ctrl-C and the abort options stop.
@@ -153,7 +153,7 @@ struct Attached<'a> {
 pub async fn up(
     project: Arc<Project>,
     options: &UpOptions,
-    (arguments, waiting): (&AttachArguments, &WaitOptions),
+    (arguments, waiting): (&AttachedUpArguments, &WaitFlags),
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
@@ -161,7 +161,7 @@ pub async fn up(
     let watch = arguments.watch.then(|| watch::open(&project, options)).transpose()?;
     let [interrupted, killing] = interrupt::on_each_signal();
     let (hooks, hook_lines) = mpsc::unbounded_channel();
-    let attached = Attached {
+    let attached = AttachedUp {
         arguments,
         options,
         waiting,
@@ -207,7 +207,7 @@ pub async fn up(
             timestamps: arguments.timestamps,
             ..Default::default()
         };
-        return logs::print(selection, lines, arguments.look(), settings, output).await;
+        return logs::print(selection, lines, arguments.log_style(), settings, output).await;
     }
     let reader = settings.read_only_operator(output);
     let runs = Runs::open(
@@ -253,7 +253,7 @@ pub async fn up(
     attached.outcome(applied, followed)
 }
 
-impl Attached<'_> {
+impl AttachedUp<'_> {
     fn operator(&self, events: Events, interrupt: &CancellationToken) -> Operator {
         let hooks = self.hooks.clone();
         let events = events.with_hook_reader(move |line| drop(hooks.send(line)));
@@ -271,8 +271,8 @@ impl Attached<'_> {
         })
     }
 
-    /// Applies changes of files until the first signal, or until following has `ended`.
-    async fn watch(&self, watch: Watch, ended: &CancellationToken) -> Result<(), DeployError> {
+    /// Applies changes of files until the first signal, or until `ended` is signalled.
+    async fn watch(&self, watch: ProjectWatch, ended: &CancellationToken) -> Result<(), DeployError> {
         let progress = self.settings.progress_in_lines(self.output);
         let operator = self.operator(progress.events(), &self.stopping.child_token());
         let show = |error| CliError::Deploy(error).show(self.output);
@@ -306,13 +306,17 @@ impl Attached<'_> {
         if !names.is_empty() {
             self.output.data(&format!("Attaching to {}", names.join(", ")));
         }
-        LogPrinter::new(self.output, self.arguments.look(), names.iter().map(String::as_str))
+        LogPrinter::new(
+            self.output,
+            self.arguments.log_style(),
+            names.iter().map(String::as_str),
+        )
     }
 
-    fn show(&self, printer: &mut LogPrinter, container: &ObservedContainer, report: Report) {
+    fn show(&self, printer: &mut LogPrinter, container: &ObservedContainer, report: ContainerReport) {
         let name = log_name(container);
         match report {
-            Report::Line(line) => printer.print(&LogLine {
+            ContainerReport::Line(line) => printer.print(&ReplicaLine {
                 name,
                 text: line.text,
                 stderr: line.stderr,
@@ -321,13 +325,13 @@ impl Attached<'_> {
                     .filter(|_| self.arguments.timestamps)
                     .map(|at| format!("{at:.9}")),
             }),
-            Report::Hook(text) => printer.print(&LogLine {
+            ContainerReport::Hook(text) => printer.print(&ReplicaLine {
                 name: format!("{name} ->"),
                 text,
                 stderr: false,
                 timestamp: None,
             }),
-            Report::Exited(code) => {
+            ContainerReport::Exited(code) => {
                 self.output.data(&format!("{name} exited with code {code}"));
                 self.note_exit(container.service(), code);
             }

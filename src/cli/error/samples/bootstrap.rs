@@ -48,7 +48,7 @@ pub fn bootstraps() -> Vec<Sample> {
             reason: "the new firewall rules lock this machine out, and were rolled back".into(),
             hint: "add the address of this machine to `x-pool.allow`; the host sees it as 203.0.113.9".into()
         },
-        Unsuitable {
+        Unsupported {
             host: "web-2".into(),
             reason: "systemd is not running".into()
         },
@@ -185,7 +185,7 @@ pub fn recoveries() -> Vec<Sample> {
             host: "lab-4".into(),
             others: Vec::new()
         },
-        MayBeAway {
+        StateUnreachable {
             hosts: lines(["lab-2", "lab-3"])
         },
     )

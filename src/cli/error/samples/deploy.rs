@@ -9,7 +9,7 @@ use crate::deploy::state::lock::holder::Holder;
 use crate::hosts::HostError;
 use crate::plan::PlanError;
 use crate::plan::operations::in_service::Decision;
-use crate::plan::operations::in_service::State;
+use crate::plan::operations::in_service::UpgradeState;
 use crate::plan::operations::rolling::{Scales, UpgradeError};
 use crate::plan::operations::volume_move::VolumeMoveError;
 use crate::testing;
@@ -53,17 +53,17 @@ pub fn deployments() -> Vec<Sample> {
         NotUpgraded {
             service: "web".into(),
             decision: Decision::Resume,
-            state: Some(State::Upgraded),
+            state: Some(UpgradeState::Upgraded),
             runs: true
         } | NotUpgraded {
             service: "web".into(),
             decision: Decision::Cancel,
-            state: Some(State::Paused),
+            state: Some(UpgradeState::Paused),
             runs: true
         } | NotUpgraded {
             service: "web".into(),
             decision: Decision::Confirm,
-            state: Some(State::RollingBack),
+            state: Some(UpgradeState::RollingBack),
             runs: true
         } | NotUpgraded {
             service: "web".into(),
@@ -158,7 +158,7 @@ pub fn deployments() -> Vec<Sample> {
         NoLeader {
             pool: "dev".into(),
             hosts: pairs([("lab-1", "manager without a leader"), ("lab-2", "no answer")]),
-            loss: LeaderLoss::HostsAway
+            loss: LeaderLoss::HostsUnreachable
         } | NoLeader {
             pool: "dev".into(),
             hosts: pairs([("lab-1", "manager, waiting for a leader")]),
@@ -192,16 +192,16 @@ pub fn deployments() -> Vec<Sample> {
         },
         NotApplied {
             attributes: lines([
-                "service `web`: its engine did not take over an attribute: blkio_config.weight: (not set) → 200"
+                "service `web`: its engine did not apply an attribute: blkio_config.weight: (not set) → 200"
             ])
         },
         NoGroups { project: "shop".into() },
         WholePool { pool: "dev".into() },
-        LabelNotFree {
+        LabelReserved {
             host: "lab-1".into(),
             key: "dev.hoist.pool".into(),
             reason: "is reserved for Hoist".into()
-        } | LabelNotFree {
+        } | LabelReserved {
             host: "lab-1".into(),
             key: "disk".into(),
             reason: "is set in the file, and the next `hoist up` would restore it: change it in `x-hosts.lab.labels`"
@@ -236,7 +236,7 @@ fn unhealthy() -> DeployError {
     }
 }
 
-/// Returns a planning error with its place in a Compose file.
+/// Returns a planning error with its location in a Compose file.
 fn located() -> LocatedError {
     let text = "services:
   web:
@@ -267,7 +267,7 @@ pub fn host_changes() -> Vec<Sample> {
             host: "lab-2".into(),
             reason: "its replicas do not start on other hosts (service shop_web: task: non-zero exit (1))".into()
         },
-        NoPlace {
+        ReplicasDoNotFit {
             host: "lab-2".into(),
             service: "shop_web".into(),
             running: 1,
@@ -280,13 +280,13 @@ pub fn host_changes() -> Vec<Sample> {
                      (`x-pool.host_updates.max_unavailable`)"
                 .into(),
         },
-        NotAsBefore {
+        NotRecovered {
             hosts: lines(["lab-1", "lab-2"]),
             reason: "service shop_web: 1 of 2 replicas run (after 600 s)".into()
         },
         HoldsData {
             host: "lab-2".into(),
-            objection: "removing it deletes volume `shop_data`".into()
+            blocker: "removing it deletes volume `shop_data`".into()
         },
         OnlyHost { host: "lab-1".into() },
         Interrupted {},

@@ -35,7 +35,7 @@ pub fn volume_moves() -> Vec<Sample> {
             volume: "data".into()
         },
         Unconfirmed { service: "db".into() },
-        AtWork {
+        JobRunning {
             service: "backup".into()
         },
         HostUnfit {

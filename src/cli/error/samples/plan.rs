@@ -70,11 +70,11 @@ pub fn plans() -> Vec<Sample> {
             host: "lab-1".into(),
             rule: "`node.labels.disk == ssd` is not met".into()
         },
-        NobodyNear {
+        AffinityUnmet {
             service: "web".into(),
             who: "service `cache`".into()
         },
-        VolumeHalfway {
+        VolumeMoveInterrupted {
             service: "db".into(),
             volume: "data".into(),
             from: "lab-1".into(),
@@ -286,7 +286,7 @@ pub fn ingress() -> Vec<Sample> {
     )
 }
 
-/// Returns the error without its place in the Compose file, so that only its text is shown.
+/// Returns the error without its location in the Compose file, so that only its text is shown.
 fn without_place(error: PlanError) -> CliError {
     CliError::Deploy(DeployError::Plan(vec![LocatedError { error, place: None }]))
 }

@@ -109,10 +109,10 @@ pub fn steps() -> Vec<Sample> {
             },
         },
         Cancelled { service: "web".into() },
-        BeforeLost {
+        PreviousVersionLost {
             service: "web".into(),
             unreadable: None
-        } | BeforeLost {
+        } | PreviousVersionLost {
             service: "web".into(),
             unreadable: serde_json::from_str::<u8>("").err()
         },

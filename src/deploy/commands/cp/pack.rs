@@ -21,7 +21,7 @@ pub fn pack(source: &Path, name: &Path, sender: Sender<io::Result<Bytes>>) -> io
         skipped: Vec::new(),
     };
     match packer.add_all() {
-        // The upload knows why the engine has stopped reading.
+        // The upload reports why the engine stopped reading.
         Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error),
         _ => Ok(packer.skipped),
     }

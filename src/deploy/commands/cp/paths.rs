@@ -3,16 +3,16 @@
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
-/// What is at a path.
+/// The kind of file at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Existing {
+pub enum PathState {
     Nothing,
     File,
     Folder,
 }
 
 /// The file or folder to copy.
-pub struct Source {
+pub struct CopySource {
     pub(super) path: PathBuf,
     /// Its name in an existing folder; empty if only its content is copied. It comes from the
     /// command line, never from a container.
@@ -20,11 +20,11 @@ pub struct Source {
     is_folder: bool,
 }
 
-impl Source {
-    pub(super) fn new(written: &str, path: PathBuf, is_folder: bool) -> Source {
+impl CopySource {
+    pub(super) fn new(written: &str, path: PathBuf, is_folder: bool) -> CopySource {
         let last = written.trim_end_matches('/').rsplit('/').next();
         let name = last.filter(|name| !matches!(*name, "." | "..")).unwrap_or_default();
-        Source {
+        CopySource {
             path,
             name: name.into(),
             is_folder,
@@ -33,22 +33,22 @@ impl Source {
 
     /// Returns the folder that receives the copy, and its name there. The arguments describe the
     /// destination.
-    pub(super) fn place(
+    pub(super) fn resolve_target(
         &self,
         written: &str,
         path: &Path,
-        existing: Existing,
+        existing: PathState,
     ) -> Result<(PathBuf, PathBuf), &'static str> {
         match (existing, path.parent().zip(path.file_name())) {
-            (Existing::Folder, _) => Ok((path.to_owned(), self.name.clone())),
-            (Existing::File, _) if self.is_folder => Err("a folder cannot replace a file"),
+            (PathState::Folder, _) => Ok((path.to_owned(), self.name.clone())),
+            (PathState::File, _) if self.is_folder => Err("a folder cannot replace a file"),
             (_, Some((folder, name))) if self.is_folder || !names_folder(written) => Ok((folder.into(), name.into())),
             _ => Err("the destination folder does not exist"),
         }
     }
 }
 
-/// Returns whether the end of a path says that it is a folder.
+/// Returns whether the end of a path marks it as a folder.
 pub fn names_folder(written: &str) -> bool {
     matches!(written.rsplit('/').next(), Some("" | "." | ".."))
 }

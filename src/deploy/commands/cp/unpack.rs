@@ -16,11 +16,11 @@ use tokio::sync::mpsc::Receiver;
 
 use super::paths::located;
 
-/// The place of a copy on this machine.
-pub struct Target {
+/// The destination of a copy on this machine.
+pub struct CopyTarget {
     /// The name with which all entries begin; empty for the root of a container.
     pub top: PathBuf,
-    /// The path that takes the place of this name.
+    /// The path that replaces this name.
     pub root: PathBuf,
     /// False if `root` is the destination of the command, whose next run would follow a link there.
     pub may_be_link: bool,
@@ -37,7 +37,7 @@ struct Unpacked {
     skipped: Vec<PathBuf>,
 }
 
-impl Target {
+impl CopyTarget {
     /// Writes the entries, and returns the special files that it has skipped.
     pub fn unpack(&self, archive: impl Read) -> io::Result<Vec<PathBuf>> {
         let mut done = Unpacked::default();
@@ -124,7 +124,8 @@ impl Target {
         if let Some(time) = UNIX_EPOCH.checked_add(Duration::from_secs(header.mtime()?)) {
             file.set_modified(time)?;
         }
-        // Set-user-ID and set-group-ID bits would give a container's program rights on this machine.
+        // Set-user-ID and set-group-ID bits would give a container's program rights on this
+        // machine.
         file.set_permissions(Permissions::from_mode(header.mode()? & 0o1777))?;
         self.set_owner(path, header)
     }
@@ -150,21 +151,21 @@ fn remove_file(path: &Path) -> io::Result<()> {
 }
 
 /// Reads a download on a thread that may block.
-pub struct Chunks {
+pub struct DownloadReader {
     receiver: Receiver<Bytes>,
     current: Bytes,
 }
 
-impl Chunks {
-    pub fn new(receiver: Receiver<Bytes>) -> Chunks {
-        Chunks {
+impl DownloadReader {
+    pub fn new(receiver: Receiver<Bytes>) -> DownloadReader {
+        DownloadReader {
             receiver,
             current: Bytes::new(),
         }
     }
 }
 
-impl Read for Chunks {
+impl Read for DownloadReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.current.is_empty() {
             // A complete archive marks its own end, so nothing reads further.
@@ -197,7 +198,7 @@ mod tests {
         }
         let folder = tempfile::tempdir().unwrap();
         fs::write(folder.path().join("other"), "kept").unwrap();
-        let target = Target {
+        let target = CopyTarget {
             top: "top".into(),
             root: folder.path().join("copy"),
             may_be_link: false,

@@ -9,7 +9,7 @@ use crate::deploy::error::DeployError;
 use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
 use crate::deploy::selection::unless_failed;
-use crate::plan::DownOptions;
+use crate::plan::DownPlanOptions;
 use crate::plan::resources::images;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedService;
@@ -35,7 +35,7 @@ pub enum RemovedImages {
 pub(super) fn select(
     project: &Project,
     observed: &Observation,
-    what: &DownOptions,
+    what: &DownPlanOptions,
     which: RemovedImages,
 ) -> BTreeSet<String> {
     let mut names = BTreeSet::new();

@@ -24,7 +24,7 @@ pub(super) async fn confirm(deployment: &Deployment, service: &str, id: &str) ->
     };
     let update = match previous_version::of_service(deployment.manager()?, service, &found).await {
         Ok(before) => before.update_config,
-        Err(StepError::BeforeLost { .. }) => found.spec.update_config.clone(),
+        Err(StepError::PreviousVersionLost { .. }) => found.spec.update_config.clone(),
         Err(error) => return Err(error),
     };
     change(deployment, id, |spec| {
@@ -33,7 +33,7 @@ pub(super) async fn confirm(deployment: &Deployment, service: &str, id: &str) ->
     })
     .await?;
     previous_version::remove(deployment, service).await?;
-    deployment.tell(service, ServiceProgress::Confirmed);
+    deployment.report_progress(service, ServiceProgress::Confirmed);
     Ok(())
 }
 
@@ -46,7 +46,7 @@ pub(super) async fn roll_back(deployment: &Deployment, service: &str, id: &str) 
     if state(&found).is_none() {
         return Ok(());
     }
-    deployment.tell(service, ServiceProgress::RollingBack);
+    deployment.report_progress(service, ServiceProgress::RollingBack);
     let before = previous_version::of_service(manager, service, &found).await?;
     let mut spec = before.at_rollback_pace();
     let own = spec.labels.get_or_insert_default();
@@ -63,7 +63,7 @@ pub(super) async fn roll_back(deployment: &Deployment, service: &str, id: &str) 
     })
     .await?;
     previous_version::remove(deployment, service).await?;
-    deployment.tell(service, ServiceProgress::RolledBack);
+    deployment.report_progress(service, ServiceProgress::RolledBack);
     Ok(())
 }
 
@@ -77,7 +77,7 @@ pub(super) async fn cancel(deployment: &Deployment, service: &str, id: &str) -> 
         own.insert(labels::CANCELLED.to_owned(), "true".to_owned());
     })
     .await?;
-    deployment.tell(service, ServiceProgress::Cancelled);
+    deployment.report_progress(service, ServiceProgress::Cancelled);
     Ok(())
 }
 
@@ -87,9 +87,9 @@ pub(super) async fn resume(deployment: &Deployment, service: &str, id: &str) -> 
     let Some(found) = manager.service(id).await? else {
         return Ok(());
     };
-    deployment.tell(service, ServiceProgress::Updating);
+    deployment.report_progress(service, ServiceProgress::Updating);
     let before = previous_version::of_service(manager, service, &found).await?;
-    let go_on = |spec: &mut models::ServiceSpec| {
+    let resume_update = |spec: &mut models::ServiceSpec| {
         spec.update_config = before.update_config.clone();
         if let Some(own) = spec.labels.as_mut() {
             own.remove(labels::CANCELLED);
@@ -98,13 +98,13 @@ pub(super) async fn resume(deployment: &Deployment, service: &str, id: &str) -> 
     // The upgrade may have stopped because hosts could not pull the image, so send the credentials
     // again. Any change of the service makes the cluster continue a paused update.
     let credentials = deployment.credentials.for_service(&found.spec).await;
-    let change = |found| std::future::ready(Ok::<_, StepError>(Some(changed(&found, go_on))));
+    let change = |found| std::future::ready(Ok::<_, StepError>(Some(changed(&found, resume_update))));
     manager.try_modify_service(id, &credentials, change).await?;
-    // Within this time, the cluster starts if it has replicas left to replace.
+    // Within this time, the cluster starts the update if it has replicas left to replace.
     deployment.pause(Duration::from_secs(1)).await?;
     swarm_update::finished(deployment, service, id).await?;
     deployment.wait_for_tasks(service, none_stopping(id)).await?;
-    deployment.tell(
+    deployment.report_progress(
         service,
         ServiceProgress::Running {
             replicas: found.replicas.unwrap_or(1),

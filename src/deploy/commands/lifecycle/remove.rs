@@ -11,7 +11,7 @@ use crate::deploy::steps::{container_files, remove_resource};
 use crate::plan::resources::anonymous_volumes;
 use crate::plan::{self, Action};
 use hoist_engine::error::unless_missing;
-use hoist_engine::observe_what_answers;
+use hoist_engine::observe_reachable;
 
 /// Options of `rm`.
 #[derive(Debug, Clone, Default)]
@@ -107,18 +107,18 @@ async fn remove_services(targets: &Targets, services: Vec<String>) -> Result<(),
     let deployment = &targets.deployment;
     if targets.dry_run || services.is_empty() {
         for service in &services {
-            deployment.tell(service, ServiceProgress::Removed);
+            deployment.report_progress(service, ServiceProgress::Removed);
         }
         return Ok(());
     }
-    let (mut observed, _) = observe_what_answers(&deployment.engines, &deployment.project.name).await?;
+    let (mut observed, _) = observe_reachable(&deployment.engines, &deployment.project.name).await?;
     observed.containers.clear();
     observed.set_aside.clear();
-    let options = plan::DownOptions {
+    let options = plan::DownPlanOptions {
         services,
         whole: true,
         keep_resources: true,
-        ..plan::DownOptions::default()
+        ..plan::DownPlanOptions::default()
     };
     execute::execute(&plan::down(&targets.defined, &observed, &options), deployment)
         .await

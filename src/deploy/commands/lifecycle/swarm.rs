@@ -16,9 +16,9 @@ use hoist_engine::error::unless_missing;
 use hoist_engine::models::TaskSpecRestartPolicyConditionEnum as Condition;
 use hoist_engine::observation::{ObservedContainer, ObservedService, ObservedTask, TaskState};
 
-/// What the replicas of a service do.
+/// The combined state of a service's replicas.
 #[derive(PartialEq, Eq)]
-enum State {
+enum ReplicasState {
     Stopped,
     /// All replicas exited with code 0.
     Completed,
@@ -27,14 +27,14 @@ enum State {
     Running,
 }
 
-/// Brings back a stopped service, or replicas that have ended. Waits until they are up.
+/// Restarts a stopped service or its ended replicas. Waits until they are up.
 pub(super) async fn start(targets: &Targets, service: &str) -> Result<(), StepError> {
     let Some(found) = targets.swarm.get(service) else {
         return Ok(());
     };
     match state(targets, found).await? {
-        State::Running => Ok(()),
-        State::Completed if !is_named(targets, service) => Ok(()),
+        ReplicasState::Running => Ok(()),
+        ReplicasState::Completed if !is_named(targets, service) => Ok(()),
         state => update(targets, service, found, &state).await,
     }
 }
@@ -45,11 +45,11 @@ pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Durat
         return Ok(());
     };
     // After any change, the next `start` or `up` would run a completed job again.
-    if state(targets, found).await? == State::Completed {
-        deployment.tell(service, ServiceProgress::Completed);
+    if state(targets, found).await? == ReplicasState::Completed {
+        deployment.report_progress(service, ServiceProgress::Completed);
         return Ok(());
     }
-    deployment.tell(service, ServiceProgress::Stopping);
+    deployment.report_progress(service, ServiceProgress::Stopping);
     let ending = ending_replicas(targets, service);
     if !targets.dry_run {
         let manager = deployment.manager()?;
@@ -70,7 +70,7 @@ pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Durat
         )
         .await?;
     }
-    deployment.tell(service, ServiceProgress::Stopped);
+    deployment.report_progress(service, ServiceProgress::Stopped);
     Ok(())
 }
 
@@ -80,7 +80,7 @@ pub(super) async fn restart(targets: &Targets, service: &str, timeout: Option<Du
         return Ok(());
     };
     let state = state(targets, found).await?;
-    if state == State::Completed && !is_named(targets, service) {
+    if state == ReplicasState::Completed && !is_named(targets, service) {
         return Ok(());
     }
     let ending = ending_replicas(targets, service);
@@ -130,10 +130,10 @@ fn is_named(targets: &Targets, service: &str) -> bool {
     targets.selection.services.iter().any(|named| named == service)
 }
 
-async fn state(targets: &Targets, found: &ObservedService) -> Result<State, StepError> {
+async fn state(targets: &Targets, found: &ObservedService) -> Result<ReplicasState, StepError> {
     targets.deployment.check_interrupt()?;
     if stopped::is_stopped(found) {
-        return Ok(State::Stopped);
+        return Ok(ReplicasState::Stopped);
     }
     let tasks = targets.deployment.manager()?.tasks_of(&[&found.id]).await?;
     let now = Replicas::of(&found.spec, &tasks);
@@ -142,9 +142,9 @@ async fn state(targets: &Targets, found: &ObservedService) -> Result<State, Step
         None => now.given_up.iter().any(|task| task.state == TaskState::Failed),
     };
     Ok(match () {
-        () if lacks_replicas => State::Incomplete,
-        () if now.current == 0 && now.completed > 0 && !replaces_ended_replicas(found) => State::Completed,
-        () => State::Running,
+        () if lacks_replicas => ReplicasState::Incomplete,
+        () if now.current == 0 && now.completed > 0 && !replaces_ended_replicas(found) => ReplicasState::Completed,
+        () => ReplicasState::Running,
     })
 }
 
@@ -156,15 +156,21 @@ fn resumed(targets: &Targets, service: &str, found: &ObservedService) -> Service
     planned
 }
 
-async fn update(targets: &Targets, service: &str, found: &ObservedService, state: &State) -> Result<(), StepError> {
+async fn update(
+    targets: &Targets,
+    service: &str,
+    found: &ObservedService,
+    state: &ReplicasState,
+) -> Result<(), StepError> {
     let deployment = &targets.deployment;
     if targets.dry_run {
-        deployment.tell(service, ServiceProgress::Updating);
+        deployment.report_progress(service, ServiceProgress::Updating);
         return Ok(());
     }
     let planned = ServicePlan {
-        // Without a new version, the restart policy may keep ended replicas of a global service down.
-        force: *state != State::Stopped || found.replicas.is_none(),
+        // Without a new version, the restart policy may keep ended replicas of a global service
+        // down.
+        force: *state != ReplicasState::Stopped || found.replicas.is_none(),
         ..resumed(targets, service, found)
     };
     Box::pin(services::update(deployment, &planned, &found.id)).await

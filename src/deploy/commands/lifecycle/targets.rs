@@ -1,4 +1,4 @@
-//! Lists what a lifecycle command acts on, runs its work in order, and collects the failures.
+//! Lists the targets of a lifecycle command, changes them in order, and collects the failures.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,7 +16,7 @@ use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
 use crate::deploy::selection::{Replica, Selection};
 use crate::deploy::state::contents::Contents;
-use crate::deploy::state::lock::{self, Taken};
+use crate::deploy::state::lock::{self, Acquisition};
 use crate::deploy::state::{command_text, digest_key};
 use crate::deploy::steps::hooks;
 use crate::plan::dependencies::Dependencies;
@@ -33,7 +33,8 @@ pub(super) enum Order {
     DependentsFirst,
 }
 
-/// The replicas of a project. It includes services outside the selection, which may be dependencies.
+/// The replicas of a project. It includes services outside the selection, which may be
+/// dependencies.
 pub(super) struct Targets {
     pub selection: Selection,
     pub deployment: Deployment,
@@ -72,7 +73,7 @@ impl Targets {
         let words = words(command, selection);
         lock::while_holding(&selection.project.name, operator, &words, async |lock, operator| {
             let mut pool = selection.connect(operator).await?;
-            if lock.take(&pool).await? == Taken::AfterWaiting {
+            if lock.take(&pool).await? == Acquisition::AfterWaiting {
                 pool = lock.reach(&selection.project, operator).await?;
             }
             work(Targets::list(selection, operator, pool, false).await?).await
@@ -117,7 +118,8 @@ impl Targets {
                 }
             }
         }
-        // On one engine the labels are newer than any revision, if Docker Compose changed the project.
+        // On one engine the labels are newer than any revision, if Docker Compose changed the
+        // project.
         let applied = match project.services.is_empty() && pool.engines.manager.is_some() {
             true => history::last_applied(project, operator, &pool).await,
             false => None,
@@ -203,8 +205,8 @@ impl Targets {
         !self.selection.hosts.is_empty() || self.selection.index.is_some()
     }
 
-    /// With `--host`, drops the Swarm services that can only change as a whole. Fails if the command
-    /// names one.
+    /// With `--host`, drops the Swarm services that can only change as a whole. Fails if the
+    /// command names one.
     pub fn leave_out_swarm_services(
         &self,
         services: &mut BTreeSet<String>,
@@ -250,7 +252,7 @@ impl Targets {
         selected.filter(|replica| replica.container.is_running())
     }
 
-    pub fn tell(&self, replica: &Replica, progress: ContainerProgress) {
+    pub fn report_progress(&self, replica: &Replica, progress: ContainerProgress) {
         let container = &replica.container;
         self.deployment
             .events
@@ -267,13 +269,13 @@ impl Targets {
         let _call = self.calls.acquire().await;
         self.deployment.check_interrupt()?;
         if let Some(during) = during {
-            self.tell(replica, during);
+            self.report_progress(replica, during);
         }
         let outcome = if self.dry_run { Ok(()) } else { change.await };
         match &outcome {
-            Ok(()) => self.tell(replica, after),
+            Ok(()) => self.report_progress(replica, after),
             Err(StepError::Interrupted) => {}
-            Err(_) => self.tell(replica, ContainerProgress::Error),
+            Err(_) => self.report_progress(replica, ContainerProgress::Error),
         }
         outcome
     }
@@ -297,7 +299,7 @@ impl Targets {
         first
     }
 
-    /// Changes each service as soon as it is its turn, and ends the command.
+    /// Changes the services in dependency order, and ends the command.
     pub async fn in_order<Change: Future<Output = Result<(), StepError>>>(
         &self,
         services: &BTreeSet<String>,
@@ -328,7 +330,8 @@ impl Targets {
             if let Err(error) = &outcome {
                 if self.swarm.contains_key(&service) {
                     let (reason, log) = (error.reason(), error.log().to_vec());
-                    self.deployment.tell(&service, ServiceProgress::Failed { reason, log });
+                    self.deployment
+                        .report_progress(&service, ServiceProgress::Failed { reason, log });
                 }
                 for other in waiting.clone() {
                     if self

@@ -27,7 +27,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 pub(super) struct Space(Arc<Semaphore>);
 
 /// A line that occupies space in its queue.
-pub(super) struct Admitted {
+pub(super) struct AdmittedLine {
     pub line: LogLine,
     _space: Option<OwnedSemaphorePermit>,
 }
@@ -38,9 +38,9 @@ impl Space {
     }
 
     /// Waits until the line fits.
-    pub async fn admit(self, line: LogLine) -> Admitted {
+    pub async fn admit(self, line: LogLine) -> AdmittedLine {
         let size = (line.text.len() + OVERHEAD).min(CAPACITY) as u32;
-        Admitted {
+        AdmittedLine {
             line,
             _space: self.0.acquire_many_owned(size).await.ok(),
         }
@@ -49,7 +49,7 @@ impl Space {
 
 /// The queues by container id.
 pub(super) struct Merge {
-    queues: BTreeMap<String, Queue>,
+    queues: BTreeMap<String, LineQueue>,
     /// How long to wait for a silent log. `None` if all logs end by themselves.
     delay: Option<Duration>,
     clock: Duration,
@@ -59,8 +59,8 @@ pub(super) struct Merge {
     listed: Instant,
 }
 
-struct Queue {
-    lines: VecDeque<Queued>,
+struct LineQueue {
+    lines: VecDeque<QueuedLine>,
     space: Space,
     /// When the log counts as silent. `None` if it has ended.
     awaited_until: Option<Duration>,
@@ -70,8 +70,8 @@ struct Queue {
     is_overdue: bool,
 }
 
-struct Queued {
-    admitted: Admitted,
+struct QueuedLine {
+    admitted: AdmittedLine,
     arrived: Instant,
     clock: Duration,
 }
@@ -89,7 +89,7 @@ impl Merge {
 
     /// Expects lines of a log.
     pub fn open(&mut self, id: &str) -> Space {
-        let queue = self.queues.entry(id.to_owned()).or_insert_with(|| Queue {
+        let queue = self.queues.entry(id.to_owned()).or_insert_with(|| LineQueue {
             lines: VecDeque::new(),
             space: Space(Arc::new(Semaphore::new(CAPACITY))),
             awaited_until: None,
@@ -119,7 +119,7 @@ impl Merge {
             .retain(|_, queue| queue.awaited_until.is_some() || !queue.lines.is_empty());
     }
 
-    pub fn push(&mut self, id: &str, admitted: Admitted) {
+    pub fn push(&mut self, id: &str, admitted: AdmittedLine) {
         if let Some(queue) = self.queues.get_mut(id) {
             queue.awaited_until = Some(self.delay.map_or(Duration::MAX, |delay| self.clock + delay));
             queue
@@ -129,7 +129,7 @@ impl Merge {
                 queue.awaited_until = Some(self.clock + LONGEST_WAIT);
                 self.backlog_read = self.clock;
             }
-            queue.lines.push_back(Queued {
+            queue.lines.push_back(QueuedLine {
                 admitted,
                 arrived: Instant::now(),
                 clock: self.clock,
@@ -161,7 +161,7 @@ impl Merge {
     pub fn pop(&mut self) -> Option<LogLine> {
         let queues = || self.queues.values();
         let is_awaited =
-            |queue: &Queue| queue.lines.is_empty() && queue.awaited_until.is_some_and(|until| until > self.clock);
+            |queue: &LineQueue| queue.lines.is_empty() && queue.awaited_until.is_some_and(|until| until > self.clock);
         let is_due = |delay: Duration| {
             let first = queues().filter_map(|queue| queue.lines.front());
             let oldest = first.min_by_key(|first| first.admitted.line.timestamp);
@@ -178,7 +178,7 @@ impl Merge {
     pub fn pop_oldest(&mut self) -> Option<LogLine> {
         let filled = self.queues.values_mut().filter(|queue| !queue.lines.is_empty());
         let queue = filled.min_by_key(|queue| queue.lines[0].admitted.line.timestamp)?;
-        // A log that had to wait for space was not silent.
+        // A log that was blocked by a full queue does not count as silent.
         if let Some(delay) = self.delay.filter(|_| queue.space.is_scarce()) {
             let until = self.clock + queue.backlog_end.map_or(delay, |_| LONGEST_WAIT);
             queue.awaited_until = queue.awaited_until.map(|_| until);

@@ -23,7 +23,7 @@ pub(super) struct FoundReplicas {
     pub began: Instant,
     /// Number of hosts that were asked.
     pub asked: usize,
-    pub replicas: Vec<Replica>,
+    pub replicas: Vec<LoggedReplica>,
     pub activity: Activity,
     /// Hosts that did not answer.
     pub silent: Vec<(String, EngineError)>,
@@ -58,7 +58,7 @@ impl FoundReplicas {
     }
 }
 
-pub(super) struct Replica {
+pub(super) struct LoggedReplica {
     pub container: ObservedContainer,
     pub run: Run,
 }
@@ -90,22 +90,22 @@ pub(super) async fn find(engines: &Engines, selection: &Selection) -> FoundRepli
     });
     let awaited = async {
         let Some(manager) = &engines.manager else {
-            return Awaited::default();
+            return ClusterActivity::default();
         };
         let manager = manager.with_timeout(ANSWER_LIMIT);
         let own = [label.as_str()];
         let (tasks, nodes) = tokio::join!(manager.tasks(&own), manager.nodes());
         let (Ok(tasks), Ok(nodes)) = (tasks, nodes) else {
             // Without an answer, assume that something still runs.
-            return Awaited {
+            return ClusterActivity {
                 runs: true,
-                ..Awaited::default()
+                ..ClusterActivity::default()
             };
         };
         let (ready, lost): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| node.ready);
         let is_lost = |id: &String| lost.iter().any(|node| node.id == *id);
         let mut tasks = tasks.iter().filter(|task| wanted(&task.labels));
-        Awaited {
+        ClusterActivity {
             runs: tasks.any(|task| task.state <= TaskState::Running && !task.node_id.as_ref().is_some_and(is_lost)),
             unreached: ready.iter().any(|node| !engines.hosts.contains_key(node.host_name())),
             lost: lost.into_iter().map(|node| node.host_name().to_owned()).collect(),
@@ -126,9 +126,10 @@ pub(super) async fn find(engines: &Engines, selection: &Selection) -> FoundRepli
             Err(error) => found.silent.push((host, error)),
         }
     }
-    let runs = |replica: &Replica| matches!(replica.container.state.as_str(), "running" | "paused" | "restarting");
+    let runs =
+        |replica: &LoggedReplica| matches!(replica.container.state.as_str(), "running" | "paused" | "restarting");
     let may_run = |(host, _): &(String, EngineError)| !awaited.lost.contains(host);
-    let is_created = |replica: &Replica| replica.container.state == "created";
+    let is_created = |replica: &LoggedReplica| replica.container.state == "created";
     if awaited.runs || found.replicas.iter().any(runs) || found.silent.iter().any(may_run) {
         found.activity = Activity::Running;
     } else if found.replicas.iter().any(is_created) {
@@ -140,14 +141,14 @@ pub(super) async fn find(engines: &Engines, selection: &Selection) -> FoundRepli
 
 /// Information that comes from the cluster instead of its hosts.
 #[derive(Default)]
-struct Awaited {
+struct ClusterActivity {
     runs: bool,
     unreached: bool,
     /// Hosts that are down. Their replicas write no more lines.
     lost: Vec<String>,
 }
 
-async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<Vec<Replica>, EngineError> {
+async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<Vec<LoggedReplica>, EngineError> {
     let mut containers = engine.containers(&[label]).await?;
     containers.retain(|found| selection.has(found));
     join_all(containers.into_iter().map(|mut container| async {
@@ -165,7 +166,7 @@ async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<
                 Err(error) => return Err(error),
             },
         };
-        Ok(Replica { container, run })
+        Ok(LoggedReplica { container, run })
     }))
     .await
     .into_iter()

@@ -23,15 +23,15 @@ impl RunningMove<'_> {
         if discard {
             self.remove(target, moving_volume).await?;
         }
-        self.tell(moving_volume, ResourceProgress::Creating);
+        self.report_progress(moving_volume, ResourceProgress::Creating);
         let found = source.volume(&moving_volume.name).await?;
         target.create_volume(copy_of(moving_volume, from, found)).await?;
         let copied = tokio::select! {
             () = self.deployment.interrupt.cancelled() => Err(self.interrupted()),
             copied = self.copied(moving_volume, source, target) => copied,
         };
-        source.let_go(&moving_volume.name).await?;
-        target.let_go(&moving_volume.name).await?;
+        source.release_volume(&moving_volume.name).await?;
+        target.release_volume(&moving_volume.name).await?;
         if copied.is_err() {
             self.remove(target, moving_volume).await?;
         }
@@ -41,14 +41,14 @@ impl RunningMove<'_> {
     /// Sends the content and compares the digest of the sent data with that of the new volume.
     async fn copied(&self, moving_volume: &MovingVolume, source: &Engine, target: &Engine) -> Result<(), DeployError> {
         let (holder, new_holder) = (
-            source.hold(&moving_volume.name).await?,
-            target.hold(&moving_volume.name).await?,
+            source.hold_volume(&moving_volume.name).await?,
+            target.hold_volume(&moving_volume.name).await?,
         );
         let told = std::cell::Cell::new(0);
         let progress = |bytes: u64| {
             if bytes - told.get() >= TELL_EACH {
                 told.set(bytes);
-                self.tell(moving_volume, ResourceProgress::Copying { bytes });
+                self.report_progress(moving_volume, ResourceProgress::Copying { bytes });
             }
         };
         let sent = volume_copy::copy((source, &holder), (target, &new_holder), progress).await?;
@@ -60,7 +60,7 @@ impl RunningMove<'_> {
                 from: source.name.clone(),
             }));
         }
-        self.tell(moving_volume, ResourceProgress::Created);
+        self.report_progress(moving_volume, ResourceProgress::Created);
         self.session.operator.events.emit(Event::Note {
             message: format!(
                 "the copy of volume `{}` on {} matches the data on {}: {} files and folders, {} bytes, compared by SHA-256",

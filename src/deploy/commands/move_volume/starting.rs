@@ -14,7 +14,7 @@ impl RunningMove<'_> {
     /// Starts every service on the host, dependencies first, and waits until it is up.
     pub(super) async fn start(&self, host: &str) -> Result<(), DeployError> {
         let observed = self.session.observe().await?;
-        self.bring_images(&observed, host).await?;
+        self.provide_images(&observed, host).await?;
         for name in &self.planned.services {
             let own = |service: &&ObservedService| service.labels.get(labels::SERVICE) == Some(name);
             let started = match observed.services.iter().find(own) {
@@ -71,8 +71,8 @@ impl RunningMove<'_> {
     }
 
     /// Copies images to the new host, which lacks those that were sent from the operator's machine.
-    /// If the old host lacks an image too, the host gets it in the usual way.
-    async fn bring_images(&self, observed: &Observation, host: &str) -> Result<(), DeployError> {
+    /// If the old host lacks an image too, the host gets it as in `up`.
+    async fn provide_images(&self, observed: &Observation, host: &str) -> Result<(), DeployError> {
         let others = self
             .planned
             .volumes

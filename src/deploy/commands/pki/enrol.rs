@@ -11,19 +11,24 @@ use hoist_compose::model::DockerApi;
 
 /// The result of [`request`].
 #[derive(Debug)]
-pub struct Requested {
+pub struct EnrolmentResult {
     pub generation: u64,
     pub ca_fingerprint: String,
     /// The request, if this machine cannot use the pool until it is approved.
     pub waiting: Option<Enrolment>,
 }
 
-/// Enrols this machine. `name` replaces `user@machine`. With the CA key, it approves its own request.
+/// Enrols this machine. `name` replaces `user@machine`. With the CA key, it approves its own
+/// request.
 ///
 /// # Errors
 ///
 /// No host of the pool answers, or the hosts have another CA than this machine or than each other.
-pub async fn request(project: &Project, operator: &Operator, name: Option<&str>) -> Result<Requested, DeployError> {
+pub async fn request(
+    project: &Project,
+    operator: &Operator,
+    name: Option<&str>,
+) -> Result<EnrolmentResult, DeployError> {
     let (pool, failed) = (&project.pool.name, of_pool(&project.pool.name));
     let (survey, logins) = log_in(project, operator).await?;
     let store = match name {
@@ -50,7 +55,7 @@ pub async fn request(project: &Project, operator: &Operator, name: Option<&str>)
         }
     }
     let ca = &trust.record().ca;
-    Ok(Requested {
+    Ok(EnrolmentResult {
         generation: ca.number,
         ca_fingerprint: ca.certificate.key.fingerprint(),
         waiting,

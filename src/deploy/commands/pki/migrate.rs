@@ -6,8 +6,8 @@ use super::{known, log_in, refused, rotate};
 use crate::bootstrap::pki::{HostTrust, TrustError, pool_key};
 use crate::deploy::commands::manage_hosts::finished;
 use crate::deploy::error::DeployError;
-use crate::deploy::hosts::pool::Survey;
-use crate::deploy::hosts::trust::{Logins, of_pool};
+use crate::deploy::hosts::pool::PoolSurvey;
+use crate::deploy::hosts::trust::{HostSessions, of_pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::lock;
 use crate::plan::operations::host_updates;
@@ -86,7 +86,7 @@ pub async fn migrate(project: &Project, operator: &Operator) -> Result<(), Deplo
 }
 
 /// Adds MACs to the objects of the cluster, if this machine has the pool key by now.
-async fn add_macs(project: &Project, operator: &Operator, survey: &Survey) -> Result<(), DeployError> {
+async fn add_macs(project: &Project, operator: &Operator, survey: &PoolSurvey) -> Result<(), DeployError> {
     let pool = &project.pool.name;
     let key = pool_key(&operator.state, pool).map_err(of_pool(pool))?;
     // After the migration, an object without a MAC is forged.
@@ -100,8 +100,14 @@ async fn add_macs(project: &Project, operator: &Operator, survey: &Survey) -> Re
     }
 }
 
-/// Takes the former CA from the hosts, so that their engines accept this machine until their turn.
-fn adopt_ca(project: &Project, operator: &Operator, survey: &Survey, logins: &Logins) -> Result<(), DeployError> {
+/// Takes the former CA from the hosts, so that their engines accept this machine until they are
+/// updated.
+fn adopt_ca(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    logins: &HostSessions,
+) -> Result<(), DeployError> {
     let pool = &project.pool.name;
     let of_host = |host: &HostTrust| Some((host.unmigrated_ca(pool)?.clone(), host.unmigrated_ca_key.clone()?));
     let mut cas: Vec<_> = logins.reports().into_iter().filter_map(of_host).collect();

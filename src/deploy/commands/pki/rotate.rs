@@ -1,18 +1,19 @@
 //! Runs `pki rotate` and `pki revoke`.
 //!
-//! The trust record says first what must change. Hosts then follow in turns, as for any restart of
-//! engines. So the same command continues after an interruption, and starts no second rotation.
+//! The trust record changes first. Hosts are then updated in batches, as for any restart of
+//! engines. The same command therefore continues after an interruption and starts no second
+//! rotation.
 
 use std::time::Instant;
 
 use super::{known, log_in, refused};
-use crate::bootstrap::pki::{Enrolment, NodeTrust, Record, Trust, TrustError};
+use crate::bootstrap::pki::{Enrolment, NodeTrust, Trust, TrustError, TrustRecord};
 use crate::deploy::commands::manage_hosts::{ended, finished, named};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::make_ready::{HostOptions, change_hosts};
-use crate::deploy::hosts::pool::Survey;
-use crate::deploy::hosts::trust::{Logins, of_pool};
+use crate::deploy::hosts::pool::PoolSurvey;
+use crate::deploy::hosts::trust::{HostSessions, of_pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::lock::{self, Lock};
 use crate::hosts::Host;
@@ -20,7 +21,7 @@ use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
 use hoist_engine::observation::ObservedNode;
 
-/// What to replace.
+/// The keys and certificates to replace.
 #[derive(Debug)]
 pub enum Rotation {
     /// The keys and certificates of these hosts, or of all if the list is empty.
@@ -83,8 +84,8 @@ pub async fn rotate(project: &Project, operator: &Operator, rotation: Rotation) 
 fn start(
     project: &Project,
     operator: &Operator,
-    survey: &Survey,
-    logins: &Logins,
+    survey: &PoolSurvey,
+    logins: &HostSessions,
     rotation: &Rotation,
 ) -> Result<bool, DeployError> {
     let (trust, store, failed) = (known(survey)?, &survey.certificate_store, of_pool(&project.pool.name));
@@ -139,7 +140,7 @@ fn start(
 
 /// Returns the operators with these names or fingerprints, except this machine.
 fn operators(project: &Project, trust: &Trust, names: &[String]) -> Result<Vec<Enrolment>, DeployError> {
-    let Record { operators, revoked, .. } = trust.record();
+    let TrustRecord { operators, revoked, .. } = trust.record();
     let is_named =
         |one: &Enrolment, name: &String| one.key != trust.key && (one.name == *name || one.fingerprint() == *name);
     let is_known = |name: &String| operators.iter().chain(revoked).any(|one| is_named(one, name));
@@ -154,9 +155,9 @@ fn operators(project: &Project, trust: &Trust, names: &[String]) -> Result<Vec<E
 }
 
 /// Fails if the update of the hosts would also create or remove some.
-pub(super) fn check_hosts(project: &Project, survey: &Survey) -> Result<(), DeployError> {
-    let made = survey.difference.make.iter().map(|request| &request.name);
-    let new = made.filter(|name| !survey.existing.iter().any(|host| host.name == **name));
+pub(super) fn check_hosts(project: &Project, survey: &PoolSurvey) -> Result<(), DeployError> {
+    let created = survey.difference.create.iter().map(|request| &request.name);
+    let new = created.filter(|name| !survey.existing.iter().any(|host| host.name == **name));
     match new.chain(survey.difference.remove.iter().map(|host| &host.name)).next() {
         Some(host) => Err(refused(
             project,
@@ -167,13 +168,13 @@ pub(super) fn check_hosts(project: &Project, survey: &Survey) -> Result<(), Depl
     }
 }
 
-/// Brings all hosts in line with the trust record, and ends the rotation. Returns the number of
+/// Updates all hosts to match the trust record, and ends the rotation. Returns the number of
 /// changed hosts.
 pub(super) async fn update_hosts(
     project: &Project,
     operator: &Operator,
-    before: &Survey,
-    logins: Logins,
+    before: &PoolSurvey,
+    logins: HostSessions,
     lock: &Lock,
 ) -> Result<usize, DeployError> {
     // Other operators find their new certificates before the first engine asks for them.
@@ -181,7 +182,8 @@ pub(super) async fn update_hosts(
     drop(logins);
     let survey = before.again(project, operator).await?;
     lock.take_if_led(&survey).await?;
-    // Node labels prove nothing: a revoked operator can write them until the last engine restarts.
+    // Node labels cannot be trusted: a revoked operator can write them until the last engine
+    // restarts.
     let options = HostOptions {
         examine_all: true,
         ..HostOptions::default()
@@ -198,10 +200,12 @@ pub(super) async fn update_hosts(
             manager.rotate_join_tokens().await?;
         }
     }
-    let logins = Logins::refresh(&pool.hosts, store, operator)
+    let logins = HostSessions::refresh(&pool.hosts, store, operator)
         .await?
         .require_one(operator)?;
-    store.update(Record::finish_rotation).map_err(of_pool(store.pool()))?;
+    store
+        .update(TrustRecord::finish_rotation)
+        .map_err(of_pool(store.pool()))?;
     logins.publish(store, operator).await?;
     Ok(pool.changed)
 }

@@ -1,14 +1,14 @@
 //! Runs `pki status`. It reads the hosts over SSH, so it also works when TLS does not.
 
 use super::{known, log_in};
-use crate::bootstrap::pki::{self, Enrolment, HostTrust, Protection, Record, Trust};
+use crate::bootstrap::pki::{self, Enrolment, HostTrust, Protection, Trust, TrustRecord};
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
 use hoist_compose::Project;
 
 /// One identity of a pool.
 #[derive(Debug, Default, PartialEq)]
-pub struct Identity {
+pub struct PoolIdentity {
     /// `ca`, `host`, `operator` or `request`.
     pub kind: &'static str,
     pub name: String,
@@ -27,7 +27,7 @@ pub struct Identity {
 /// # Errors
 ///
 /// No host answers, or this machine does not know the pool.
-pub async fn status(project: &Project, operator: &Operator) -> Result<Vec<Identity>, DeployError> {
+pub async fn status(project: &Project, operator: &Operator) -> Result<Vec<PoolIdentity>, DeployError> {
     let (survey, logins) = log_in(project, operator).await?;
     let (trust, reports) = (known(&survey)?, logins.reports());
     let record = trust.record();
@@ -41,20 +41,20 @@ pub async fn status(project: &Project, operator: &Operator) -> Result<Vec<Identi
         }
         all.push(identity);
     }
-    let of_operator = |kind, state, one: &Enrolment| Identity {
+    let of_operator = |kind, state, one: &Enrolment| PoolIdentity {
         kind,
         name: one.name.clone(),
         fingerprint: Some(one.fingerprint()),
         state,
         note: if one.key == trust.key { "this machine" } else { "" }.to_owned(),
-        ..Identity::default()
+        ..PoolIdentity::default()
     };
     for one in &record.operators {
         let expires = match one.key == trust.key {
             true => trust.certificates.first().map(|own| own.expires),
             false => reports.iter().find_map(|host| host.operator_expiry(record, one)),
         };
-        all.push(Identity {
+        all.push(PoolIdentity {
             generation: Some(record.ca.number),
             expires,
             ..of_operator("operator", expires.map_or("expired", validity), one)
@@ -74,7 +74,7 @@ fn validity(expires: i64) -> &'static str {
     if expires < pki::now() { "expired" } else { "valid" }
 }
 
-fn cas(trust: &Trust) -> Vec<Identity> {
+fn cas(trust: &Trust) -> Vec<PoolIdentity> {
     let record = trust.record();
     let key = match trust.ca_key {
         None => "key not on this machine",
@@ -86,7 +86,7 @@ fn cas(trust: &Trust) -> Vec<Identity> {
             true => (validity(ca.certificate.expires), key),
             false => ("rotating", "run `hoist pki rotate --ca` to finish"),
         };
-        Identity {
+        PoolIdentity {
             kind: "ca",
             name: record.pool.clone(),
             generation: Some(ca.number),
@@ -99,7 +99,7 @@ fn cas(trust: &Trust) -> Vec<Identity> {
     all.collect()
 }
 
-fn of_host(name: &str, report: Option<&HostTrust>, record: &Record) -> Identity {
+fn of_host(name: &str, report: Option<&HostTrust>, record: &TrustRecord) -> PoolIdentity {
     let certificate = report.and_then(|report| report.certificate.as_ref());
     let signer = certificate.and_then(|own| record.cas().find(|ca| own.is_signed_by(&ca.certificate)));
     let fingerprint = certificate.map(|own| own.key.fingerprint());
@@ -110,7 +110,7 @@ fn of_host(name: &str, report: Option<&HostTrust>, record: &Record) -> Identity 
         (_, Some(ca)) if *ca != record.ca || record.retired_keys.get(name) == fingerprint.as_ref() => "rotating",
         (Some(own), _) => validity(own.expires),
     };
-    Identity {
+    PoolIdentity {
         kind: "host",
         name: name.to_owned(),
         generation: signer.map(|ca| ca.number),

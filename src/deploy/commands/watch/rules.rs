@@ -10,14 +10,14 @@ use crate::deploy::error::DeployError;
 use crate::deploy::state::contents::bind_sources;
 use crate::plan::resources::project_files;
 use hoist_compose::model::{MountKind, Project, Service, WatchAction, WatchRule};
-use hoist_engine::local_files::{Owner, below};
+use hoist_engine::local_files::{FileOwner, below};
 use hoist_engine::{Engine, EngineError, Ignore};
 
 /// Git's data, and the swap, backup and lock files of common editors.
 const NEVER_SYNCED: &str = "**/.git\n**/.*.sw[a-px]\n**/*~\n**/.#*\n**/#*#\n**/*___jb_*___\n**/.DS_Store";
 
 /// An entry of `develop.watch` with its files.
-pub(super) struct Rule {
+pub(super) struct ActiveRule {
     pub definition: WatchRule,
     pub tree: Tree,
     /// Where files are copied to. `None` if the action copies none, or a bind mount provides them.
@@ -33,11 +33,11 @@ fn unusable(path: &Path, error: &io::Error) -> DeployError {
 }
 
 /// Opens the rules of a service.
-pub(super) fn of_service(service: &Service, events: &UnboundedSender<PathBuf>) -> Result<Vec<Rule>, DeployError> {
+pub(super) fn of_service(service: &Service, events: &UnboundedSender<PathBuf>) -> Result<Vec<ActiveRule>, DeployError> {
     service
         .watch
         .iter()
-        .map(|rule| Rule::open(service, rule, events).map_err(|error| unusable(&rule.path, &error)))
+        .map(|rule| ActiveRule::open(service, rule, events).map_err(|error| unusable(&rule.path, &error)))
         .collect()
 }
 
@@ -67,8 +67,8 @@ fn patterns(text: &str) -> io::Result<Ignore> {
     Ignore::parse(text).map_err(|reason| io::Error::other(format!("invalid pattern in {reason}")))
 }
 
-impl Rule {
-    fn open(service: &Service, rule: &WatchRule, events: &UnboundedSender<PathBuf>) -> io::Result<Rule> {
+impl ActiveRule {
+    fn open(service: &Service, rule: &WatchRule, events: &UnboundedSender<PathBuf>) -> io::Result<ActiveRule> {
         match rule.action {
             WatchAction::Rebuild if service.build.is_none() => {
                 return Err(io::Error::other("`rebuild` needs a service with `build`"));
@@ -97,7 +97,7 @@ impl Rule {
             let list = bind_sources::read_patterns(&file, "")?;
             // A rule that names an excluded path, such as `.env`, would never apply.
             let name = inner.to_string_lossy();
-            if name.is_empty() || !list.excludes(&name) || rule.path.is_dir() && list.may_take_back_in(&name) {
+            if name.is_empty() || !list.excludes(&name) || rule.path.is_dir() && list.may_include_again(&name) {
                 ignored.push((inner.to_owned(), list));
             }
         }
@@ -131,7 +131,7 @@ impl Rule {
                 ignored.push((PathBuf::new(), patterns(&globset::escape(&inner.to_string_lossy()))?));
             }
         }
-        Ok(Rule {
+        Ok(ActiveRule {
             definition: rule.clone(),
             tree: Tree::open(&rule.path, ignored, included, events.clone())?,
             target,
@@ -166,9 +166,11 @@ impl Rule {
                     .collect()
             };
             let sent = match engine.send_files(container, folder, files(), owner).await {
-                // Older engines look the name up on the host.
-                Err(error) if owner == Owner::Named && !error.is_unreachable() => {
-                    engine.send_files(container, folder, files(), Owner::Ids(0, 0)).await
+                // Older engines look up the name on the host.
+                Err(error) if owner == FileOwner::Named && !error.is_unreachable() => {
+                    engine
+                        .send_files(container, folder, files(), FileOwner::Ids(0, 0))
+                        .await
                 }
                 other => other,
             };
@@ -186,12 +188,12 @@ impl Rule {
 }
 
 /// Returns the owner of files for a container that runs as `USER[:GROUP]`.
-fn owner(text: &str) -> Owner {
+fn owner(text: &str) -> FileOwner {
     let (user, group) = text.split_once(':').unwrap_or((text, "0"));
     match user {
-        "" | "root" => Owner::Ids(0, 0),
-        _ => user
-            .parse()
-            .map_or(Owner::Named, |user| Owner::Ids(user, group.parse().unwrap_or(0))),
+        "" | "root" => FileOwner::Ids(0, 0),
+        _ => user.parse().map_or(FileOwner::Named, |user| {
+            FileOwner::Ids(user, group.parse().unwrap_or(0))
+        }),
     }
 }

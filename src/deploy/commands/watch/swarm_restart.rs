@@ -5,7 +5,7 @@
 
 use futures_util::future::join_all;
 
-use super::rules::Rule;
+use super::rules::ActiveRule;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::steps::{images, services};
@@ -25,7 +25,7 @@ pub(super) async fn restart(
     deployment: &Deployment,
     service: &Service,
     running: ObservedService,
-    rules: &[Rule],
+    rules: &[ActiveRule],
     base: &mut Option<ImageName>,
 ) -> Result<(), StepError> {
     let name = format!("{REPOSITORY}:{}", running.id);
@@ -60,7 +60,7 @@ async fn add_layer(
     deployment: &Deployment,
     engine: &Engine,
     service: &Service,
-    rules: &[Rule],
+    rules: &[ActiveRule],
     base: &ImageName,
     name: &str,
 ) -> Result<Option<String>, EngineError> {

@@ -1,7 +1,7 @@
 //! Tracks the files of one watched path.
 //!
-//! Events of the operating system only say where to look. A comparison with the last state finds
-//! the changes, so temporary files of an atomic save and lost events do no harm.
+//! Events of the operating system only indicate which paths to check. A comparison with the last
+//! state finds the changes, so temporary files of an atomic save and lost events do no harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -25,7 +25,7 @@ pub(super) struct Tree {
     watcher: Option<RecommendedWatcher>,
 }
 
-/// What a container lacks.
+/// The changes that a container has not received.
 #[derive(Default)]
 pub(super) struct Delta<'a> {
     pub copied: Vec<&'a Path>,
@@ -76,7 +76,7 @@ impl Tree {
             .with_follow_symlinks(false)
             .with_event_kinds(EventKindMask::CORE);
         let mut watcher = RecommendedWatcher::new(forward, config)?;
-        // Only the folder above sees that the path is created or replaced.
+        // Only a watch on the parent folder detects that the path is created or replaced.
         if let Some(above) = self.root.ancestors().skip(1).find(|above| above.is_dir()) {
             watcher.watch(above, RecursiveMode::NonRecursive)?;
         }

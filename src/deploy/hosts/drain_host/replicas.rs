@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{INTERVAL, NO_ROOM};
+use super::{INTERVAL, PENDING_LIMIT};
 use crate::plan::swarm::replicas::is_job;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
@@ -31,14 +31,14 @@ pub async fn lower(manager: &Engine, project: &str, replicas: &BTreeMap<String, 
     Ok(())
 }
 
-/// Waits until the tasks that should run fulfil a condition. A timeout is no error, because the drain
-/// moves whatever runs by then.
+/// Waits until the tasks that should run fulfil a condition. A timeout is no error, because the
+/// drain moves whatever runs by then.
 async fn wait_briefly(
     manager: &Engine,
     service: &str,
     is_met: impl Fn(&[ObservedTask]) -> bool,
 ) -> Result<(), EngineError> {
-    let settled = wait_until(NO_ROOM, INTERVAL, || async {
+    let settled = wait_until(PENDING_LIMIT, INTERVAL, || async {
         let mut tasks = manager.tasks_of(&[service]).await?;
         tasks.retain(|task| task.desired_state <= TaskState::Running);
         Ok(match is_met(&tasks) {
@@ -52,7 +52,8 @@ async fn wait_briefly(
     }
 }
 
-/// Removes the additional replicas that a killed drain has left, and waits until they no longer count.
+/// Removes the additional replicas that a killed drain has left, and waits until they no longer
+/// count.
 pub(super) async fn undo_killed_drain(manager: &Engine) -> Result<(), EngineError> {
     let raised = manager.services(&[labels::REPLICAS_BEFORE]).await?;
     for service in &raised {

@@ -11,18 +11,18 @@ use indexmap::IndexMap;
 use crate::bootstrap::pki::TrustError;
 use crate::bootstrap::{self, BootstrapError, CertificateStore, Tunnel};
 use crate::deploy::error::DeployError;
-use crate::deploy::hosts::trust::{self, Logins};
+use crate::deploy::hosts::trust::{self, HostSessions};
 use crate::deploy::operator::Operator;
 use crate::hosts::{Host, HostDifference, Providers, difference};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Engine, Engines, Quorum, gather};
 
 /// Time limit for an engine's answer about its cluster.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// The same limit for read-only commands.
-const LOOK_LIMIT: Duration = Duration::from_secs(2);
+const QUERY_LIMIT: Duration = Duration::from_secs(2);
 /// How long read-only commands wait for SSH to further hosts after one host has answered. If that
 /// answer took longer than this, the others get the same time again.
 const SSH_GRACE: Duration = Duration::from_millis(1500);
@@ -51,7 +51,7 @@ pub(super) async fn contact(
     let certificate_store = Arc::new(operator.certificate_store(&project.pool.name));
     // Include hosts that will be removed: one of them may be the only manager, and they may hold
     // data.
-    let there: Vec<&Host> = (difference.keep.iter())
+    let present: Vec<&Host> = (difference.keep.iter())
         .chain(difference.remove.iter().filter(|host| host.running))
         .collect();
     let all_run = existing.iter().all(|host| host.running);
@@ -59,7 +59,7 @@ pub(super) async fn contact(
     let known = certificate_store.trust().map_err(trust::of_pool(&settings.pool))?;
     let current = known.filter(|known| !(tls && known.certificate_is_due()));
     let connect = async || {
-        let (hosts, tunnels) = reach(&there, &settings, &certificate_store, operator).await?;
+        let (hosts, tunnels) = reach(&present, &settings, &certificate_store, operator).await?;
         let quorum = ask(&hosts, all_run, operator).await;
         Ok::<_, DeployError>((hosts, tunnels, quorum))
     };
@@ -68,9 +68,9 @@ pub(super) async fn contact(
         connected = Some(connect().await?).filter(|(_, _, quorum)| !trust::may_be_outdated(&current, quorum));
     }
     let (logins, (hosts, tunnels, quorum)) = match connected {
-        Some(connected) => (Logins::default(), connected),
+        Some(connected) => (HostSessions::default(), connected),
         None => (
-            Logins::refresh(&existing, &certificate_store, operator).await?,
+            HostSessions::refresh(&existing, &certificate_store, operator).await?,
             connect().await?,
         ),
     };
@@ -100,7 +100,7 @@ pub(super) async fn contact(
 pub(super) async fn node_id(engine: &Engine) -> Option<String> {
     Some(
         engine
-            .with_timeout(LOOK_LIMIT)
+            .with_timeout(QUERY_LIMIT)
             .swarm_state()
             .await
             .ok()?
@@ -112,7 +112,7 @@ pub(super) async fn node_id(engine: &Engine) -> Option<String> {
 /// Returns the engines of these hosts by name, and the forwarded sockets that carry them.
 async fn reach(
     hosts: &[&Host],
-    settings: &bootstrap::Settings,
+    settings: &bootstrap::BootstrapSettings,
     certificate_store: &CertificateStore,
     operator: &Operator,
 ) -> Result<(IndexMap<String, Engine>, Vec<Arc<Tunnel>>), DeployError> {
@@ -145,7 +145,7 @@ async fn reach(
 /// stopped, because those are started first.
 pub(super) async fn ask(hosts: &IndexMap<String, Engine>, all_run: bool, operator: &Operator) -> Quorum {
     if operator.read_only {
-        return Quorum::ask_briefly(hosts, LOOK_LIMIT, !all_run).await;
+        return Quorum::ask_briefly(hosts, QUERY_LIMIT, !all_run).await;
     }
     let started = Instant::now();
     loop {
@@ -175,12 +175,12 @@ pub(super) async fn check_names(
     if nodes.is_empty() {
         return Ok(());
     }
-    let members = hosts.filter(|host| quorum.answers.get(&host.name).is_some_and(Answer::is_member));
+    let members = hosts.filter(|host| quorum.answers.get(&host.name).is_some_and(QuorumAnswer::is_member));
     let checked = members.map(|host| async {
         let Some(engine) = engines.hosts.get(&host.name) else {
             return Ok(());
         };
-        // If an engine stops answering now, the check before its node is labelled remains.
+        // If an engine stops answering now, the name is still checked before its node is labelled.
         let id = node_id(engine).await;
         match nodes.iter().find(|node| Some(&node.id) == id.as_ref()) {
             Some(node) => bootstrap::check_name(host, node),

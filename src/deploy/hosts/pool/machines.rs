@@ -1,9 +1,9 @@
-//! Finds out which host each machine of an `ssh` list is, whatever its place in the list.
+//! Maps each machine of an `ssh` list to its host name, regardless of its position in the list.
 //!
-//! A machine proves its node through its engine or over SSH, and the node has the host's name. The
-//! address counts only for a machine that has no node or does not answer. The operator's machine
-//! keeps the last result: it spares a second round of connections, and serves while the cluster has
-//! no leader.
+//! A machine reports its node id through its engine or over SSH, and the node has the host's name.
+//! The address is used only for a machine that has no node or does not answer. The operator's
+//! machine caches the last result. This avoids a second round of connections, and works while the
+//! cluster has no leader.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use hoist_compose::Project;
 use hoist_compose::model::GroupProvider;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::quorum::Answer;
+use hoist_engine::quorum::QuorumAnswer;
 
 /// Lists the pool's hosts under their names in the cluster, and connects to their engines.
 pub(super) async fn contact(
@@ -115,12 +115,12 @@ async fn node_ids(
             .any(|machine| machine.is_at(&host.login.address, host.login.port));
         match found.quorum.answers.get(&host.name) {
             // A manager that waits for its leader would not answer this call either.
-            Some(Answer::Undecided) if is_recorded && operator.read_only => None,
+            Some(QuorumAnswer::Undecided) if is_recorded && operator.read_only => None,
             Some(answer) if answer.is_member() => Some((
                 engines::node_id(found.engines.hosts.get(&host.name)?).await?,
                 Vec::new(),
             )),
-            Some(Answer::Outside) => Some(Default::default()),
+            Some(QuorumAnswer::Outside) => Some(Default::default()),
             // Read-only commands do not wait a second time for a host that is off.
             _ if is_recorded && operator.read_only => None,
             _ => bootstrap::nodes_over_ssh(host, &operator.runtime).await.ok(),
@@ -153,22 +153,23 @@ fn identify(
         let Some(mut machine) = KnownMachine::of_node(node) else {
             continue;
         };
-        let mut proven = hosts
+        let mut verified = hosts
             .iter()
             .filter(|host| node_of(host).is_some_and(|own| own.host_name() == node.host_name()));
-        let host = proven.next();
-        if let Some(other) = proven.next().or(host.filter(|host| host.group != machine.group)) {
+        let host = verified.next();
+        if let Some(other) = verified.next().or(host.filter(|host| host.group != machine.group)) {
             return Err(other_name(other, node.host_name()));
         }
         let before = stored
             .iter()
             .find(|before| (&before.group, before.number) == (&machine.group, machine.number));
-        // Older versions recorded no address, so a silent machine keeps the name of its place.
+        // Older versions recorded no address, so a silent machine keeps the name of its position in
+        // the list.
         let is_unrecorded = before.is_none() && !node.labels.contains_key(labels::MACHINE);
-        let by_place = hosts
+        let by_position = hosts
             .iter()
             .find(|host| is_unrecorded && host.name == node.host_name() && !ids.contains_key(&host.name));
-        if let Some(current) = host.or(by_place).and_then(|host| KnownMachine::of_host(host)) {
+        if let Some(current) = host.or(by_position).and_then(|host| KnownMachine::of_host(host)) {
             machine = KnownMachine {
                 number: machine.number,
                 ..current

@@ -93,7 +93,7 @@ impl Baseline {
                 WaitError::TimedOut { waited, last } => format!("{last} (after {} s)", waited.as_secs()),
                 failed @ WaitError::Failed(_) => failed.to_string(),
             };
-            HostFailureCause::NotAsBefore {
+            HostFailureCause::NotRecovered {
                 hosts: hosts.iter().map(|host| host.name.clone()).collect(),
                 reason,
             }
@@ -136,7 +136,8 @@ impl Baseline {
             let Some(node) = nodes.iter().find(|node| node.id == *id && node.active) else {
                 continue;
             };
-            // For a moment after the restart of an engine, the cluster still reports its tasks as running.
+            // For a moment after the restart of an engine, the cluster still reports its tasks as
+            // running.
             if let Some(engine) = pool.engines.hosts.get(node.host_name())
                 && let Ok(containers) = engine.containers(&[labels::TASK]).await
             {

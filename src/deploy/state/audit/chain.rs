@@ -1,15 +1,16 @@
 //! Stores audit records as a hash chain of signed configs, and verifies it.
 //!
-//! Only one writer can create `hoist-audit-N`, so writers need no lock. The config `hoist-audit-last`
-//! names the end of the chain. Writers therefore list no records, and a removed end is noticed. Each
-//! machine also remembers the last record that it wrote, in case that config is replaced too.
+//! Only one writer can create `hoist-audit-N`, so writers need no lock. The config
+//! `hoist-audit-last` names the end of the chain. Writers therefore list no records, and a removed
+//! end is noticed. Each machine also remembers the last record that it wrote, in case that config
+//! is replaced too.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::Record;
+use super::AuditRecord;
 use hoist_engine::error::unless_missing;
 use hoist_engine::objects::VersionedConfig;
 use hoist_engine::{Engine, EngineError, labels};
@@ -19,7 +20,7 @@ const KEPT: u64 = 1000;
 const LAST: &str = "hoist-audit-last";
 
 /// The audit records of a cluster.
-pub struct Chain {
+pub struct AuditChain {
     pub(super) manager: Engine,
     /// The file with the cluster's id and the last record of this machine.
     remembered: PathBuf,
@@ -28,35 +29,35 @@ pub struct Chain {
 /// The records with a valid MAC, the oldest first, and what is wrong with their chain.
 #[derive(Debug)]
 pub struct Log {
-    pub records: Vec<Record>,
+    pub records: Vec<AuditRecord>,
     pub faults: Vec<String>,
 }
 
-/// A reference to a record. The default stands for the empty chain.
+/// A reference to a record. The default represents the empty chain.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct Link {
+struct ChainLink {
     number: u64,
     hash: String,
 }
 
-impl Link {
-    fn to(record: &Record) -> Link {
-        Link {
+impl ChainLink {
+    fn to(record: &AuditRecord) -> ChainLink {
+        ChainLink {
             number: record.number,
             hash: record.hash(),
         }
     }
 
-    fn of(config: &VersionedConfig) -> Option<Link> {
+    fn of(config: &VersionedConfig) -> Option<ChainLink> {
         serde_json::from_str(config.labels.get(labels::AUDIT_LAST)?).ok()
     }
 }
 
-impl Chain {
+impl AuditChain {
     /// Returns the chain of a pool. `manager` must have the pool's signer.
-    pub fn new(manager: Engine, state: &Path, pool: &str) -> Chain {
+    pub fn new(manager: Engine, state: &Path, pool: &str) -> AuditChain {
         let remembered = state.join("pools").join(pool).join("audit-last.json");
-        Chain { manager, remembered }
+        AuditChain { manager, remembered }
     }
 
     /// Adds a record with the next number, and removes the oldest one if there are too many.
@@ -64,7 +65,7 @@ impl Chain {
     /// # Errors
     ///
     /// A call to the manager fails.
-    pub async fn append(&self, mut record: Record) -> Result<(), EngineError> {
+    pub async fn append(&self, mut record: AuditRecord) -> Result<(), EngineError> {
         let ((cluster, own), last) = tokio::try_join!(self.own_last(), self.last_or_new())?;
         let first = last.number + 1;
         let mut last = if own.number > last.number { own } else { last };
@@ -76,7 +77,7 @@ impl Chain {
                 Ok(_) => break,
                 Err(error) if error.is_conflict() => {
                     if let Some(content) = self.manager.config_content(&name).await? {
-                        last = Link::to(&serde_json::from_slice(&content).map_err(|_| error)?);
+                        last = ChainLink::to(&serde_json::from_slice(&content).map_err(|_| error)?);
                     }
                 }
                 Err(error) => return Err(error),
@@ -89,7 +90,7 @@ impl Chain {
                 other => other?,
             }
         }
-        let link = Link::to(&record);
+        let link = ChainLink::to(&record);
         self.advance(&link).await?;
         if let Err(error) = crate::private_file::write(&self.remembered, serde_json::json!([cluster, link]).to_string())
         {
@@ -104,7 +105,7 @@ impl Chain {
     ///
     /// A call to the manager fails.
     pub async fn read(&self) -> Result<Log, EngineError> {
-        // The ends come first, because others may append in the meantime.
+        // Read the ends of the chain first, because others may append in the meantime.
         let ((_, own), last) = tokio::try_join!(self.own_last(), self.last())?;
         let mut records = self.records().await?;
         let mut faults = Vec::new();
@@ -131,7 +132,7 @@ impl Chain {
             }
             expected = number.saturating_add(1);
         }
-        links.extend(records.iter().map(|record| Link {
+        links.extend(records.iter().map(|record| ChainLink {
             number: record.number - 1,
             hash: record.previous.clone(),
         }));
@@ -146,30 +147,35 @@ impl Chain {
         Ok(Log { records, faults })
     }
 
-    async fn records(&self) -> Result<Vec<Record>, EngineError> {
+    async fn records(&self) -> Result<Vec<AuditRecord>, EngineError> {
         let configs = self.manager.versioned_configs(&[labels::AUDIT]).await?;
         let read = |config: &VersionedConfig| serde_json::from_slice(&config.content()).ok();
-        let mut records: Vec<Record> = configs.iter().filter_map(read).collect();
+        let mut records: Vec<AuditRecord> = configs.iter().filter_map(read).collect();
         records.sort_by_key(|record| record.number);
         Ok(records)
     }
 
     /// Returns the cluster's id, and the last record that this machine wrote to that cluster.
-    async fn own_last(&self) -> Result<(String, Link), EngineError> {
+    async fn own_last(&self) -> Result<(String, ChainLink), EngineError> {
         let (cluster, _) = self.manager.cluster_id_and_ranges().await?;
         let content = std::fs::read(&self.remembered).unwrap_or_default();
-        let link = match serde_json::from_slice::<(String, Link)>(&content) {
+        let link = match serde_json::from_slice::<(String, ChainLink)>(&content) {
             Ok((id, link)) if id == cluster => link,
-            _ => Link::default(),
+            _ => ChainLink::default(),
         };
         Ok((cluster, link))
     }
 
-    async fn last(&self) -> Result<Option<Link>, EngineError> {
-        Ok(self.manager.versioned_config(LAST).await?.as_ref().and_then(Link::of))
+    async fn last(&self) -> Result<Option<ChainLink>, EngineError> {
+        Ok(self
+            .manager
+            .versioned_config(LAST)
+            .await?
+            .as_ref()
+            .and_then(ChainLink::of))
     }
 
-    async fn last_or_new(&self) -> Result<Link, EngineError> {
+    async fn last_or_new(&self) -> Result<ChainLink, EngineError> {
         if let Some(last) = self.last().await? {
             return Ok(last);
         }
@@ -180,20 +186,20 @@ impl Chain {
         }
         // Records may have been removed with the config. A skipped number keeps that visible.
         let number = records.last().map_or(0, |record| record.number + 1);
-        let link = Link {
+        let link = ChainLink {
             number,
-            ..Link::default()
+            ..ChainLink::default()
         };
         self.advance(&link).await?;
         Ok(link)
     }
 
     /// Stores the end of the chain, unless another writer has stored a later one.
-    async fn advance(&self, link: &Link) -> Result<(), EngineError> {
+    async fn advance(&self, link: &ChainLink) -> Result<(), EngineError> {
         let own = BTreeMap::from([(labels::AUDIT_LAST.to_owned(), serde_json::json!(link).to_string())]);
         loop {
             let written = match self.manager.versioned_config(LAST).await? {
-                Some(found) if Link::of(&found).is_some_and(|last| last.number >= link.number) => Ok(()),
+                Some(found) if ChainLink::of(&found).is_some_and(|last| last.number >= link.number) => Ok(()),
                 Some(found) => self.manager.relabel_config(&found, &own).await,
                 None => self
                     .manager

@@ -16,14 +16,15 @@ use hoist_engine::local_files::{self, FileKind, FileState, below};
 
 /// One version of a file, folder or symbolic link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(in crate::deploy) struct Entry {
+pub(in crate::deploy) struct FileEntry {
     pub state: FileState,
     /// The digest of a file, or the target of a link.
     pub content: String,
 }
 
-impl Entry {
-    /// Returns what must be equal for a copy to be current. Times differ between checkouts.
+impl FileEntry {
+    /// Returns the properties that must be equal for a copy to be current. Excludes times, which
+    /// differ between checkouts.
     pub fn version(&self) -> (FileKind, u32, &str) {
         (self.state.kind, self.state.mode, &self.content)
     }
@@ -31,11 +32,11 @@ impl Entry {
 
 /// The source of a bind mount on this machine.
 #[derive(Default)]
-pub(in crate::deploy) struct Source {
+pub(in crate::deploy) struct BindSource {
     /// Absolute, without symbolic links.
     pub path: PathBuf,
     /// By their path in the project folder. Empty if the source is missing or ignored.
-    pub entries: BTreeMap<PathBuf, Entry>,
+    pub entries: BTreeMap<PathBuf, FileEntry>,
     pub ignore: Ignore,
     /// Whether a container can write to it.
     pub writable: bool,
@@ -43,7 +44,7 @@ pub(in crate::deploy) struct Source {
     pub digest: Option<String>,
 }
 
-impl Source {
+impl BindSource {
     /// Returns a text that changes with the content; `None` if there is none.
     pub(super) fn description(&self) -> Option<String> {
         let versions: Vec<_> = self
@@ -55,20 +56,20 @@ impl Source {
     }
 }
 
-pub(super) fn of(project: &Project, read: bool) -> Result<BTreeMap<PathBuf, Source>, DeployError> {
+pub(super) fn of(project: &Project, read: bool) -> Result<BTreeMap<PathBuf, BindSource>, DeployError> {
     let mut all = BTreeMap::new();
     for (name, writable) in project_files::sources(project) {
         let found = if read {
             source(&project.directory, &name)
         } else {
-            Ok(Source::default())
+            Ok(BindSource::default())
         };
         let found = found.map_err(|error| DeployError::Content {
             kind: "bind mount",
             key: project_files::shown(&name),
             reason: format!("{error}; list the path in `.hoistignore` if the hosts do not need it"),
         })?;
-        all.insert(name, Source { writable, ..found });
+        all.insert(name, BindSource { writable, ..found });
     }
     Ok(all)
 }
@@ -93,15 +94,15 @@ fn unreadable(path: &Path, reason: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("cannot read {}: {reason}", path.display()))
 }
 
-fn source(folder: &Path, name: &Path) -> io::Result<Source> {
+fn source(folder: &Path, name: &Path) -> io::Result<BindSource> {
     let ignore = ignored(folder)?;
     let path = match below(folder, name).canonicalize() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Source::default()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BindSource::default()),
         other => other?,
     };
     if !path.starts_with(folder.canonicalize()?) {
         return match ignore.excludes(&name.to_string_lossy()) {
-            true => Ok(Source::default()),
+            true => Ok(BindSource::default()),
             false => Err(io::Error::other(format!(
                 "a symbolic link leads out of the project, to {}",
                 path.display()
@@ -116,14 +117,14 @@ fn source(folder: &Path, name: &Path) -> io::Result<Source> {
             return Err(unreadable(&file, "its name is not UTF-8"));
         }
         let content = content(&file, state.kind).map_err(|error| unreadable(&file, error))?;
-        entries.insert(inner, Entry { state, content });
+        entries.insert(inner, FileEntry { state, content });
     }
     let [(_, ignore)] = lists;
-    Ok(Source {
+    Ok(BindSource {
         path,
         entries,
         ignore,
-        ..Source::default()
+        ..BindSource::default()
     })
 }
 

@@ -46,7 +46,7 @@ impl ClusterLock {
     }
 
     /// Uses these engines from now on.
-    pub(super) fn go_through(&self, engines: &Engines) {
+    pub(super) fn use_engines(&self, engines: &Engines) {
         *self.engines.lock().unwrap_or_else(PoisonError::into_inner) = engines.clone();
     }
 
@@ -57,8 +57,8 @@ impl ClusterLock {
         let labels = self.labels();
         let mut from = None;
         loop {
-            let made = manager.create_config(&self.name, &labels, b"See the labels.\n").await;
-            let error = match made {
+            let created = manager.create_config(&self.name, &labels, b"See the labels.\n").await;
+            let error = match created {
                 Ok(_) => return Ok(Attempt::Taken { from }),
                 Err(error) if error.is_conflict() => error,
                 Err(error) => return Err(error),
@@ -117,8 +117,8 @@ impl ClusterLock {
         LockCheck::Ours
     }
 
-    /// Asks all managers before the lock counts as lost. One that has just restarted can answer with
-    /// a state from before the lock was taken.
+    /// Asks all managers before the lock counts as lost. One that has just restarted can answer
+    /// with a state from before the lock was taken.
     async fn confirm_loss(&self, to: Option<Holder>) -> LockCheck {
         let engines = self.engines();
         let mut asked = Vec::new();
@@ -136,7 +136,7 @@ impl ClusterLock {
     }
 
     /// Removes the lock if this process still holds it.
-    pub(super) async fn let_go(&self) -> Result<(), EngineError> {
+    pub(super) async fn release_if_held(&self) -> Result<(), EngineError> {
         let Some(manager) = self.engines().manager else {
             return Ok(());
         };
@@ -150,7 +150,7 @@ impl ClusterLock {
     async fn find_another_manager(&self) {
         let engines = self.engines();
         if let Some(manager) = engines.find_manager().await {
-            self.go_through(&Engines {
+            self.use_engines(&Engines {
                 manager: Some(manager),
                 ..engines
             });

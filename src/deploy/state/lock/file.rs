@@ -50,7 +50,7 @@ impl FileLock {
                 .open(&self.path)?;
             match file.try_lock() {
                 Ok(()) => {}
-                Err(TryLockError::WouldBlock) => return Ok(Attempt::HeldBy(words_of_holder(&self.path)?)),
+                Err(TryLockError::WouldBlock) => return Ok(Attempt::HeldBy(read_holder(&self.path)?)),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
             // The last holder removes the file before closing it. If that happened after `open`,
@@ -77,7 +77,7 @@ impl FileLock {
     }
 
     /// Removes the file if this process still holds the lock.
-    pub(super) fn let_go(&self) -> io::Result<()> {
+    pub(super) fn release_if_held(&self) -> io::Result<()> {
         let file = self.file.lock().unwrap_or_else(PoisonError::into_inner).take();
         match file {
             Some(file) if is_at(&file, &self.path) => std::fs::remove_file(&self.path),
@@ -117,7 +117,7 @@ fn read(path: &Path) -> io::Result<Option<Holder>> {
 
 /// Returns the holder of a locked file. Waits for a moment, because the holder may be about to
 /// write.
-fn words_of_holder(path: &Path) -> io::Result<Holder> {
+fn read_holder(path: &Path) -> io::Result<Holder> {
     for _ in 0..10 {
         if let Some(holder) = read(path)? {
             return Ok(holder);
@@ -163,7 +163,7 @@ mod tests {
         };
         assert_eq!(holder, ann.holder);
         assert!(matches!(ann.check(), LockCheck::Ours));
-        ann.let_go().unwrap();
+        ann.release_if_held().unwrap();
         assert!(!ann.path.exists());
         assert!(matches!(ben.try_to_take().unwrap(), Attempt::Taken { from: None }));
     }
@@ -193,7 +193,7 @@ mod tests {
             panic!("the lock is not lost")
         };
         assert_eq!(to.user, "ben");
-        ann.let_go().unwrap();
+        ann.release_if_held().unwrap();
         assert!(ben.path.exists());
         assert_eq!(remove(&ann.path.with_extension("none")).unwrap(), None);
     }

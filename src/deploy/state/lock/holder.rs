@@ -16,13 +16,13 @@ pub struct Holder {
     pub command: String,
     /// Start time of the command by the clock of its machine. Only for display.
     pub since: String,
-    process: Process,
+    process: ProcessIdentity,
 }
 
 /// Identifies a process, even if its id is reused later. Fields are empty if the machine does not
 /// provide them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-struct Process {
+struct ProcessIdentity {
     id: String,
     /// Start time of the process in clock ticks since boot (`/proc/PID/stat`, field 22).
     start: String,
@@ -41,7 +41,7 @@ impl Holder {
             machine: machine.to_owned(),
             command: command.to_owned(),
             since: now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-            process: Process::of_this(),
+            process: ProcessIdentity::of_this(),
         }
     }
 
@@ -53,16 +53,16 @@ impl Holder {
             machine: "laptop".to_owned(),
             command: "up".to_owned(),
             since: "2026-05-04T10:11:12Z".to_owned(),
-            process: Process {
+            process: ProcessIdentity {
                 id: "4711".to_owned(),
-                ..Process::default()
+                ..ProcessIdentity::default()
             },
         }
     }
 
     /// Returns the holder as labels.
     pub(super) fn labels(&self) -> BTreeMap<String, String> {
-        let said = [
+        let value_of = [
             (labels::LOCK_USER, &self.user),
             (labels::LOCK_MACHINE, &self.machine),
             (labels::LOCK_COMMAND, &self.command),
@@ -72,24 +72,25 @@ impl Holder {
             (labels::LOCK_BOOT, &self.process.boot),
             (labels::LOCK_NAMESPACE, &self.process.namespace),
         ];
-        said.into_iter()
+        value_of
+            .into_iter()
             .map(|(label, value)| (label.to_owned(), value.clone()))
             .collect()
     }
 
     /// Reads the holder from labels. Missing labels become empty fields.
     pub(super) fn of_labels(found: &BTreeMap<String, String>) -> Holder {
-        let said = |label: &str| found.get(label).cloned().unwrap_or_default();
+        let value_of = |label: &str| found.get(label).cloned().unwrap_or_default();
         Holder {
-            user: said(labels::LOCK_USER),
-            machine: said(labels::LOCK_MACHINE),
-            command: said(labels::LOCK_COMMAND),
-            since: said(labels::LOCK_SINCE),
-            process: Process {
-                id: said(labels::LOCK_PROCESS),
-                start: said(labels::LOCK_PROCESS_START),
-                boot: said(labels::LOCK_BOOT),
-                namespace: said(labels::LOCK_NAMESPACE),
+            user: value_of(labels::LOCK_USER),
+            machine: value_of(labels::LOCK_MACHINE),
+            command: value_of(labels::LOCK_COMMAND),
+            since: value_of(labels::LOCK_SINCE),
+            process: ProcessIdentity {
+                id: value_of(labels::LOCK_PROCESS),
+                start: value_of(labels::LOCK_PROCESS_START),
+                boot: value_of(labels::LOCK_BOOT),
+                namespace: value_of(labels::LOCK_NAMESPACE),
             },
         }
     }
@@ -97,9 +98,9 @@ impl Holder {
     /// Returns whether the process has certainly ended. This is only known for processes of this
     /// machine since its last boot.
     pub(super) fn is_gone(&self) -> bool {
-        let (holder, own) = (&self.process, Process::of_this());
+        let (holder, own) = (&self.process, ProcessIdentity::of_this());
         let comparable = [&holder.id, &holder.start, &holder.boot, &holder.namespace];
-        if comparable.iter().any(|said| said.is_empty())
+        if comparable.iter().any(|value_of| value_of.is_empty())
             || (&holder.boot, &holder.namespace) != (&own.boot, &own.namespace)
         {
             return false;
@@ -133,12 +134,12 @@ impl fmt::Display for Holder {
     }
 }
 
-impl Process {
-    fn of_this() -> Process {
+impl ProcessIdentity {
+    fn of_this() -> ProcessIdentity {
         let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default().trim().to_owned();
         let namespace = std::fs::read_link("/proc/self/ns/pid").unwrap_or_default();
         let id = std::process::id().to_string();
-        Process {
+        ProcessIdentity {
             start: stat(&id).map(|(_, start)| start).unwrap_or_default(),
             id,
             boot: read("/proc/sys/kernel/random/boot_id"),

@@ -11,12 +11,12 @@ use crate::plan::operations::revision::Revision;
 use crate::plan::resources::project_files;
 use hoist_compose::model::{FileSource, MountKind};
 use hoist_compose::reserved_labels::is_reserved;
-use hoist_compose::{Project, Request, Stages};
+use hoist_compose::{LoadRequest, Project, Stages};
 use hoist_engine::local_files::below;
 
 /// Loads the project of a revision, with the hosts of the current Compose file.
 pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
-    let request = Request {
+    let request = LoadRequest {
         files: vec![(
             PathBuf::from(format!("revision {}", revision.number)),
             revision.applied.project.clone(),
@@ -28,15 +28,16 @@ pub(in crate::deploy) fn load(project: &Project, revision: &Revision) -> Result<
         profiles: vec!["*".to_owned()],
         services: Vec::new(),
         stages: Stages::default(),
-        // `include`, `extends`, `env_file` and `label_file` are resolved before a revision is stored.
+        // `include`, `extends`, `env_file` and `label_file` are resolved before a revision is
+        // stored.
         read: &|_| Err(std::io::Error::other("a revision must not refer to other files")),
     };
     let loaded = hoist_compose::load(&request).map_err(|found| {
-        let said: Vec<&str> = found.iter().map(|finding| finding.message.as_str()).collect();
+        let messages: Vec<&str> = found.iter().map(|finding| finding.message.as_str()).collect();
         DeployError::Content {
             kind: "revision",
             key: revision.number.to_string(),
-            reason: said.join("; "),
+            reason: messages.join("; "),
         }
     })?;
     let mut former = loaded.project;
@@ -92,8 +93,8 @@ fn drop_reserved_labels(project: &mut Project) {
     }
 }
 
-/// Checks the files that a revision from a cluster would send to the hosts. Each one must be named by
-/// the current project, or be in its directory and neither hidden nor in the `state` directory.
+/// Checks the files that a revision from a cluster would send to the hosts. Each one must be named
+/// by the current project, or be in its directory and neither hidden nor in the `state` directory.
 pub(in crate::deploy) fn check_files(
     former: &Project,
     project: &Project,

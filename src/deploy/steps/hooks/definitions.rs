@@ -24,10 +24,10 @@ pub(in crate::deploy) struct Definitions {
     revisions: Revisions,
     events: Events,
     /// The revisions, the newest first. Read when the first container starts or stops.
-    kept: OnceCell<Vec<Kept>>,
+    kept: OnceCell<Vec<StoredRevision>>,
 }
 
-struct Kept {
+struct StoredRevision {
     revision: Revision,
     project: OnceLock<Option<Project>>,
 }
@@ -56,7 +56,7 @@ impl Definitions {
             return Vec::new();
         };
         let hash = labels::digest(|label| container.get(label));
-        let same = |kept: &&Kept| {
+        let same = |kept: &&StoredRevision| {
             let then = kept.revision.applied.services.get(name);
             hash.is_some() && then.is_some_and(|then| then.hash.as_ref() == hash)
         };
@@ -66,19 +66,19 @@ impl Definitions {
         service.map(|service| which(service).clone()).unwrap_or_default()
     }
 
-    async fn read(&self) -> Vec<Kept> {
+    async fn read(&self) -> Vec<StoredRevision> {
         let found = self.revisions.all().await.unwrap_or_else(|error| {
             self.warn(&error);
             Vec::new()
         });
-        let kept = found.into_iter().rev().map(|revision| Kept {
+        let kept = found.into_iter().rev().map(|revision| StoredRevision {
             revision,
             project: OnceLock::new(),
         });
         kept.collect()
     }
 
-    fn load<'a>(&self, kept: &'a Kept) -> Option<&'a Project> {
+    fn load<'a>(&self, kept: &'a StoredRevision) -> Option<&'a Project> {
         let loaded = kept
             .project
             .get_or_init(|| match revisions::load(&self.project, &kept.revision) {

@@ -99,7 +99,7 @@ fn missing(reason: &str) -> StepError {
 }
 
 async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: bool) -> Result<String, StepError> {
-    let tell = |progress| {
+    let report_progress = |progress| {
         deployment.events.emit(Event::Image {
             image: name.to_owned(),
             progress,
@@ -114,11 +114,11 @@ async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: b
         no_cache: refresh,
         ..Build::default()
     };
-    let line = |line: &str| tell(ImageProgress::Building { line: line.to_owned() });
+    let line = |line: &str| report_progress(ImageProgress::Building { line: line.to_owned() });
     line("");
     let credentials = deployment.credentials.for_build().await;
     let id = builder.build(name, &build, &credentials, line).await?;
-    tell(ImageProgress::Built);
+    report_progress(ImageProgress::Built);
     Ok(builder.image(name).await?.map_or(id, |built| built.id))
 }
 
@@ -146,7 +146,7 @@ async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
     let tags = source.inspect_image(id).await?.repo_tags.unwrap_or_default();
     let own = tags.iter().find(|tag| tag.starts_with(&format!("{NAME}:")));
     let name = own.or(tags.first()).map_or(id, String::as_str);
-    let tell = |progress| {
+    let report_progress = |progress| {
         deployment.events.emit(Event::Image {
             image: name.to_owned(),
             progress,
@@ -154,12 +154,12 @@ async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
     };
     let sent = transfer(source, &hosts_without_image, &ImageName::parse(name), |host, bytes| {
         let host = host.to_owned();
-        tell(ImageProgress::Sending { host, bytes });
+        report_progress(ImageProgress::Sending { host, bytes });
     })
     .await?;
     for (host, outcome) in sent {
         outcome?;
-        tell(ImageProgress::Provided { host });
+        report_progress(ImageProgress::Provided { host });
     }
     Ok(())
 }

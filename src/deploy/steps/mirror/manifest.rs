@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::deploy::state::contents::bind_sources::{Entry, Source};
+use crate::deploy::state::contents::bind_sources::{BindSource, FileEntry};
 use crate::deploy::steps::container_files::empty;
 use crate::plan::digest;
 use hoist_engine::containers::UploadedFile;
@@ -21,9 +21,9 @@ const MARKERS: &str = "files/versions";
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// The files as Hoist has written them.
-    pub entries: BTreeMap<PathBuf, Entry>,
+    pub entries: BTreeMap<PathBuf, FileEntry>,
     /// Changes that have begun. After an interruption, the host has either version.
-    pub pending: BTreeMap<PathBuf, Option<Entry>>,
+    pub pending: BTreeMap<PathBuf, Option<FileEntry>>,
     /// The [`version`] of each source; `None` if it is out of date.
     pub versions: BTreeMap<PathBuf, Option<String>>,
     /// Sources to which containers could write at any time.
@@ -38,7 +38,7 @@ pub(super) fn marker(source: &Path) -> String {
     format!("{MARKERS}/{}", digest::of(&source))
 }
 
-pub(super) fn version(source: &Source) -> String {
+pub(super) fn version(source: &BindSource) -> String {
     let access = if source.writable { "rw" } else { "ro" };
     format!("{}-{access}", source.digest.as_deref().unwrap_or("missing"))
 }
@@ -92,8 +92,8 @@ impl Manifest {
     }
 
     /// Returns the new version of each path that must change; `None` means that it is deleted.
-    pub fn changes(&self, name: &Path, source: &Source) -> BTreeMap<PathBuf, Option<Entry>> {
-        // A checkout without `./data` says nothing about the data on the hosts.
+    pub fn changes(&self, name: &Path, source: &BindSource) -> BTreeMap<PathBuf, Option<FileEntry>> {
+        // A checkout without `./data` must not affect the data on the hosts.
         if source.entries.is_empty() {
             return BTreeMap::new();
         }
@@ -106,7 +106,8 @@ impl Manifest {
             .filter(|path| source.entries.contains_key(*path) || !source.ignore.excludes(&path.to_string_lossy()))
             .filter(|path| {
                 self.pending.contains_key(*path)
-                    || self.entries.get(*path).map(Entry::version) != source.entries.get(*path).map(Entry::version)
+                    || self.entries.get(*path).map(FileEntry::version)
+                        != source.entries.get(*path).map(FileEntry::version)
             })
             .map(|path| (path.clone(), source.entries.get(path).cloned()))
             .collect()

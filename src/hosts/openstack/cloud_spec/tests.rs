@@ -1,5 +1,5 @@
 use super::*;
-use hoist_compose::model::{DockerSettings, LocalHosts, MadeNetwork};
+use hoist_compose::model::{DockerSettings, LocalHosts, NewNetwork};
 
 fn settings() -> Openstack {
     Openstack {
@@ -30,7 +30,7 @@ fn asked(groups: &[(&str, u32, Openstack)]) -> Result<Option<CloudSpec>, CloudEr
         networks: None,
         host_updates: Default::default(),
     };
-    read(Asked {
+    read(SpecInputs {
         groups: &groups,
         pool: &pool,
         project: "shop",
@@ -63,7 +63,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         networks: None,
         host_updates: Default::default(),
     };
-    let asked = Asked {
+    let asked = SpecInputs {
         groups: &[("lab".to_owned(), group)].into(),
         pool: &pool,
         project: "shop",
@@ -112,12 +112,12 @@ fn new_network_and_router_get_the_pool_name_by_default() {
         text: "public".into(),
         by: NamedBy::Either,
     };
-    let made = Openstack {
-        network: Some(CloudNetwork::Made(MadeNetwork {
+    let created = Openstack {
+        network: Some(CloudNetwork::New(NewNetwork {
             name: None,
             cidr: Cidr::parse("10.20.0.0/24").unwrap(),
             dns: Vec::new(),
-            router: CloudRouter::Made {
+            router: CloudRouter::New {
                 name: None,
                 external: None,
             },
@@ -125,14 +125,14 @@ fn new_network_and_router_get_the_pool_name_by_default() {
         floating_ip: FloatingIp::From(from.clone()),
         ..settings()
     };
-    let NetworkSpec::Made { name, router, .. } = asked(&[("web", 1, made)]).unwrap().unwrap().network else {
+    let NetworkSpec::New { name, router, .. } = asked(&[("web", 1, created)]).unwrap().unwrap().network else {
         panic!("the network must be new")
     };
     assert_eq!(name, "dev");
     let external = Some(from);
     assert_eq!(
         router,
-        RouterSpec::Made {
+        RouterSpec::New {
             name: "dev".into(),
             external
         }
@@ -170,7 +170,7 @@ fn resource_id_takes_precedence_over_name() {
     let all = [("1", "one"), ("one", "other"), ("3", "twice"), ("4", "twice")];
     let find = |text: &str, by| {
         let wanted = CloudName { text: text.into(), by };
-        named(&all, &wanted, "network", |thing| (thing.0, thing.1)).map(|thing| thing.0)
+        named(&all, &wanted, "network", |resource| (resource.0, resource.1)).map(|resource| resource.0)
     };
     assert_eq!(find("one", NamedBy::Either).unwrap(), "one");
     assert_eq!(find("one", NamedBy::Name).unwrap(), "1");

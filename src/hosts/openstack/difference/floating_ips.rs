@@ -5,7 +5,7 @@
 
 use serde_json::json;
 
-use super::{Comparison, PlannedHost};
+use super::{CloudComparison, PlannedHost};
 use crate::difference::{Consequence, Difference, Reason};
 use crate::hosts::groups::number_in;
 use crate::hosts::openstack::change::{CloudAction, CloudChange, HostAction};
@@ -13,33 +13,34 @@ use crate::hosts::openstack::cloud_spec::floating_from;
 use crate::hosts::openstack::error::CloudError;
 use crate::hosts::openstack::lookup::{external_network, host_of_address, is_used_elsewhere, network_name};
 use crate::hosts::openstack::mark;
-use crate::hosts::openstack::observed::{FloatingIp, Port, Server};
+use crate::hosts::openstack::observed::{NeutronFloatingIp, NeutronPort, Server};
 use crate::hosts::openstack::resource_creator::FLOATING_IP;
 
-impl Comparison<'_> {
+impl CloudComparison<'_> {
     pub(super) fn floating_ip(
         &mut self,
         host: &PlannedHost<'_>,
         planned: &[PlannedHost<'_>],
-        port: Option<&Port>,
+        port: Option<&NeutronPort>,
         must_detach: bool,
     ) -> Result<(), CloudError> {
-        let (pool, there) = (&self.cloud_spec.pool, self.there);
+        let (pool, observed) = (&self.cloud_spec.pool, self.observed);
         let from = floating_from(&self.cloud_spec.groups[host.group]);
-        let network = from.map(|from| external_network(there, Some(from))).transpose()?;
-        let is_on_port = |address: &&FloatingIp| port.is_some_and(|port| address.port_id.as_ref() == Some(&port.id));
-        let attached = there.floating_ips.iter().find(is_on_port);
+        let network = from.map(|from| external_network(observed, Some(from))).transpose()?;
+        let is_on_port =
+            |address: &&NeutronFloatingIp| port.is_some_and(|port| address.port_id.as_ref() == Some(&port.id));
+        let attached = observed.floating_ips.iter().find(is_on_port);
 
         // A host whose server was deleted may return with a lower number.
         let is_predecessor = |owner: &str| {
             number_in(host.group, owner).is_some()
-                && Server::of_host(&there.servers, owner).is_none()
+                && Server::of_host(&observed.servers, owner).is_none()
                 && !planned.iter().any(|other| other.name == owner)
         };
-        let usable = there.floating_ips.iter().filter(|address| {
-            let is_free = match host_of_address(there, pool, address) {
+        let usable = observed.floating_ips.iter().filter(|address| {
+            let is_free = match host_of_address(observed, pool, address) {
                 Some(owner) => {
-                    owner == host.name || (is_predecessor(owner) && !is_used_elsewhere(there, pool, address))
+                    owner == host.name || (is_predecessor(owner) && !is_used_elsewhere(observed, pool, address))
                 }
                 None => mark::is_of_pool(*address, pool) && address.port_id.is_none(),
             };
@@ -50,7 +51,7 @@ impl Comparison<'_> {
         let own = usable.max_by_key(|address| (is_on_port(address), mark::host_of(*address, pool) == Some(host.name)));
         self.needed.extend(own.map(|address| address.id.as_str()));
 
-        let old = attached.map_or("", |address| network_name(there, &address.network_id));
+        let old = attached.map_or("", |address| network_name(observed, &address.network_id));
         let new = network.map_or("", |network| &network.name);
         let difference = Difference::between("floating_ip", old, new, Consequence::ChangedInPlace);
         let reason = |otherwise: String| {
@@ -86,7 +87,7 @@ impl Comparison<'_> {
             self.add_for_host(
                 host,
                 host.name,
-                HostAction::MakeFloatingIp {
+                HostAction::CreateFloatingIp {
                     network: network.id.clone(),
                 },
                 why,

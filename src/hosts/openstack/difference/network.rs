@@ -2,20 +2,20 @@
 
 use serde_json::json;
 
-use super::{ChangedFields, Comparison, sorted};
+use super::{ChangedFields, CloudComparison, sorted};
 use crate::hosts::openstack::change::CloudAction;
 use crate::hosts::openstack::cloud_spec::{NetworkSpec, RouterSpec, floating_from};
 use crate::hosts::openstack::error::CloudError;
 use crate::hosts::openstack::lookup::{external_network, network_name, network_of, own_subnet, router_of};
 use crate::hosts::openstack::mark;
-use crate::hosts::openstack::observed::{Port, Router, Subnet};
+use crate::hosts::openstack::observed::{NeutronPort, NeutronRouter, NeutronSubnet};
 use crate::hosts::openstack::resource_creator::{NETWORK, ROUTER, SUBNET};
 
-impl<'a> Comparison<'a> {
+impl<'a> CloudComparison<'a> {
     /// Returns whether the network leaves its router.
     pub(super) fn network(&mut self) -> Result<bool, CloudError> {
-        let network = network_of(self.cloud_spec, self.there)?;
-        let NetworkSpec::Made {
+        let network = network_of(self.cloud_spec, self.observed)?;
+        let NetworkSpec::New {
             name,
             cidr,
             dns,
@@ -25,7 +25,7 @@ impl<'a> Comparison<'a> {
             // The file may name the network that another project of the pool has created.
             let id = network.map_or("", |network| &network.id);
             let interfaces = self
-                .there
+                .observed
                 .ports
                 .iter()
                 .filter(|port| port.network_id == id && port.is_router_interface());
@@ -34,17 +34,17 @@ impl<'a> Comparison<'a> {
             return Ok(false);
         };
         match network {
-            None => self.add_shared(name, CloudAction::MakeNetwork, "missing"),
+            None => self.add_shared(name, CloudAction::CreateNetwork, "missing"),
             Some(network) => {
                 let mut changed = ChangedFields::of_name("network.name", &network.name, name);
                 changed.enable("admin_state_up", network.admin_state_up);
                 self.keep(NETWORK, &network.id, &network.name, changed);
             }
         }
-        let subnet = network.and_then(|network| own_subnet(self.cloud_spec, self.there, network));
+        let subnet = network.and_then(|network| own_subnet(self.cloud_spec, self.observed, network));
         match subnet {
             None => {
-                let action = CloudAction::MakeSubnet {
+                let action = CloudAction::CreateSubnet {
                     cidr: cidr.to_string(),
                     dns: dns.clone(),
                 };
@@ -65,17 +65,21 @@ impl<'a> Comparison<'a> {
                 self.keep(SUBNET, &subnet.id, &subnet.name, changed);
             }
         }
-        let found = router_of(self.cloud_spec, self.there)?;
+        let found = router_of(self.cloud_spec, self.observed)?;
         let name = self.router(router, found)?;
         Ok(self.interfaces(name, found, subnet))
     }
 
     /// Returns the name that the router has after the changes; `None` if there is no router.
-    fn router(&mut self, wanted: &'a RouterSpec, found: Option<&'a Router>) -> Result<Option<&'a str>, CloudError> {
+    fn router(
+        &mut self,
+        wanted: &'a RouterSpec,
+        found: Option<&'a NeutronRouter>,
+    ) -> Result<Option<&'a str>, CloudError> {
         let gateway = found
             .and_then(|router| router.gateway.as_ref())
             .map_or("", |gateway| &gateway.network_id);
-        let RouterSpec::Made { name, external } = wanted else {
+        let RouterSpec::New { name, external } = wanted else {
             self.check_floating_ips(gateway)?;
             self.needed.extend(found.map(|router| router.id.as_str()));
             return Ok(found.map(|router| router.name.as_str()));
@@ -83,13 +87,16 @@ impl<'a> Comparison<'a> {
         // If the file leaves the choice to Hoist, a further external network changes nothing.
         let external = match external {
             None if !gateway.is_empty() => gateway,
-            named => &external_network(self.there, named.as_ref())?.id,
+            named => &external_network(self.observed, named.as_ref())?.id,
         };
         self.check_floating_ips(external)?;
-        let names = (network_name(self.there, gateway), network_name(self.there, external));
+        let names = (
+            network_name(self.observed, gateway),
+            network_name(self.observed, external),
+        );
         match found {
             None => {
-                let action = CloudAction::MakeRouter {
+                let action = CloudAction::CreateRouter {
                     external: external.to_owned(),
                 };
                 self.add_shared(name, action, format!("missing (external network `{}`)", names.1));
@@ -113,7 +120,7 @@ impl<'a> Comparison<'a> {
     fn check_floating_ips(&self, gateway: &str) -> Result<(), CloudError> {
         for (group, settings) in &self.cloud_spec.groups {
             if let Some(from) = floating_from(settings)
-                && external_network(self.there, Some(from))?.id != gateway
+                && external_network(self.observed, Some(from))?.id != gateway
             {
                 return Err(CloudError::Settings {
                     group: group.clone(),
@@ -126,16 +133,21 @@ impl<'a> Comparison<'a> {
     }
 
     /// Connects the subnet to its router. Returns whether it has to leave another one first.
-    fn interfaces(&mut self, name: Option<&str>, router: Option<&Router>, subnet: Option<&Subnet>) -> bool {
-        let (pool, there) = (&self.cloud_spec.pool, self.there);
-        let on_subnet = |port: &&Port| {
+    fn interfaces(
+        &mut self,
+        name: Option<&str>,
+        router: Option<&NeutronRouter>,
+        subnet: Option<&NeutronSubnet>,
+    ) -> bool {
+        let (pool, observed) = (&self.cloud_spec.pool, self.observed);
+        let on_subnet = |port: &&NeutronPort| {
             port.fixed_ips
                 .iter()
                 .any(|address| subnet.is_some_and(|subnet| subnet.id == address.subnet_id))
         };
         let (mut connected, mut leaves) = (false, false);
-        for port in there.ports.iter().filter(on_subnet) {
-            let Some(other) = there.routers.iter().find(|other| other.id == port.device_id) else {
+        for port in observed.ports.iter().filter(on_subnet) {
+            let Some(other) = observed.routers.iter().find(|other| other.id == port.device_id) else {
                 continue;
             };
             if Some(other) == router {

@@ -4,24 +4,24 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, json};
 
-use super::{ChangedFields, Comparison, PlannedHost, sorted};
+use super::{ChangedFields, CloudComparison, PlannedHost, sorted};
 use crate::difference::{Consequence, Difference, one_line};
 use crate::hosts::openstack::change::{HostAction, PortFields};
 use crate::hosts::openstack::cloud_spec::named;
 use crate::hosts::openstack::error::CloudError;
 use crate::hosts::openstack::lookup::{named_subnet, network_name, network_of, own_security_group, ports_of};
 use crate::hosts::openstack::mark;
-use crate::hosts::openstack::observed::{Port, SecurityGroup};
+use crate::hosts::openstack::observed::{NeutronPort, SecurityGroup};
 
-impl<'a> Comparison<'a> {
+impl<'a> CloudComparison<'a> {
     /// Returns the existing port that the host keeps.
-    pub(super) fn port(&mut self, host: &PlannedHost<'_>) -> Result<Option<&'a Port>, CloudError> {
+    pub(super) fn port(&mut self, host: &PlannedHost<'_>) -> Result<Option<&'a NeutronPort>, CloudError> {
         let port = self.existing_port(host)?;
         let settings = &self.cloud_spec.groups[host.group];
-        let by_default = network_of(self.cloud_spec, self.there)?.and_then(|network| network.port_security_enabled);
+        let by_default = network_of(self.cloud_spec, self.observed)?.and_then(|network| network.port_security_enabled);
         let secure = settings.port_security.or(by_default).unwrap_or(true);
         let groups = settings.security_groups.iter().map(|wanted| {
-            named(&self.there.security_groups, wanted, "security group", |group| {
+            named(&self.observed.security_groups, wanted, "security group", |group| {
                 (&group.id, &group.name)
             })
         });
@@ -56,7 +56,7 @@ impl<'a> Comparison<'a> {
                 self.add_for_host(host, host.name, action, changed.differences);
             }
         } else {
-            let subnet = named_subnet(self.cloud_spec, self.there)?.map(|subnet| json!([{"subnet_id": subnet.id}]));
+            let subnet = named_subnet(self.cloud_spec, self.observed)?.map(|subnet| json!([{"subnet_id": subnet.id}]));
             let address = recorded(mark::ADDRESS).map(|address| json!([{"ip_address": address}]));
             let fields = [
                 ("fixed_ips", address.or(subnet)),
@@ -75,7 +75,7 @@ impl<'a> Comparison<'a> {
             self.add_for_host(
                 host,
                 host.name,
-                HostAction::MakePort(PortFields {
+                HostAction::CreatePort(PortFields {
                     fields,
                     security_groups,
                 }),
@@ -99,24 +99,24 @@ impl<'a> Comparison<'a> {
     ///
     /// [`CloudError::Fixed`] if its server is on others. Hosts on two networks may not reach each
     /// other, so they cannot be replaced one at a time.
-    fn existing_port(&self, host: &PlannedHost<'_>) -> Result<Option<&'a Port>, CloudError> {
-        let network = network_of(self.cloud_spec, self.there)?;
-        let subnet = named_subnet(self.cloud_spec, self.there)?;
-        let mismatch = |port: &Port| {
+    fn existing_port(&self, host: &PlannedHost<'_>) -> Result<Option<&'a NeutronPort>, CloudError> {
+        let network = network_of(self.cloud_spec, self.observed)?;
+        let subnet = named_subnet(self.cloud_spec, self.observed)?;
+        let mismatch = |port: &NeutronPort| {
             if network.is_none_or(|network| network.id != port.network_id) {
                 let new = network.map_or("a new network", |network| &network.name);
                 return Some(CloudError::fixed(
                     "network",
-                    network_name(self.there, &port.network_id),
+                    network_name(self.observed, &port.network_id),
                     new,
                 ));
             }
             let is_on = |id: &str| port.fixed_ips.iter().any(|address| address.subnet_id == id);
-            let old = self.there.subnets.iter().find(|subnet| is_on(&subnet.id))?;
+            let old = self.observed.subnets.iter().find(|subnet| is_on(&subnet.id))?;
             let new = subnet.filter(|subnet| !is_on(&subnet.id))?;
             Some(CloudError::fixed("network.subnet", &old.name, &new.name))
         };
-        for port in ports_of(self.there, &self.cloud_spec.pool, host.name) {
+        for port in ports_of(self.observed, &self.cloud_spec.pool, host.name) {
             match mismatch(port) {
                 None => return Ok(Some(port)),
                 Some(error) if host.server.is_some() => return Err(error),
@@ -127,14 +127,14 @@ impl<'a> Comparison<'a> {
     }
 
     /// Compares the security groups of a port with those of the file and that of the pool.
-    fn security_groups(&self, port: &Port, of_file: &[&SecurityGroup]) -> Option<Difference> {
-        let own = own_security_group(self.cloud_spec, self.there);
+    fn security_groups(&self, port: &NeutronPort, of_file: &[&SecurityGroup]) -> Option<Difference> {
+        let own = own_security_group(self.cloud_spec, self.observed);
         let wanted: BTreeSet<&String> = of_file.iter().copied().chain(own).map(|group| &group.id).collect();
         if own.is_some() && wanted == port.security_groups.iter().collect() {
             return None;
         }
         let old = port.security_groups.iter().map(|id| {
-            let found = self.there.security_groups.iter().find(|group| group.id == *id);
+            let found = self.observed.security_groups.iter().find(|group| group.id == *id);
             found.map_or(id, |group| &group.name)
         });
         let own = mark::shared_resource(&self.cloud_spec.pool, None);

@@ -3,7 +3,9 @@ use indexmap::IndexMap;
 use super::*;
 use crate::hosts::openstack::cloud_spec::{NetworkSpec, RouterSpec};
 use crate::hosts::openstack::lookup::network_of;
-use crate::hosts::openstack::observed::{FixedIp, FloatingIp as ObservedFloatingIp, Gateway, Network, Router, Subnet};
+use crate::hosts::openstack::observed::{
+    FixedIp, Gateway, NeutronFloatingIp as ObservedFloatingIp, NeutronNetwork, NeutronRouter, NeutronSubnet,
+};
 use hoist_compose::model::{Cidr, CloudName, FloatingIp, GroupProvider, NamedBy, Openstack, ServerGroupPolicy};
 
 fn name(text: &str) -> CloudName {
@@ -16,17 +18,17 @@ fn name(text: &str) -> CloudName {
 fn cloud_spec() -> CloudSpec {
     let settings = Openstack {
         floating_ip: FloatingIp::From(name("public")),
-        server_group: Some(ServerGroup::Made(ServerGroupPolicy::SoftAntiAffinity)),
+        server_group: Some(ServerGroup::New(ServerGroupPolicy::SoftAntiAffinity)),
         ..Openstack::default()
     };
     CloudSpec {
         pool: "dev".into(),
         project: "shop".into(),
-        network: NetworkSpec::Made {
+        network: NetworkSpec::New {
             name: "app".into(),
             cidr: Cidr::parse("10.20.0.0/24").unwrap(),
             dns: vec!["1.1.1.1".into(), "9.9.9.9".into()],
-            router: RouterSpec::Made {
+            router: RouterSpec::New {
                 name: "app".into(),
                 external: None,
             },
@@ -46,28 +48,28 @@ fn marked() -> Option<String> {
 
 /// A cloud with an external network and all shared resources of the pool, except security group
 /// rules.
-fn complete() -> Observed {
-    Observed {
+fn complete() -> ObservedCloud {
+    ObservedCloud {
         networks: vec![public(), network("n1", "app", marked())],
-        subnets: vec![Subnet {
+        subnets: vec![NeutronSubnet {
             id: "s1".into(),
             name: "app".into(),
             description: marked(),
             network_id: "n1".into(),
             cidr: "10.20.0.0/24".into(),
             dns_nameservers: vec!["9.9.9.9".into(), "1.1.1.1".into()],
-            ..Subnet::default()
+            ..NeutronSubnet::default()
         }],
-        routers: vec![Router {
+        routers: vec![NeutronRouter {
             id: "r1".into(),
             name: "app".into(),
             description: marked(),
             gateway: Some(Gateway {
                 network_id: "e1".into(),
             }),
-            ..Router::default()
+            ..NeutronRouter::default()
         }],
-        ports: vec![Port {
+        ports: vec![NeutronPort {
             id: "p0".into(),
             network_id: "n1".into(),
             device_id: "r1".into(),
@@ -75,7 +77,7 @@ fn complete() -> Observed {
                 subnet_id: "s1".into(),
                 ip_address: "10.20.0.1".into(),
             }],
-            ..Port::default()
+            ..NeutronPort::default()
         }],
         security_groups: vec![SecurityGroup {
             id: "g1".into(),
@@ -83,39 +85,39 @@ fn complete() -> Observed {
             description: marked(),
             ..SecurityGroup::default()
         }],
-        ..Observed::default()
+        ..ObservedCloud::default()
     }
 }
 
-fn public() -> Network {
-    Network {
+fn public() -> NeutronNetwork {
+    NeutronNetwork {
         external: true,
         ..network("e1", "public", None)
     }
 }
 
-fn network(id: &str, name: &str, description: Option<String>) -> Network {
-    Network {
+fn network(id: &str, name: &str, description: Option<String>) -> NeutronNetwork {
+    NeutronNetwork {
         id: id.into(),
         name: name.into(),
         description,
-        ..Network::default()
+        ..NeutronNetwork::default()
     }
 }
 
-fn shared(cloud_spec: &CloudSpec, there: &Observed) -> Result<Vec<CloudChange>, CloudError> {
-    Ok(compare(cloud_spec, there, &HostChanges::default(), None)?
+fn shared(cloud_spec: &CloudSpec, observed: &ObservedCloud) -> Result<Vec<CloudChange>, CloudError> {
+    Ok(compare(cloud_spec, observed, &HostChanges::default(), None)?
         .all()
         .cloned()
         .collect())
 }
 
-fn with_hosts(there: &Observed, hosts: &[&str], key: Option<&LoginKey>) -> Vec<CloudChange> {
+fn with_hosts(observed: &ObservedCloud, hosts: &[&str], key: Option<&LoginKey>) -> Vec<CloudChange> {
     let hosts = HostChanges {
-        make: hosts.iter().map(|host| request(host)).collect(),
+        create: hosts.iter().map(|host| request(host)).collect(),
         ..HostChanges::default()
     };
-    compare(&cloud_spec(), there, &hosts, key)
+    compare(&cloud_spec(), observed, &hosts, key)
         .unwrap()
         .all()
         .cloned()
@@ -139,9 +141,9 @@ fn request(host: &str) -> HostRequest {
 
 #[test]
 fn missing_resources_are_created_in_dependency_order() {
-    let existing = Observed {
+    let existing = ObservedCloud {
         networks: vec![public()],
-        ..Observed::default()
+        ..ObservedCloud::default()
     };
     let changes = shared(&cloud_spec(), &existing).unwrap();
     let order = ["network", "subnet", "router", "router interface", "security group"];
@@ -172,13 +174,13 @@ fn interrupted_setup_creates_only_missing_resources() {
 
 #[test]
 fn network_of_another_owner_is_not_reused() {
-    let existing = Observed {
+    let existing = ObservedCloud {
         networks: vec![
             public(),
             network("n9", "app", None),
             network("n8", "app", Some(mark::of_pool("other"))),
         ],
-        ..Observed::default()
+        ..ObservedCloud::default()
     };
     assert_eq!(kinds(&shared(&cloud_spec(), &existing).unwrap())[0], "network");
 }
@@ -263,15 +265,15 @@ fn each_new_host_gets_its_own_port_and_floating_ip() {
 #[test]
 fn incomplete_host_keeps_its_port_and_floating_ip() {
     let mut existing = complete();
-    existing.ports.push(Port {
+    existing.ports.push(NeutronPort {
         id: "p1".into(),
         name: "dev-web-1".into(),
         network_id: "n1".into(),
         security_groups: vec!["g1".into()],
         description: marked(),
-        ..Port::default()
+        ..NeutronPort::default()
     });
-    let changes = |existing: &Observed| kinds(&with_hosts(existing, &["web-1"], None));
+    let changes = |existing: &ObservedCloud| kinds(&with_hosts(existing, &["web-1"], None));
     assert_eq!(changes(&existing), ["server group", "floating IP"]);
     existing.floating_ips.push(ObservedFloatingIp {
         port_id: Some("p1".into()),
@@ -298,12 +300,12 @@ fn only_free_addresses_of_own_groups_are_released() {
         address("other project", mark::of_host("dev", "db-1"), None),
         address("other pool", mark::of_host("prod", "web-1"), None),
     ];
-    let there = Observed {
+    let observed = ObservedCloud {
         floating_ips,
         ..complete()
     };
     let changes = |hosts| -> Vec<String> {
-        let changes = with_hosts(&there, hosts, None);
+        let changes = with_hosts(&observed, hosts, None);
         let changes = changes.iter().filter(|change| change.shown().kind == "floating IP");
         changes
             .map(|change| format!("{}: {}", change.name, change.why))
@@ -321,9 +323,9 @@ fn only_free_addresses_of_own_groups_are_released() {
 
 #[test]
 fn former_network_is_removed_unless_it_is_in_use() {
-    let mut there = complete();
-    there.networks.push(network("n2", "other", None));
-    there.ports[0].device_owner = "network:router_interface".into();
+    let mut observed = complete();
+    observed.networks.push(network("n2", "other", None));
+    observed.ports[0].device_owner = "network:router_interface".into();
     let on = |network| CloudSpec {
         network: NetworkSpec::Existing {
             network: Some(name(network)),
@@ -332,16 +334,16 @@ fn former_network_is_removed_unless_it_is_in_use() {
         ..cloud_spec()
     };
     assert_eq!(
-        kinds(&shared(&on("other"), &there).unwrap()),
+        kinds(&shared(&on("other"), &observed).unwrap()),
         ["router interface", "network", "router"]
     );
-    assert!(kinds(&shared(&on("app"), &there).unwrap()).is_empty());
-    there.ports.push(Port {
+    assert!(kinds(&shared(&on("app"), &observed).unwrap()).is_empty());
+    observed.ports.push(NeutronPort {
         id: "foreign".into(),
         network_id: "n1".into(),
-        ..Port::default()
+        ..NeutronPort::default()
     });
-    assert!(kinds(&shared(&on("other"), &there).unwrap()).is_empty());
+    assert!(kinds(&shared(&on("other"), &observed).unwrap()).is_empty());
 }
 
 /// A server that an older version has created: its metadata has few settings.

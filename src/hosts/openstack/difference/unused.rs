@@ -1,24 +1,24 @@
 //! Finds resources of the pool that the file no longer needs: those of removed hosts, and those of
-//! a change that was taken back.
+//! a change that was reverted.
 //!
 //! Resources of groups that this file does not have stay, because they belong to other projects of
 //! the pool. So does everything that a resource outside the pool uses.
 
-use super::Comparison;
+use super::CloudComparison;
 use crate::hosts::HostChanges;
 use crate::hosts::openstack::change::{CloudAction, CloudChange};
 use crate::hosts::openstack::lookup::{host_of_address, host_of_port, is_used_elsewhere};
 use crate::hosts::openstack::mark;
-use crate::hosts::openstack::observed::{Port, Server, Tagged};
+use crate::hosts::openstack::observed::{NeutronPort, Server, Tagged};
 use crate::hosts::openstack::resource_creator::{FLOATING_IP, NETWORK, PORT, ROUTER};
 
 pub(super) const REASON: &str = "no longer required";
 
-impl Comparison<'_> {
+impl CloudComparison<'_> {
     pub(super) fn unused(&mut self, hosts: &HostChanges) {
         self.unused_of_hosts(hosts);
         self.unused_networks();
-        let all: Vec<&Server> = self.there.servers.iter().collect();
+        let all: Vec<&Server> = self.observed.servers.iter().collect();
         self.found.unused.extend(self.unused_by(&all));
 
         let leaves = |server: &Server| {
@@ -40,16 +40,20 @@ impl Comparison<'_> {
 
     /// Adds floating IPs and ports.
     fn unused_of_hosts(&mut self, hosts: &HostChanges) {
-        let (pool, there) = (&self.cloud_spec.pool, self.there);
+        let (pool, observed) = (&self.cloud_spec.pool, self.observed);
         let mut found = Vec::new();
-        for address in there.floating_ips.iter().filter(|address| self.is_unneeded(*address)) {
-            let is_free = !is_used_elsewhere(there, pool, address);
-            let host = host_of_address(there, pool, address).filter(|_| is_free);
+        for address in observed
+            .floating_ips
+            .iter()
+            .filter(|address| self.is_unneeded(*address))
+        {
+            let is_free = !is_used_elsewhere(observed, pool, address);
+            let host = host_of_address(observed, pool, address).filter(|_| is_free);
             found.extend(host.map(|host| (host, FLOATING_IP, &address.id, address.address.as_str())));
         }
-        for port in there.ports.iter().filter(|port| self.is_unneeded(*port)) {
+        for port in observed.ports.iter().filter(|port| self.is_unneeded(*port)) {
             let is_free = port.device_id.is_empty() || hosts.remove.iter().any(|host| host.id == port.device_id);
-            let host = host_of_port(there, pool, port).filter(|_| is_free);
+            let host = host_of_port(observed, pool, port).filter(|_| is_free);
             found.extend(host.map(|host| (host, PORT, &port.id, host)));
         }
         for (host, kind, id, name) in found {
@@ -67,9 +71,9 @@ impl Comparison<'_> {
 
     /// Adds networks and routers. A subnet is removed with its network.
     fn unused_networks(&mut self) {
-        let there = self.there;
-        for network in &there.networks {
-            let ports = || there.ports.iter().filter(|port| port.network_id == network.id);
+        let observed = self.observed;
+        for network in &observed.networks {
+            let ports = || observed.ports.iter().filter(|port| port.network_id == network.id);
             if !self.is_unneeded(network)
                 || ports().any(|port| !port.device_owner.starts_with("network:") && self.stays(port))
             {
@@ -86,9 +90,10 @@ impl Comparison<'_> {
                 .unused
                 .push(CloudChange::remove(NETWORK, &network.id, &network.name, REASON));
         }
-        for router in &there.routers {
-            let connects = |port: &Port| port.device_id == router.id && port.is_router_interface() && self.stays(port);
-            if self.is_unneeded(router) && !there.ports.iter().any(connects) {
+        for router in &observed.routers {
+            let connects =
+                |port: &NeutronPort| port.device_id == router.id && port.is_router_interface() && self.stays(port);
+            if self.is_unneeded(router) && !observed.ports.iter().any(connects) {
                 self.found
                     .unused
                     .push(CloudChange::remove(ROUTER, &router.id, &router.name, REASON));
@@ -97,7 +102,7 @@ impl Comparison<'_> {
     }
 
     /// Returns whether none of the changes so far removes the port.
-    fn stays(&self, port: &Port) -> bool {
+    fn stays(&self, port: &NeutronPort) -> bool {
         !self
             .found
             .shared
@@ -113,17 +118,17 @@ impl Comparison<'_> {
     fn unused_by(&self, servers: &[&Server]) -> Vec<CloudChange> {
         let pool = &self.cloud_spec.pool;
         let has_left = |id: &String| {
-            self.there
+            self.observed
                 .servers
                 .iter()
                 .any(|server| server.id == *id && !servers.contains(&server))
         };
-        let groups = self.there.server_groups.iter().filter(|group| {
+        let groups = self.observed.server_groups.iter().filter(|group| {
             self.cloud_spec.owns_server_group(&group.name)
                 && !self.needed.contains(group.id.as_str())
                 && group.members.iter().all(has_left)
         });
-        let keypairs = self.there.keypairs.iter().filter(|name| {
+        let keypairs = self.observed.keypairs.iter().filter(|name| {
             let is_used = servers.iter().any(|server| server.key_name.as_ref() == Some(name));
             mark::is_keypair(pool, name) && !self.needed.contains(name.as_str()) && !is_used
         });

@@ -1,7 +1,7 @@
 use indexmap::IndexMap;
 
 use super::*;
-use crate::hosts::openstack::Published;
+use crate::hosts::openstack::PublishedHostPort;
 use crate::hosts::openstack::cloud_spec::NetworkSpec;
 use hoist_compose::model::Openstack;
 
@@ -22,7 +22,7 @@ fn cloud_spec() -> CloudSpec {
             network: None,
             subnet: None,
         },
-        published: vec![Published {
+        published: vec![PublishedHostPort {
             protocol: "tcp",
             port: 80,
         }],
@@ -39,7 +39,7 @@ fn shown(cloud_spec: &CloudSpec) -> Vec<String> {
 }
 
 /// Returns a security group with these rules, in the format that Neutron returns.
-fn group(rules: &[Rule], pool: &str) -> SecurityGroup {
+fn group(rules: &[TrafficRule], pool: &str) -> SecurityGroup {
     let kept = rules.iter().enumerate().map(|(number, rule)| SecurityGroupRule {
         id: number.to_string(),
         description: Some(match &rule.project {
@@ -52,10 +52,10 @@ fn group(rules: &[Rule], pool: &str) -> SecurityGroup {
         port_range_min: rule.port,
         port_range_max: rule.port,
         remote_ip_prefix: match &rule.from {
-            Source::Prefix(prefix) => Some(prefix.to_string()),
-            Source::Pool => None,
+            TrafficSource::Prefix(prefix) => Some(prefix.to_string()),
+            TrafficSource::Pool => None,
         },
-        remote_group_id: matches!(rule.from, Source::Pool).then(|| "group".to_owned()),
+        remote_group_id: matches!(rule.from, TrafficSource::Pool).then(|| "group".to_owned()),
     });
     SecurityGroup {
         id: "group".into(),
@@ -98,7 +98,7 @@ fn ipv4_and_ipv6_have_separate_rules() {
     let settings = &mut cloud_spec.groups[0];
     settings.publish_to = Cidr::any();
     settings.ip_version = Some(hoist_compose::model::IpVersion::V6);
-    let ipv6_rules: Vec<Rule> = wanted(&cloud_spec, &[])
+    let ipv6_rules: Vec<TrafficRule> = wanted(&cloud_spec, &[])
         .into_iter()
         .filter(|rule| rule.ether_type == "IPv6")
         .collect();

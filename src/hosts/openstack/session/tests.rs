@@ -9,11 +9,11 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::hosts::openstack::configuration::CloudInputs;
-use crate::hosts::openstack::request::Service;
+use crate::hosts::openstack::request::CloudService;
 use hoist_compose::model::Openstack;
 
 /// The answer to one API call.
-enum Answer {
+enum ScriptedResponse {
     Json(u16, Value),
     Busy { seconds: u64 },
     Drop,
@@ -22,7 +22,7 @@ enum Answer {
 #[derive(Default)]
 struct Script {
     /// Answers to API calls. Once they are used up, the server answers `200 {}`.
-    answers: VecDeque<Answer>,
+    answers: VecDeque<ScriptedResponse>,
     /// HTTP statuses for the first logins. Later logins succeed with a token.
     logins: VecDeque<u16>,
     /// The recorded calls as `METHOD path`. Logins include the login method.
@@ -35,7 +35,7 @@ struct Cloud {
 }
 
 impl Cloud {
-    async fn start(answers: impl IntoIterator<Item = Answer>) -> Cloud {
+    async fn start(answers: impl IntoIterator<Item = ScriptedResponse>) -> Cloud {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let script = Arc::new(Mutex::new(Script {
@@ -64,7 +64,7 @@ impl Cloud {
         inputs.access(&Openstack::default()).unwrap()
     }
 
-    async fn session(&self) -> Session {
+    async fn session(&self) -> CloudSession {
         let login = [
             ("OS_USERNAME", "demo"),
             ("OS_PASSWORD", "secret"),
@@ -72,7 +72,9 @@ impl Cloud {
             ("OS_USER_DOMAIN_NAME", "Default"),
             ("OS_PROJECT_DOMAIN_NAME", "Default"),
         ];
-        Session::open(&self.access(&login), Caller::default()).await.unwrap()
+        CloudSession::open(&self.access(&login), Caller::default())
+            .await
+            .unwrap()
     }
 
     /// Returns the recorded API calls, without logins.
@@ -132,9 +134,9 @@ fn answer(method: &str, path: &str, body: &str, port: u16, script: &Mutex<Script
     script.calls.push(format!("{method} {}", path.trim_end_matches('?')));
     match script.answers.pop_front() {
         None => plain(200, json!({})),
-        Some(Answer::Json(status, body)) => plain(status, body),
-        Some(Answer::Busy { seconds }) => Some((429, format!("Retry-After: {seconds}\r\n"), "{}".into())),
-        Some(Answer::Drop) => None,
+        Some(ScriptedResponse::Json(status, body)) => plain(status, body),
+        Some(ScriptedResponse::Busy { seconds }) => Some((429, format!("Retry-After: {seconds}\r\n"), "{}".into())),
+        Some(ScriptedResponse::Drop) => None,
     }
 }
 
@@ -183,13 +185,13 @@ async fn read(stream: &mut TcpStream) -> Option<(String, String)> {
     }
 }
 
-fn get() -> Request {
-    Request::get(Service::Network, "networks", "list networks")
+fn get() -> CloudRequest {
+    CloudRequest::get(CloudService::Network, "networks", "list networks")
 }
 
-fn post() -> Request {
-    Request::post(
-        Service::Network,
+fn post() -> CloudRequest {
+    CloudRequest::post(
+        CloudService::Network,
         "networks",
         json!({"network": {}}),
         "create network `app`",
@@ -204,17 +206,17 @@ async fn not_found() -> Result<Option<Value>, CloudError> {
     Ok(None)
 }
 
-fn created() -> Answer {
-    Answer::Json(201, json!({"id": "created"}))
+fn created() -> ScriptedResponse {
+    ScriptedResponse::Json(201, json!({"id": "created"}))
 }
 
 #[tokio::test]
 async fn transient_errors_are_retried() {
     let answers = [
-        Answer::Busy { seconds: 0 },
-        Answer::Json(503, json!({})),
-        Answer::Drop,
-        Answer::Json(200, json!({"networks": [{"id": "1"}]})),
+        ScriptedResponse::Busy { seconds: 0 },
+        ScriptedResponse::Json(503, json!({})),
+        ScriptedResponse::Drop,
+        ScriptedResponse::Json(200, json!({"networks": [{"id": "1"}]})),
     ];
     let cloud = Cloud::start(answers).await;
     let list = cloud.session().await.list(&get(), "networks").await.unwrap();
@@ -224,7 +226,7 @@ async fn transient_errors_are_retried() {
 
 #[tokio::test]
 async fn expired_token_is_renewed_during_a_request() {
-    let cloud = Cloud::start([Answer::Json(401, json!({}))]).await;
+    let cloud = Cloud::start([ScriptedResponse::Json(401, json!({}))]).await;
     let session = cloud.session().await;
     session.call(&get()).await.unwrap();
     assert_eq!(cloud.calls().len(), 2);
@@ -233,12 +235,12 @@ async fn expired_token_is_renewed_during_a_request() {
 
 #[tokio::test]
 async fn create_is_repeated_only_if_the_resource_is_missing() {
-    let cloud = Cloud::start([Answer::Drop]).await;
+    let cloud = Cloud::start([ScriptedResponse::Drop]).await;
     let session = cloud.session().await;
     assert_eq!(session.create(&post(), found).await.unwrap(), json!({"id": "found"}));
     assert_eq!(cloud.calls(), ["POST /network/v2.0/networks"]);
 
-    let cloud = Cloud::start([Answer::Json(502, json!({})), created()]).await;
+    let cloud = Cloud::start([ScriptedResponse::Json(502, json!({})), created()]).await;
     let session = cloud.session().await;
     assert_eq!(
         session.create(&post(), not_found).await.unwrap(),
@@ -249,7 +251,7 @@ async fn create_is_repeated_only_if_the_resource_is_missing() {
 
 #[tokio::test]
 async fn create_conflict_returns_existing_resource_or_fails() {
-    let conflict = || Answer::Json(409, json!({"NeutronError": {"message": "Quota exceeded for networks"}}));
+    let conflict = || ScriptedResponse::Json(409, json!({"NeutronError": {"message": "Quota exceeded for networks"}}));
     let session = Cloud::start([conflict()]).await.session().await;
     assert_eq!(session.create(&post(), found).await.unwrap(), json!({"id": "found"}));
     let session = Cloud::start([conflict()]).await.session().await;
@@ -263,11 +265,15 @@ async fn create_conflict_returns_existing_resource_or_fails() {
 
 #[tokio::test]
 async fn delete_retries_conflicts_and_accepts_missing_resources() {
-    let delete = Request::delete(Service::Network, "ports/1", "remove port 1");
-    let cloud = Cloud::start([Answer::Json(409, json!({})), Answer::Json(204, Value::Null)]).await;
+    let delete = CloudRequest::delete(CloudService::Network, "ports/1", "remove port 1");
+    let cloud = Cloud::start([
+        ScriptedResponse::Json(409, json!({})),
+        ScriptedResponse::Json(204, Value::Null),
+    ])
+    .await;
     cloud.session().await.remove(&delete).await.unwrap();
     assert_eq!(cloud.calls().len(), 2);
-    let cloud = Cloud::start([Answer::Json(404, json!({}))]).await;
+    let cloud = Cloud::start([ScriptedResponse::Json(404, json!({}))]).await;
     cloud.session().await.remove(&delete).await.unwrap();
 }
 
@@ -279,7 +285,7 @@ async fn all_pages_of_a_list_are_read() {
         } else {
             json!([])
         };
-        Answer::Json(200, json!({"networks": [{"id": id}], "networks_links": links}))
+        ScriptedResponse::Json(200, json!({"networks": [{"id": id}], "networks_links": links}))
     };
     let cloud = Cloud::start([page("1", true), page("2", false)]).await;
     assert_eq!(cloud.session().await.list(&get(), "networks").await.unwrap().len(), 2);
@@ -294,12 +300,12 @@ async fn login_accepts_application_credentials_and_tokens() {
         ("OS_APPLICATION_CREDENTIAL_ID", "id"),
         ("OS_APPLICATION_CREDENTIAL_SECRET", "secret"),
     ];
-    Session::open(&cloud.access(&credential), Caller::default())
+    CloudSession::open(&cloud.access(&credential), Caller::default())
         .await
         .unwrap();
     assert_eq!(cloud.logins(), ["login \"application_credential\""]);
     let cloud = Cloud::start([]).await;
-    Session::open(&cloud.access(&[("OS_TOKEN", "t")]), Caller::default())
+    CloudSession::open(&cloud.access(&[("OS_TOKEN", "t")]), Caller::default())
         .await
         .unwrap();
     assert_eq!(cloud.logins()[0], "login \"token\"");
@@ -314,21 +320,23 @@ async fn rejected_login_fails_and_server_error_is_retried() {
         ("OS_USER_DOMAIN_NAME", "Default"),
     ];
     cloud.script.lock().unwrap().logins.push_back(401);
-    let error = Session::open(&cloud.access(&login), Caller::default())
+    let error = CloudSession::open(&cloud.access(&login), Caller::default())
         .await
         .unwrap_err();
     assert!(matches!(error, CloudError::Login { .. }), "{error}");
     assert!(!error.to_string().contains("secret"));
     assert_eq!(cloud.logins().len(), 1);
     cloud.script.lock().unwrap().logins.push_back(503);
-    Session::open(&cloud.access(&login), Caller::default()).await.unwrap();
+    CloudSession::open(&cloud.access(&login), Caller::default())
+        .await
+        .unwrap();
 }
 
 #[tokio::test]
 async fn endpoints_are_selected_by_interface_and_region() {
-    let cloud = Cloud::start([Answer::Json(401, json!({}))]).await;
+    let cloud = Cloud::start([ScriptedResponse::Json(401, json!({}))]).await;
     let call = async |setting| {
-        let session = Session::open(&cloud.access(&[("OS_TOKEN", "t"), setting]), Caller::default()).await;
+        let session = CloudSession::open(&cloud.access(&[("OS_TOKEN", "t"), setting]), Caller::default()).await;
         session.unwrap().call(&get()).await
     };
     call(("OS_INTERFACE", "internal")).await.unwrap();

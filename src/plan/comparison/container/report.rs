@@ -1,10 +1,10 @@
-//! Gives an existing container and a planned one the same form.
+//! Normalises an existing container and a planned one so that they can be compared.
 
 use std::collections::{BTreeMap, HashMap};
 
 use serde_json::{Value, json};
 
-use super::super::fields::{self, Names};
+use super::super::fields::{self, ComposeNames};
 use super::super::is_own_label;
 use crate::plan::ContainerPlan;
 use crate::plan::containers::container_spec::INTERFACE_NAME;
@@ -19,9 +19,9 @@ pub(super) fn unreported(label: Option<&String>) -> Value {
         .unwrap_or_default()
 }
 
-/// Returns a container as its engine reports it, without what the engine and Hoist added.
+/// Returns a container as its engine reports it, without the additions of the engine and of Hoist.
 pub(super) fn existing(
-    names: Names<'_>,
+    names: ComposeNames<'_>,
     observed: &Observation,
     found: &ObservedContainer,
     definition: &ContainerDefinition,
@@ -92,7 +92,7 @@ fn shared_with(observed: &Observation, container: &str, prefix: &str) -> String 
 }
 
 /// Returns the planned container as the engine would report it with the same image.
-pub(super) fn wanted(names: Names<'_>, planned: &ContainerPlan, definition: &ContainerDefinition) -> Value {
+pub(super) fn wanted(names: ComposeNames<'_>, planned: &ContainerPlan, definition: &ContainerDefinition) -> Value {
     let mut body = planned.body.clone();
     let unreported = unreported(body.labels.as_ref().and_then(|own| own.get(labels::DEFINITION)));
     if let Some(image) = definition.image.as_deref() {
@@ -103,7 +103,7 @@ pub(super) fn wanted(names: Names<'_>, planned: &ContainerPlan, definition: &Con
 
 /// Returns the container that a request creates.
 pub(super) fn requested(
-    names: Names<'_>,
+    names: ComposeNames<'_>,
     mut body: models::ContainerCreateBody,
     networks: &[(String, models::EndpointSettings)],
     definition: &ContainerDefinition,
@@ -172,7 +172,7 @@ fn inherit(body: &mut models::ContainerCreateBody, image: &models::ImageConfig) 
 
 /// Combines the settings of a container to one object, with the names of the Compose file.
 fn comparable(
-    names: Names<'_>,
+    names: ComposeNames<'_>,
     mut config: Value,
     mut host_config: models::HostConfig,
     networks: BTreeMap<String, models::EndpointSettings>,

@@ -1,11 +1,11 @@
-//! Writes values that an engine reports in another way than it received them in one way.
+//! Normalises values that an engine reports in a different syntax than it received them.
 
 use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-/// Normalises the values of a container, in the form that `report` returns.
+/// Normalises the values of a container that `report` returned.
 pub(super) fn normalise(container: &mut Value) {
     let config = &mut container["Config"];
     // It removes the entrypoint of the image.

@@ -1,4 +1,4 @@
-//! Plans what the containers of a service need from other services.
+//! Plans the dependencies of a service's containers on other services.
 
 use crate::plan::containers::shared_host;
 use crate::plan::plan_builder::PlanBuilder;
@@ -7,7 +7,8 @@ use crate::plan::{Action, PlanError};
 use hoist_compose::model::{DependencyCondition, Service};
 use hoist_engine::observation::Health;
 
-/// Fails if `--no-deps` leaves out a missing container whose namespaces or volumes the service uses.
+/// Fails if `--no-deps` leaves out a missing container whose namespaces or volumes the service
+/// uses.
 pub(super) fn check_partners(builder: &PlanBuilder<'_>, service: &Service) -> Result<(), PlanError> {
     let is_missing = |partner: &&str| {
         builder

@@ -1,7 +1,7 @@
 //! Decides whether a container that Docker Compose created is up to date.
 //!
-//! Compose words many settings differently, such as mounts and links. So its hash decides, instead
-//! of a comparison of attributes.
+//! Compose encodes many settings differently, such as mounts and links. So its hash decides,
+//! instead of a comparison of attributes.
 
 use crate::plan::plan_builder::PlanBuilder;
 use crate::plan::resources::volumes;

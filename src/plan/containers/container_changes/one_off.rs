@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{dependencies, only_engine, provisions};
 use crate::plan::containers::{container_spec, shared_host};
 use crate::plan::operations::revision::Digests;
-use crate::plan::placement::{Count, Demand, Port, Refusal, Reservation};
+use crate::plan::placement::{ClaimedPort, PlacementFailure, PlacementRequest, ReplicaCount, Reservation};
 use crate::plan::plan_builder::PlanBuilder;
 use crate::plan::resources::{images, volumes};
 use crate::plan::running_service::RunningService;
@@ -130,22 +130,22 @@ fn host(
         .ports
         .iter()
         .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())));
-    let demand = Demand {
+    let demand = PlacementRequest {
         service: &service.name,
-        count: Count::Replicas(1),
+        count: ReplicaCount::Replicas(1),
         constraints: &service.deploy.constraints,
         spread: &[],
         most_per_host: None,
         reserved: Reservation::of_service(service),
-        ports: &ports.collect::<Vec<Port>>(),
+        ports: &ports.collect::<Vec<ClaimedPort>>(),
         only: only.as_deref(),
         present: &BTreeMap::new(),
         affinity,
     };
     match builder.placer.as_mut().map(|placer| placer.place(&demand)).transpose() {
         Ok(chosen) => Ok(chosen.into_iter().flatten().next().unwrap_or_default()),
-        Err(Refusal::Unreadable(error)) => Err(error),
-        Err(Refusal::Full { reasons, .. }) => Err(PlanError::NoHostToRun {
+        Err(PlacementFailure::Unreadable(error)) => Err(error),
+        Err(PlacementFailure::Full { reasons, .. }) => Err(PlanError::NoHostToRun {
             service: service.name.clone(),
             reasons,
         }),

@@ -1,4 +1,4 @@
-//! Provides what new containers need: their image and volumes, on hosts that do not have them.
+//! Provides the image and volumes of new containers on hosts that lack them.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub(super) fn provide(
         }
     }
     // The engine creates the other paths itself.
-    host_paths::add(builder, service, &hosts, |may_be_made| !may_be_made);
+    host_paths::add(builder, service, &hosts, |may_be_created| !may_be_created);
     for host in &hosts {
         for mount in &service.mounts {
             let MountKind::Volume { volume: Some(key), .. } = &mount.kind else {
@@ -79,21 +79,21 @@ pub(in crate::plan) fn provide_volume(builder: &mut PlanBuilder<'_>, key: &str, 
     let Some(volume) = builder.project.volumes.get(key) else {
         return Ok(());
     };
-    let there = observed
+    let exists = observed
         .volumes
         .iter()
         .any(|found| found.name == volume.name && found.host == host);
     let planned = builder.plan.steps.iter().any(|step| {
                 matches!(&step.action, Action::CreateVolume { volume: planned } if planned.name == volume.name && planned.host == host)
             });
-    if volume.external && !there {
+    if volume.external && !exists {
         return Err(PlanError::ExternalMissing {
             kind: "volume",
             key: key.to_owned(),
             name: volume.name.clone(),
         });
     }
-    if there || planned {
+    if exists || planned {
         return Ok(());
     }
     let request = engine_types::volume_request(builder.project, key, volume, observed.cluster.is_some());

@@ -118,7 +118,7 @@ pub(super) fn change(
 /// Returns whether a container that exited with code 0 has finished its work.
 ///
 /// This requires that the file disables restarts after success, and that the service serves no
-/// requests. If the file says nothing about restarts, the container counts as stopped, as in
+/// requests. If the file has no restart policy, the container counts as stopped, as in
 /// `docker compose`.
 fn may_complete(service: &Service) -> bool {
     let condition = service
@@ -147,7 +147,7 @@ pub(super) fn why_replace(
     }
     let differences = differences(builder, planned, found);
     let moved = (found.host != planned.host).then(|| format!("moves from {}", found.host));
-    if let Some(text) = builder.why_replace_anyhow(&planned.service, &found.labels).or(moved) {
+    if let Some(text) = builder.why_force_replace(&planned.service, &found.labels).or(moved) {
         let differences = differences.unwrap_or_default();
         return Some(Reason { text, differences });
     }
@@ -156,7 +156,8 @@ pub(super) fn why_replace(
     }
     let hash = planned.body.labels.as_ref().and_then(|own| own.get(labels::DIGEST));
     let same_hash = found.digest() == hash;
-    // Containers of earlier versions of Hoist do not have a label for what the engine does not report.
+    // Containers of earlier versions of Hoist do not have a label for the settings that the engine
+    // does not report.
     let all_known = found.labels.contains_key(labels::DEFINITION);
     // Earlier versions of Hoist copied secrets into the container's layer.
     let has_secrets = (planned.body.labels.as_ref()).is_some_and(|own| own.contains_key(labels::SECRETS));
@@ -184,7 +185,7 @@ fn differences(
     let Some(mut differences) = compared.filter(|_| !from_compose::created(found)) else {
         return image.map(|image| vec![image]);
     };
-    // A new name says more than the ids of the images.
+    // A new name is more informative than the ids of the images.
     if !differences.iter().any(|difference| difference.path == "image") {
         differences.extend(image);
     }

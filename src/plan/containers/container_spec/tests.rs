@@ -44,7 +44,7 @@ fn planned(attributes: &str) -> ContainerPlan {
 
 /// Returns attributes that Swarm services do not support, each with its location in the engine
 /// request and the expected value.
-fn beyond_swarm() -> Vec<(&'static str, &'static str, Value)> {
+fn container_only_attributes() -> Vec<(&'static str, &'static str, Value)> {
     let host = |field: &str| &*format!("/HostConfig/{field}").leak();
     let default = |field: &str| &*format!("/NetworkingConfig/EndpointsConfig/app_default/{field}").leak();
     vec![
@@ -194,7 +194,7 @@ fn both() -> Vec<(&'static str, &'static str, Value)> {
 
 #[test]
 fn attributes_are_converted_to_engine_request_fields() {
-    for (attributes, path, expected) in beyond_swarm().into_iter().chain(both()) {
+    for (attributes, path, expected) in container_only_attributes().into_iter().chain(both()) {
         let body = json!(planned(attributes).body);
         assert_eq!(body.pointer(path), Some(&expected), "{attributes}: {body:#}");
     }
@@ -206,7 +206,7 @@ fn attributes_without_swarm_support_require_containers() {
         let project = project(attributes);
         runtime::of(&project, &project.services["web"]).unwrap()
     };
-    for (attributes, ..) in beyond_swarm() {
+    for (attributes, ..) in container_only_attributes() {
         let Runtime::Container {
             because: Some(attribute),
         } = runtime(attributes)

@@ -1,6 +1,6 @@
-//! Describes the parts of a container's definition that its engine does not report: files that Hoist
-//! copies into it, hooks, the names of its image and platform in the file, and which values the file
-//! set.
+//! Describes the parts of a container's definition that its engine does not report: files that
+//! Hoist copies into it, hooks, the names of its image and platform in the file, and which values
+//! the file set.
 
 use serde_json::{Value, json};
 
@@ -22,8 +22,8 @@ pub(super) fn contents(service: &Service, digests: Digests<'_>) -> Vec<String> {
     configs.chain(secrets).cloned().collect()
 }
 
-/// Returns these parts as JSON, for a label of the container. `set`: attributes for which the engine
-/// would otherwise choose a value.
+/// Returns these parts as JSON, for a label of the container. `set`: attributes for which the
+/// engine would otherwise choose a value.
 pub(super) fn definition(service: &Service, image: &ImageName, digests: Digests<'_>, set: Vec<String>) -> String {
     let file = |file: &FileReference, digest: Option<&String>| {
         let digest = digest.map(|digest| digest.chars().take(12).collect::<String>());

@@ -293,7 +293,7 @@ fn pull_refreshes_listeners_only_with_force_recreate() {
 }
 
 #[test]
-fn routers_join_the_project_network_before_a_service_leaves_the_shared_one() {
+fn routers_join_project_network_before_service_leaves_shared() {
     let mut former = spec(&up(&file(WEB), &observation("shop", &[]), &UpOptions::default()).unwrap());
     former.task_template.as_mut().unwrap().networks.as_mut().unwrap()[1].target = Some("shared".to_owned());
     let mut observed = observation("shop", &[former]);

@@ -14,23 +14,23 @@ use hoist_engine::{labels, models};
 
 /// Content of the label: the temporary constraint, and the original update settings.
 #[derive(Debug, Serialize, Deserialize)]
-struct Kept {
+struct SavedSettings {
     constraint: String,
     update: Option<models::ServiceSpecUpdateConfig>,
 }
 
 /// The id of the node that a replica must leave.
 #[derive(Debug, Clone, Copy)]
-pub struct Off<'a>(pub &'a str);
+pub struct ExcludedNode<'a>(pub &'a str);
 
 /// Update delay in nanoseconds: 24 hours. The constraint is removed long before that.
 const PAUSE: i64 = 24 * 3600 * 1_000_000_000;
 
 /// Returns the specification that makes one replica leave the node. The new replica is up before
 /// the old one stops.
-pub fn off(spec: &models::ServiceSpec, node: Off<'_>) -> models::ServiceSpec {
+pub fn off(spec: &models::ServiceSpec, node: ExcludedNode<'_>) -> models::ServiceSpec {
     let mut spec = without_exclusion(spec).unwrap_or_else(|| spec.clone());
-    let kept = Kept {
+    let kept = SavedSettings {
         constraint: format!("node.id != {}", node.0),
         update: spec.update_config.clone(),
     };
@@ -65,7 +65,7 @@ pub fn excludes_node(spec: &models::ServiceSpec) -> bool {
 pub fn without_exclusion(spec: &models::ServiceSpec) -> Option<models::ServiceSpec> {
     let mut spec = spec.clone();
     let label = spec.labels.as_mut()?.remove(labels::OFF_HOST)?;
-    let kept: Kept = serde_json::from_str(&label).ok()?;
+    let kept: SavedSettings = serde_json::from_str(&label).ok()?;
     let placement = spec
         .task_template
         .as_mut()
@@ -99,14 +99,14 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(without_exclusion(&spec), None);
-        let one = off(&spec, Off("n1"));
+        let one = off(&spec, ExcludedNode("n1"));
         let constraints = |spec: &models::ServiceSpec| {
             let template = spec.task_template.clone().unwrap_or_default();
             template.placement.unwrap_or_default().constraints.unwrap_or_default()
         };
         assert_eq!(constraints(&one), ["node.role == worker", "node.id != n1"]);
         assert!(excludes_node(&one));
-        let other = off(&one, Off("n2"));
+        let other = off(&one, ExcludedNode("n2"));
         assert_eq!(constraints(&other), ["node.role == worker", "node.id != n2"]);
         assert_eq!(without_exclusion(&other), Some(spec));
     }

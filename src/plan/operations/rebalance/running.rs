@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::plan::containers::shared_host;
 use crate::plan::operations::in_service;
-use crate::plan::placement::{Placer, Port, Reservation};
+use crate::plan::placement::{ClaimedPort, Placer, Reservation};
 use crate::plan::resources::{anonymous_volumes, volumes};
 use hoist_compose::model::{DeployMode, Project, Service};
 use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
@@ -13,7 +13,7 @@ use hoist_engine::{Observation, labels, models};
 
 /// A service whose replicas may move.
 #[derive(Debug, Clone)]
-pub struct Running {
+pub struct MovableService {
     /// Name in the Compose file.
     pub service: String,
     pub runs_as: RunsAs,
@@ -21,7 +21,7 @@ pub struct Running {
     pub spread: Vec<String>,
     pub most_per_host: Option<u64>,
     pub reserved: Reservation,
-    pub ports: Vec<Port>,
+    pub ports: Vec<ClaimedPort>,
     /// Current hosts of its replicas, by number.
     pub at: BTreeMap<u64, String>,
 }
@@ -36,7 +36,7 @@ pub enum RunsAs {
 
 /// Returns the project's services whose replicas may move, in the order of the file. If `only` is
 /// not empty, returns only those services.
-pub fn running(project: &Project, observed: &Observation, cluster: &Cluster, only: &[String]) -> Vec<Running> {
+pub fn running(project: &Project, observed: &Observation, cluster: &Cluster, only: &[String]) -> Vec<MovableService> {
     let upgraded = in_service::states(observed);
     let wanted = |service: &&Service| {
         let named = only.is_empty() || only.contains(&service.name);
@@ -60,7 +60,7 @@ fn of_cluster(
     found: &ObservedService,
     tasks: &[ObservedTask],
     cluster: &Cluster,
-) -> Option<Running> {
+) -> Option<MovableService> {
     let replicated = found.spec.mode.as_ref().is_none_or(|mode| mode.replicated.is_some());
     if !replicated || found.labels.contains_key(labels::PINNED_TO) {
         return None;
@@ -93,7 +93,7 @@ fn of_cluster(
                     .map_or_else(|| "tcp".to_owned(), |protocol| protocol.to_string()),
             ))
         });
-    Some(Running {
+    Some(MovableService {
         service: service.name.clone(),
         runs_as: RunsAs::Service(found.id.clone()),
         constraints: placement.constraints.unwrap_or_default(),
@@ -110,7 +110,7 @@ fn of_cluster(
     })
 }
 
-fn of_containers(project: &Project, service: &Service, observed: &Observation) -> Option<Running> {
+fn of_containers(project: &Project, service: &Service, observed: &Observation) -> Option<MovableService> {
     let shared =
         shared_host::partners(service).next().is_some() || shared_host::users(project, service).next().is_some();
     if service.deploy.mode != DeployMode::Replicated
@@ -133,7 +133,7 @@ fn of_containers(project: &Project, service: &Service, observed: &Observation) -
         .ports
         .iter()
         .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())));
-    Some(Running {
+    Some(MovableService {
         service: service.name.clone(),
         runs_as: RunsAs::Containers,
         constraints: service.deploy.constraints.clone(),
@@ -151,7 +151,7 @@ pub fn everything<'a>(
     cluster: &'a Cluster,
     services: &[ObservedService],
     tasks: &[ObservedTask],
-    containers: &[Running],
+    containers: &[MovableService],
 ) -> Placer<'a> {
     let mut placer = Placer::new(&cluster.nodes);
     let current = tasks
@@ -161,7 +161,7 @@ pub fn everything<'a>(
         let Some(host) = host_of(cluster, task) else { continue };
         let service = services.iter().find(|service| service.id == task.service_id);
         let template = service.and_then(|service| service.spec.task_template.as_ref());
-        let ports: Vec<Port> = task
+        let ports: Vec<ClaimedPort> = task
             .ports
             .iter()
             .map(|port| (port.published, port.protocol.clone()))

@@ -29,8 +29,8 @@ fn nodes(names: &[&str]) -> Vec<ObservedNode> {
     names.iter().map(|name| node(name, 0, true)).collect()
 }
 
-fn service(name: &str, at: &[&str]) -> Running {
-    Running {
+fn service(name: &str, at: &[&str]) -> MovableService {
+    MovableService {
         service: name.into(),
         runs_as: RunsAs::Containers,
         constraints: Vec::new(),
@@ -42,7 +42,7 @@ fn service(name: &str, at: &[&str]) -> Running {
     }
 }
 
-fn found(nodes: &[ObservedNode], services: &[Running]) -> Vec<Move> {
+fn found(nodes: &[ObservedNode], services: &[MovableService]) -> Vec<ReplicaMove> {
     let mut placer = Placer::new(nodes);
     for service in services {
         for host in service.at.values() {
@@ -52,7 +52,7 @@ fn found(nodes: &[ObservedNode], services: &[Running]) -> Vec<Move> {
     moves(&mut placer, services)
 }
 
-fn lines(nodes: &[ObservedNode], services: &[Running]) -> Vec<String> {
+fn lines(nodes: &[ObservedNode], services: &[MovableService]) -> Vec<String> {
     let moves = found(nodes, services).into_iter();
     moves
         .map(|one| format!("{}.{}: {} → {}", one.service, one.number, one.from, one.to))
@@ -102,7 +102,7 @@ fn drained_or_excluded_hosts_get_no_replicas() {
 #[test]
 fn services_with_the_same_host_port_stay_apart() {
     let hosts = nodes(&["a", "b"]);
-    let with_port = |name: &str, at: &[&str]| Running {
+    let with_port = |name: &str, at: &[&str]| MovableService {
         ports: vec![(80, "tcp".to_owned())],
         ..service(name, at)
     };
@@ -119,7 +119,7 @@ fn services_with_the_same_host_port_stay_apart() {
 
 /// Generates hosts with a zone, some of them drained, and services with the hosts of their
 /// replicas.
-fn cases() -> impl Strategy<Value = (Vec<ObservedNode>, Vec<Running>)> {
+fn cases() -> impl Strategy<Value = (Vec<ObservedNode>, Vec<MovableService>)> {
     let hosts = prop::collection::vec((0..3u8, prop::bool::weighted(0.8)), 1..6);
     let service = (
         prop::collection::vec(0..6usize, 1..8),
@@ -133,7 +133,7 @@ fn cases() -> impl Strategy<Value = (Vec<ObservedNode>, Vec<Running>)> {
             .collect();
         let services = services.into_iter().enumerate().map(|(index, (at, zones, most, not))| {
             let at: Vec<String> = at.iter().map(|host| format!("h{}", host % nodes.len())).collect();
-            Running {
+            MovableService {
                 spread: zones.then(|| "node.labels.zone".to_owned()).into_iter().collect(),
                 most_per_host: most,
                 constraints: not
@@ -148,14 +148,14 @@ fn cases() -> impl Strategy<Value = (Vec<ObservedNode>, Vec<Running>)> {
     })
 }
 
-fn service_at(name: &str, at: Vec<String>) -> Running {
-    Running {
+fn service_at(name: &str, at: Vec<String>) -> MovableService {
+    MovableService {
         at: (1..).zip(at).collect(),
         ..service(name, &[])
     }
 }
 
-fn after_moves(services: &[Running], moves: &[Move]) -> Vec<Running> {
+fn after_moves(services: &[MovableService], moves: &[ReplicaMove]) -> Vec<MovableService> {
     let mut after = services.to_vec();
     for one in moves {
         let service = after.iter_mut().find(|service| service.service == one.service).unwrap();
@@ -164,7 +164,7 @@ fn after_moves(services: &[Running], moves: &[Move]) -> Vec<Running> {
     after
 }
 
-fn count_on(service: &Running, nodes: &[ObservedNode]) -> Vec<u64> {
+fn count_on(service: &MovableService, nodes: &[ObservedNode]) -> Vec<u64> {
     let on = |node: &ObservedNode| service.at.values().filter(|host| **host == node.name).count() as u64;
     nodes.iter().map(on).collect()
 }
@@ -220,7 +220,7 @@ proptest! {
     ) {
         let nodes: Vec<ObservedNode> = (0..counts.len()).map(|index| node(&format!("h{index}"), 0, true)).collect();
         let at = counts.iter().enumerate().flat_map(|(index, count)| (0..*count).map(move |_| format!("h{index}")));
-        let service = Running { most_per_host: most, ..service_at("web", at.collect()) };
+        let service = MovableService { most_per_host: most, ..service_at("web", at.collect()) };
         let total: u64 = counts.iter().sum();
         let allowed = |distribution: &Vec<u64>| most.is_none_or(|most| distribution.iter().all(|count| *count <= most));
         let uneven = |distribution: &Vec<u64>| distribution.iter().map(|count| count * count).sum::<u64>();

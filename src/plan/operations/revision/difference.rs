@@ -23,17 +23,17 @@ pub struct Side<'a> {
 
 /// The differences in one service, network, volume, config or secret, or in the project itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Section {
+pub struct DiffSection {
     /// `services`, `networks`, …. Empty for the project itself.
     pub kind: String,
     /// Key of the section, or the name of the project.
     pub name: String,
-    pub changes: Vec<Change>,
+    pub changes: Vec<ValueChange>,
 }
 
 /// A value of an attribute that only one side has.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Change {
+pub struct ValueChange {
     /// `environment.MODE`. Empty if the section has a single value.
     pub attribute: String,
     pub value: String,
@@ -43,21 +43,21 @@ pub struct Change {
 
 /// Attributes and their values. An attribute has several entries if its value is a list of
 /// mappings.
-type Attributes = Vec<(String, String)>;
+type AttributeValues = Vec<(String, String)>;
 
 /// Returns the differences between two projects, services first.
 ///
 /// # Errors
 ///
 /// The parser's message if one of the projects is not valid YAML.
-pub fn differences(old: Side<'_>, new: Side<'_>) -> Result<Vec<Section>, String> {
+pub fn differences(old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSection>, String> {
     let with_services = old.services.is_some() && new.services.is_some();
     let (old, new) = (sections(old, with_services)?, sections(new, with_services)?);
     let keys = old.keys().chain(new.keys()).collect::<BTreeSet<_>>();
-    let none = Attributes::new();
-    let mut found: Vec<Section> = keys
+    let none = AttributeValues::new();
+    let mut found: Vec<DiffSection> = keys
         .into_iter()
-        .map(|key| Section {
+        .map(|key| DiffSection {
             kind: key.0.clone(),
             name: key.1.clone(),
             changes: changes(old.get(key).unwrap_or(&none), new.get(key).unwrap_or(&none)),
@@ -69,10 +69,10 @@ pub fn differences(old: Side<'_>, new: Side<'_>) -> Result<Vec<Section>, String>
 }
 
 /// Returns the attributes of each section, by kind and key.
-fn sections(side: Side<'_>, with_services: bool) -> Result<BTreeMap<(String, String), Attributes>, String> {
+fn sections(side: Side<'_>, with_services: bool) -> Result<BTreeMap<(String, String), AttributeValues>, String> {
     let document = plain_yaml("project", side.project)?;
     let name = document["name"].as_str().unwrap_or_default().to_owned();
-    let mut sections: BTreeMap<(String, String), Attributes> = BTreeMap::new();
+    let mut sections: BTreeMap<(String, String), AttributeValues> = BTreeMap::new();
     for (kind, value) in document.as_object().into_iter().flatten() {
         match value.as_object().filter(|_| !kind.starts_with("x-")) {
             Some(entries) => {
@@ -103,7 +103,7 @@ fn sections(side: Side<'_>, with_services: bool) -> Result<BTreeMap<(String, Str
     Ok(sections)
 }
 
-fn flatten(path: &str, value: &Value, into: &mut Attributes) {
+fn flatten(path: &str, value: &Value, into: &mut AttributeValues) {
     match value {
         Value::Object(entries) if !entries.is_empty() => {
             for (key, value) in entries {
@@ -138,9 +138,9 @@ fn pairs(entries: &Map<String, Value>) -> String {
 }
 
 /// Returns the values that only one side has, by attribute: the old value before the new one.
-fn changes(old: &Attributes, new: &Attributes) -> Vec<Change> {
+fn changes(old: &AttributeValues, new: &AttributeValues) -> Vec<ValueChange> {
     let attributes: BTreeSet<&String> = old.iter().chain(new).map(|(attribute, _)| attribute).collect();
-    let only = |attribute: &String, here: &Attributes, there: &Attributes, added: bool| -> Vec<Change> {
+    let only = |attribute: &String, here: &AttributeValues, there: &AttributeValues, added: bool| -> Vec<ValueChange> {
         let mut others: Vec<&String> = there
             .iter()
             .filter(|(name, _)| name == attribute)
@@ -150,7 +150,7 @@ fn changes(old: &Attributes, new: &Attributes) -> Vec<Change> {
         for (_, value) in here.iter().filter(|(name, _)| name == attribute) {
             match others.iter().position(|other| *other == value) {
                 Some(same) => drop(others.remove(same)),
-                None => found.push(Change {
+                None => found.push(ValueChange {
                     attribute: attribute.clone(),
                     value: value.clone(),
                     added,

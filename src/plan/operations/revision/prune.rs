@@ -7,7 +7,7 @@ use crate::plan::operations::left_running::LeftRunning;
 use hoist_engine::observation::ObservedObject;
 use hoist_engine::{Observation, labels};
 
-/// What a project no longer needs.
+/// The revisions, configs and secrets that a project no longer needs.
 #[derive(Debug, Clone)]
 pub struct Obsolete {
     pub revisions: Vec<u64>,
@@ -15,8 +15,9 @@ pub struct Obsolete {
     pub secrets: Vec<ObservedObject>,
 }
 
-/// Returns all but the last `keep` revisions, and the contents that no other revision and no service
-/// needs. The newest revision with the definition of a running service stays too: it has its hooks.
+/// Returns all but the last `keep` revisions, and the contents that no other revision and no
+/// service needs. The newest revision with the definition of a running service stays too: it has
+/// its hooks.
 pub fn obsolete(all: &[Revision], observed: &Observation, keep: usize) -> Obsolete {
     let mut kept: Vec<&Revision> = all.iter().rev().take(keep).collect();
     for (name, now) in running(observed) {

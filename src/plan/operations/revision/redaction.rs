@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::Change;
+use super::ValueChange;
 use crate::difference::confidential::{is_confidential, mentions_secret};
 use hoist_compose::plain_yaml;
 
@@ -22,7 +22,7 @@ const NAMES: [&str; 7] = [
     "networks",
 ];
 
-/// The values of variables that look secret. Interpolation can repeat them in any attribute.
+/// The values of variables that seem to be secret. Interpolation can repeat them in any attribute.
 pub struct Redaction(BTreeSet<String>);
 
 impl Redaction {
@@ -51,8 +51,8 @@ impl Redaction {
     }
 
     /// Hides the value of a changed attribute if it may be secret.
-    pub fn apply(&self, change: &mut Change) {
-        let Change { attribute, value, .. } = change;
+    pub fn apply(&self, change: &mut ValueChange) {
+        let ValueChange { attribute, value, .. } = change;
         let is_name = attribute.split('.').next().is_some_and(|first| NAMES.contains(&first));
         let repeats = self.0.iter().any(|secret| value.contains(secret));
         if !is_name && (repeats || is_confidential(attribute, []) || mentions_secret(value)) {
@@ -64,7 +64,8 @@ impl Redaction {
     pub fn reason(&self, reason: &str) -> String {
         const HOOK: &str = "`post_start` `";
         let mut text = reason.to_owned();
-        // No revision has the variables of a failed change, so any part of the command may be secret.
+        // No revision has the variables of a failed change, so any part of the command may be
+        // secret.
         let hook = ["hook exited", "hook did not finish"]
             .iter()
             .filter_map(|words| reason.find(words))
@@ -76,7 +77,7 @@ impl Redaction {
             let end = rest.rfind("` exited with").max(rest.rfind("` did not finish"));
             text = format!("{before}{HOOK}{HIDDEN}{}", end.map_or("`", |end| &rest[end..]));
         }
-        // A value comes before those that it begins with.
+        // Longer values come before their prefixes.
         for secret in self.0.iter().rev() {
             text = text.replace(secret, HIDDEN);
         }

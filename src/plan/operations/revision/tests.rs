@@ -76,7 +76,7 @@ configs: {page: {content: hello}}
 
 fn changes(old: &Applied, new: &Applied) -> Vec<String> {
     let found = differences(old.side(), new.side()).unwrap();
-    let line = |section: &Section, change: &Change| {
+    let line = |section: &DiffSection, change: &ValueChange| {
         let sign = if change.added { '+' } else { '-' };
         format!(
             "{}.{} {sign} {}: {}",

@@ -133,12 +133,12 @@ fn interrupted_move_continues_from_its_last_stage() {
     assert_eq!(stage(&["data@a", "data@b<a"], &[], "b"), (copy("a", true), none()));
     let copied = Stage::Copied { from: "a".into() };
     assert_eq!(stage(&["data@a", "data@b<a"], &["data:a>b"], "b"), (copied, none()));
-    assert_eq!(stage(&["data@b<a"], &[], "b"), (Stage::There, none()));
+    assert_eq!(stage(&["data@b<a"], &[], "b"), (Stage::OnTarget, none()));
     // Normally a mark is removed after its move. A left-over one does not apply to later moves.
     let stale = |mark: &str| vec![mark.to_owned()];
     assert_eq!(
         stage(&["data@b<a"], &["data:a>b"], "b"),
-        (Stage::There, stale("data:a>b"))
+        (Stage::OnTarget, stale("data:a>b"))
     );
     assert_eq!(
         stage(&["data@a"], &["data:a>b"], "b"),

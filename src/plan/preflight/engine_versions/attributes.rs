@@ -1,7 +1,8 @@
-//! Lists the attributes that the oldest supported engine, Docker 20.10 with API 1.41, does not know.
+//! Lists the attributes that the oldest supported engine, Docker 20.10 with API 1.41, does not
+//! know.
 //!
-//! Hoist can send each of them to engines. The sources are Docker's *Engine API version history* and
-//! the release notes of Docker Engine, which also say when Swarm services got an attribute.
+//! Hoist can send each of them to engines. The sources are Docker's *Engine API version history*
+//! and the release notes of Docker Engine, which also state when Swarm services got an attribute.
 //! Attributes of builds and volumes are all older.
 
 use std::cmp::Reverse;
@@ -26,14 +27,14 @@ pub struct NewerAttribute {
     pub containers: Option<Since>,
     /// The first version for Swarm services.
     pub services: Option<Since>,
-    pub consequence: Consequence,
+    pub consequence: OldEngineEffect,
     /// What older engines do instead, after "older engines".
     pub otherwise: &'static str,
 }
 
 /// The consequence if an engine is too old.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Consequence {
+pub enum OldEngineEffect {
     /// The plan fails, because the program may rely on the attribute.
     Refused,
     /// The plan has a note, because the attribute only tunes the service.
@@ -54,8 +55,8 @@ pub struct Since {
 pub struct Release(pub u32, pub u32, pub u32);
 
 impl Release {
-    /// Parses a version such as `20.10.24+dfsg1`. `None` if it does not begin with a number, as that
-    /// of an engine that someone built from source.
+    /// Parses a version such as `20.10.24+dfsg1`. `None` if it does not begin with a number, as
+    /// that of an engine that someone built from source.
     pub fn parse(version: &str) -> Option<Release> {
         let number = |part: &str| {
             let end = part.find(|character: char| !character.is_ascii_digit());
@@ -112,7 +113,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(45, Release(26, 0, 0), "v1.45 API changes"),
         services: api(45, Release(26, 1, 0), "26.1.0"),
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "mount the whole volume",
     },
     NewerAttribute {
@@ -127,12 +128,12 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: Some(RECURSIVE_READ_ONLY),
         services: None,
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "leave mounts below the source writable",
     },
     NewerAttribute {
         attribute: "services.*.volumes[].bind.create_host_path",
-        // Without `recursive`, Hoist uses an older form of the mount, which creates the folder.
+        // Without `recursive`, Hoist uses an older mount syntax, which creates the folder.
         values: "`true`, together with `recursive`",
         uses: |_, service| {
             of_mounts(service, "bind.create_host_path", |kind| {
@@ -148,7 +149,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(42, Release(23, 0, 0), "v1.42 API changes"),
         services: None,
-        consequence: Consequence::Warned,
+        consequence: OldEngineEffect::Warned,
         otherwise: "do not create the folder",
     },
     NewerAttribute {
@@ -169,7 +170,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(44, Release(25, 0, 0), "v1.44 API changes"),
         services: None,
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "choose an address themselves",
     },
     NewerAttribute {
@@ -183,7 +184,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         containers: api(48, Release(28, 0, 0), "v1.48 API changes"),
         services: None,
         // Requests could leave through the wrong network, for example past a VPN.
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "choose the default gateway themselves",
     },
     NewerAttribute {
@@ -193,7 +194,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         // The release notes name the option at 28.0.0. `docker compose` requires 28.1.
         containers: api(49, Release(28, 1, 0), "28.0.0"),
         services: None,
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "choose the name themselves",
     },
     NewerAttribute {
@@ -206,7 +207,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(46, Release(27, 0, 0), "v1.46 API changes"),
         services: api(46, Release(27, 0, 0), "v1.46 API changes"),
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "keep the kernel's defaults",
     },
     NewerAttribute {
@@ -219,7 +220,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(49, Release(28, 1, 0), "28.0.0"),
         services: api(49, Release(28, 1, 0), "28.0.0"),
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "choose the name themselves",
     },
     NewerAttribute {
@@ -236,7 +237,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(44, Release(25, 0, 0), "25.0.0"),
         services: None,
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "do not start the container",
     },
     NewerAttribute {
@@ -250,7 +251,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         containers: api(44, Release(25, 0, 0), "v1.44 API changes"),
         services: api(44, Release(25, 0, 1), "25.0.1"),
         // The service only takes longer until it counts as healthy.
-        consequence: Consequence::Warned,
+        consequence: OldEngineEffect::Warned,
         otherwise: "use `interval` from the start",
     },
     NewerAttribute {
@@ -260,7 +261,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         containers: api(43, Release(24, 0, 0), "v1.43 API changes"),
         services: None,
         // Docker's default runtime ignores annotations too.
-        consequence: Consequence::Warned,
+        consequence: OldEngineEffect::Warned,
         otherwise: "do not pass them to the runtime",
     },
     NewerAttribute {
@@ -270,7 +271,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         containers: None,
         services: api(46, Release(27, 0, 0), "v1.46 API changes"),
         // It matters only if the host has no memory left.
-        consequence: Consequence::Warned,
+        consequence: OldEngineEffect::Warned,
         otherwise: "use 0",
     },
 ];
@@ -290,7 +291,7 @@ pub const NETWORK_ATTRIBUTES: &[NewerAttribute] = &[
         },
         containers: api(48, Release(28, 0, 0), "v1.48 API changes"),
         services: None,
-        consequence: Consequence::Refused,
+        consequence: OldEngineEffect::Refused,
         otherwise: "assign IPv4 addresses",
     },
     NewerAttribute {
@@ -312,7 +313,7 @@ pub const NETWORK_ATTRIBUTES: &[NewerAttribute] = &[
         containers: api(46, Release(27, 0, 0), "27.0"),
         services: api(46, Release(27, 0, 0), "27.0"),
         // The engine's `default-address-pools` may have IPv6 subnets.
-        consequence: Consequence::Warned,
+        consequence: OldEngineEffect::Warned,
         otherwise: "create the network only if their `default-address-pools` have an IPv6 subnet",
     },
 ];

@@ -1,6 +1,6 @@
 //! Generates the page `docs/engine-versions.md` and compares it with the file.
 
-use super::attributes::{Consequence, NETWORK_ATTRIBUTES, NewerAttribute, SERVICE_ATTRIBUTES, Since};
+use super::attributes::{NETWORK_ATTRIBUTES, NewerAttribute, OldEngineEffect, SERVICE_ATTRIBUTES, Since};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/engine-versions.md");
 const HEAD: &str = "\
@@ -35,8 +35,8 @@ The sources are headings of Docker's
 fn row(attribute: &NewerAttribute) -> String {
     let since = |since: Option<Since>| since.map_or_else(|| "–".to_owned(), |since| since.docker.to_string());
     let consequence = match attribute.consequence {
-        Consequence::Refused => "fails",
-        Consequence::Warned => "warns",
+        OldEngineEffect::Refused => "fails",
+        OldEngineEffect::Warned => "warns",
     };
     let sources = [attribute.containers, attribute.services];
     let mut sources: Vec<&str> = sources.into_iter().flatten().map(|since| since.source).collect();

@@ -10,11 +10,11 @@ use hoist_engine::models;
 ///
 /// Services with an ingress route default to start-first, unless a replica and its successor cannot
 /// run at the same time. With Swarm's default, stop-first, requests to a single replica would fail.
-fn order<'a>(said: Option<&'a str>, service: &Service, around: &ServiceInputs) -> Option<&'a str> {
+fn order<'a>(given: Option<&'a str>, service: &Service, around: &ServiceInputs) -> Option<&'a str> {
     let apart = around.pinned_to.is_some() || host_port(service, around.ipvs).is_some();
-    match (said, &around.ingress) {
+    match (given, &around.ingress) {
         (None, Some(_)) if !apart => Some(update_order::START_FIRST),
-        (said, _) => said,
+        (given, _) => given,
     }
 }
 
@@ -36,10 +36,10 @@ pub(super) fn update_config(service: &Service, around: &ServiceInputs) -> models
 /// Returns the rollback settings. `None` if neither the file nor an ingress route requires any.
 pub(super) fn rollback_config(service: &Service, around: &ServiceInputs) -> Option<models::ServiceSpecRollbackConfig> {
     let default = UpdateConfig::default();
-    let said = service.deploy.rollback.as_ref();
-    let rollback = said.unwrap_or(&default);
+    let given = service.deploy.rollback.as_ref();
+    let rollback = given.unwrap_or(&default);
     let order = order(rollback.order.as_deref(), service, around);
-    (said.is_some() || order.is_some()).then(|| models::ServiceSpecRollbackConfig {
+    (given.is_some() || order.is_some()).then(|| models::ServiceSpecRollbackConfig {
         parallelism: Some(parallelism(rollback)),
         delay: rollback.delay.map(nanoseconds),
         failure_action: rollback
@@ -62,12 +62,14 @@ fn parallelism(config: &UpdateConfig) -> i64 {
 /// Changes the order to stop-first, for replicas that cannot run at the same time. A start-first
 /// update of them would never finish.
 pub(super) fn stop_first(spec: &mut models::ServiceSpec) {
-    use models::{ServiceSpecRollbackConfigOrderEnum as Back, ServiceSpecUpdateConfigOrderEnum as Forth};
+    use models::{
+        ServiceSpecRollbackConfigOrderEnum as RollbackOrder, ServiceSpecUpdateConfigOrderEnum as UpdateOrder,
+    };
     if let Some(update) = spec.update_config.as_mut() {
-        update.order = update.order.map(|_| Forth::STOP_FIRST);
+        update.order = update.order.map(|_| UpdateOrder::STOP_FIRST);
     }
     if let Some(rollback) = spec.rollback_config.as_mut() {
-        rollback.order = rollback.order.map(|_| Back::STOP_FIRST);
+        rollback.order = rollback.order.map(|_| RollbackOrder::STOP_FIRST);
     }
 }
 

@@ -62,7 +62,7 @@ x-openstack:
     assert_eq!(settings.flavor, Some(named("3", NamedBy::Id)));
     assert_eq!(settings.availability_zone.as_deref(), Some("nova"));
     let policy = ServerGroupPolicy::SoftAntiAffinity;
-    assert_eq!(settings.server_group, Some(ServerGroup::Made(policy)));
+    assert_eq!(settings.server_group, Some(ServerGroup::New(policy)));
     let volume = settings.boot_volume.expect("a boot volume");
     assert_eq!((volume.size, volume.kind.as_deref()), (Some(20), Some("ssd")));
     assert_eq!(
@@ -81,7 +81,7 @@ x-openstack:
         Some("/home/ann/.ssh/ops".as_ref())
     );
     assert_eq!((settings.user.as_deref(), settings.port), (Some("debian"), 2222));
-    let Some(CloudNetwork::Made(network)) = settings.network else {
+    let Some(CloudNetwork::New(network)) = settings.network else {
         panic!("{:?}", settings.network)
     };
     assert_eq!(
@@ -89,7 +89,7 @@ x-openstack:
         (Some("app"), "10.1.0.0/16")
     );
     assert_eq!(network.dns.len(), 2);
-    let router = CloudRouter::Made {
+    let router = CloudRouter::New {
         name: Some("edge".to_owned()),
         external: Some(named("public", NamedBy::Either)),
     };
@@ -116,7 +116,7 @@ fn missing_settings_have_defaults() {
     };
     assert_eq!(settings, expected);
     assert_eq!(settings.timeout, Duration::from_secs(600));
-    assert!(settings.allow.is_empty() && settings.publish_to.iter().all(|cidr| cidr.is_everybody()));
+    assert!(settings.allow.is_empty() && settings.publish_to.iter().all(|cidr| cidr.is_any()));
 }
 
 #[test]
@@ -150,7 +150,7 @@ x-openstack: {{network: {network}, floating_ip: false, server_group: {{name: spr
     };
     assert_eq!(with("{subnet: v4}").network, Some(network));
     let router = |text: &str| match with(text).network {
-        Some(CloudNetwork::Made(network)) => network.router,
+        Some(CloudNetwork::New(network)) => network.router,
         other => panic!("{other:?}"),
     };
     assert_eq!(
@@ -158,7 +158,7 @@ x-openstack: {{network: {network}, floating_ip: false, server_group: {{name: spr
         CloudRouter::Existing(named("edge", NamedBy::Either))
     );
     assert_eq!(router("{router: false}"), CloudRouter::None);
-    let usual = CloudRouter::Made {
+    let usual = CloudRouter::New {
         name: None,
         external: None,
     };

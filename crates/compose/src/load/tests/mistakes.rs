@@ -58,7 +58,7 @@ fn quotes_and_colons_are_reported_where_they_are_missing() {
 }
 
 #[test]
-fn mistakes_that_the_parser_notices_later_are_reported_in_their_line() {
+fn late_syntax_errors_are_reported_in_the_line_of_the_mistake() {
     check(&[
         (
             "x-a: {\n",
@@ -218,7 +218,7 @@ fn values_of_the_wrong_type_get_the_correct_form() {
 }
 
 #[test]
-fn misplaced_keys_get_the_right_place() {
+fn hint_names_the_parent_of_a_misplaced_key() {
     check(&[
         (
             "web: {image: x}\n",

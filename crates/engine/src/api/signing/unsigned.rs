@@ -14,7 +14,8 @@ impl Engine {
     /// descriptions. Restarts no replica. Each object takes one call, so a second run continues an
     /// interrupted one.
     ///
-    /// This trusts all that the cluster has now. It is only for the migration of a pool.
+    /// This trusts every object that the cluster currently has. It is only for the migration of a
+    /// pool.
     ///
     /// # Errors
     ///

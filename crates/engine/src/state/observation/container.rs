@@ -1,4 +1,4 @@
-//! Defines what an engine reports about a container.
+//! Defines the state of a container as its engine reports it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub struct ObservedContainer {
     pub networks: BTreeMap<String, String>,
     /// Named and anonymous volumes.
     pub volumes: Vec<MountedVolume>,
-    /// What only `ps` shows.
+    /// The details that only `ps` shows.
     pub details: ContainerDetails,
     /// How the container was created. `None` if the observation does not need it.
     pub definition: Option<Arc<ContainerDefinition>>,

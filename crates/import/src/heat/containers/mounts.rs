@@ -3,21 +3,21 @@
 use docker_compose_types::Volumes;
 use indexmap::IndexMap;
 
-use crate::conversion::At;
-use crate::heat::functions::{LocatedValue, Value};
+use crate::conversion::OutputPath;
+use crate::heat::functions::{HeatValue, LocatedValue};
 use crate::heat::translator::{Properties, Translator};
 use hoist_compose::source::Place;
 
-pub fn volumes(
+pub(crate) fn volumes(
     translator: &mut Translator<'_>,
     properties: &mut Properties,
     called: &IndexMap<String, String>,
     name: &str,
-    here: &At,
+    here: &OutputPath,
 ) {
     if let Some(found) = properties.take("volumes") {
         match &found.value {
-            Value::Map(map) => {
+            HeatValue::Map(map) => {
                 for (source, (place, target)) in map {
                     if let Some(mount) = mount(translator, source, place, target, here) {
                         translator.conversion.service(name).volumes.push(Volumes::Simple(mount));
@@ -52,15 +52,15 @@ fn mount(
     source: &str,
     place: &Place,
     target: &LocatedValue,
-    here: &At,
+    here: &OutputPath,
 ) -> Option<String> {
     let source = source.replace('$', "$$");
     if !source.starts_with(['/', '.', '~', '$']) {
         translator.conversion.volume(&source);
     }
-    let Value::Map(map) = &target.value else {
+    let HeatValue::Map(map) = &target.value else {
         return match &target.value {
-            Value::Null => Some(source),
+            HeatValue::Null => Some(source),
             _ => translator.text(target, here).map(|target| format!("{source}:{target}")),
         };
     };
@@ -89,13 +89,13 @@ fn mount(
     Some(format!("{source}:{bind}{mode}"))
 }
 
-pub fn devices(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &At) {
+pub(crate) fn devices(translator: &mut Translator<'_>, properties: &mut Properties, name: &str, here: &OutputPath) {
     let Some(found) = properties.take("devices") else {
         return;
     };
     const KEYS: [&str; 3] = ["path_on_host", "path_in_container", "permissions"];
     for item in found.items() {
-        let Value::Map(map) = &item.value else {
+        let HeatValue::Map(map) = &item.value else {
             translator
                 .conversion
                 .error("a device must be a mapping with `path_on_host`", &item.place, None);

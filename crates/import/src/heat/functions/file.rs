@@ -5,10 +5,10 @@ use std::path::{Component, Path};
 use crate::conversion::at;
 use hoist_compose::tree::Node;
 
-use super::{Piece, Translator, Unknown, Value};
+use super::{HeatValue, Piece, Translator, Unknown};
 
 impl Translator<'_> {
-    pub(super) fn file(&mut self, argument: &Node) -> Option<Value> {
+    pub(super) fn file(&mut self, argument: &Node) -> Option<HeatValue> {
         let name = argument.as_text()?;
         if name.contains("://") {
             return None;
@@ -22,13 +22,13 @@ impl Translator<'_> {
                     self.conversion.warn(at([]), &text, &argument.place);
                 }
                 let text = String::from_utf8_lossy(&bytes).into_owned();
-                Some(Value::Text(vec![Piece::File(name.to_owned(), text)]))
+                Some(HeatValue::Text(vec![Piece::File(name.to_owned(), text)]))
             }
             Err(error) => {
                 let why = format!("the file `{name}` cannot be read ({error}); put it next to the template");
                 self.conversion.warn(at([]), &why, &argument.place);
                 let shown = format!("{{get_file: {name}}}");
-                Some(Value::Text(vec![Piece::Unknown(Unknown { shown, why })]))
+                Some(HeatValue::Text(vec![Piece::Unknown(Unknown { shown, why })]))
             }
         }
     }

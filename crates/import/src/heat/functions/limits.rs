@@ -3,10 +3,10 @@
 
 use hoist_compose::tree::Node;
 
-use super::{Piece, Translator, Value};
+use super::{HeatValue, Piece, Translator};
 
 /// Maximum size of the result of one function, in bytes.
-pub const SIZE: usize = 8 << 20;
+pub(crate) const SIZE: usize = 8 << 20;
 /// Maximum size of all results together.
 const TOTAL: usize = 16 * SIZE;
 /// Maximum depth of values and functions at which a function is evaluated.
@@ -14,16 +14,16 @@ const DEPTH: usize = 100;
 
 /// The resources that the evaluation has used.
 #[derive(Default)]
-pub struct Usage {
+pub(crate) struct EvaluationUsage {
     bytes: usize,
     pub(super) depth: usize,
 }
 
 impl Translator<'_> {
     /// Evaluates a function. Reports an error at the first function that exceeds a limit.
-    pub(super) fn call_within_limits(&mut self, name: &str, argument: &Node) -> Value {
+    pub(super) fn call_within_limits(&mut self, name: &str, argument: &Node) -> HeatValue {
         if self.usage.bytes > TOTAL {
-            return Value::Null;
+            return HeatValue::Null;
         }
         let value = (self.usage.depth < DEPTH).then(|| self.call(name, argument));
         let bytes = value.as_ref().map_or(usize::MAX, size);
@@ -34,29 +34,29 @@ impl Translator<'_> {
                 self.conversion.error(message, &argument.place, None);
             }
         }
-        value.filter(|_| self.usage.bytes <= TOTAL).unwrap_or(Value::Null)
+        value.filter(|_| self.usage.bytes <= TOTAL).unwrap_or(HeatValue::Null)
     }
 }
 
 /// Returns the approximate size of a value in bytes.
-pub fn size(value: &Value) -> usize {
-    size_of::<Value>()
+pub(crate) fn size(value: &HeatValue) -> usize {
+    size_of::<HeatValue>()
         + match value {
-            Value::Text(pieces) => text_size(pieces),
-            Value::List(list) => list.iter().map(|item| size(&item.value)).sum(),
-            Value::Map(map) => map.iter().map(|(key, (_, item))| key.len() + size(&item.value)).sum(),
-            Value::Null | Value::Bool(_) | Value::Number(_) => 0,
+            HeatValue::Text(pieces) => text_size(pieces),
+            HeatValue::List(list) => list.iter().map(|item| size(&item.value)).sum(),
+            HeatValue::Map(map) => map.iter().map(|(key, (_, item))| key.len() + size(&item.value)).sum(),
+            HeatValue::Null | HeatValue::Bool(_) | HeatValue::Number(_) => 0,
         }
 }
 
 /// Returns the approximate size of a text in bytes.
-pub fn text_size(pieces: &[Piece]) -> usize {
+pub(crate) fn text_size(pieces: &[Piece]) -> usize {
     let length = |piece: &Piece| match piece {
         Piece::Literal(text)
         | Piece::File(_, text)
         | Piece::Parameter(text)
         | Piece::Resource(text)
-        | Piece::Settled(text)
+        | Piece::FixedDefault(text)
         | Piece::Index(text) => text.len(),
         Piece::Attribute(name, path) => name.len() + path.iter().map(String::len).sum::<usize>(),
         Piece::Unknown(unknown) => unknown.shown.len() + unknown.why.len(),

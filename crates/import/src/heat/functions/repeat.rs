@@ -2,7 +2,7 @@
 
 use hoist_compose::tree::Node;
 
-use super::{LocatedValue, Piece, Translator, Value, limits, substitute, within};
+use super::{HeatValue, LocatedValue, Piece, Translator, limits, substitute, within};
 use crate::heat::template::truth;
 
 /// Maximum number of copies.
@@ -11,11 +11,11 @@ const LIMIT: usize = 1000;
 impl Translator<'_> {
     /// Returns a copy of `template` for each combination of the lists in `for_each`. With
     /// `permutations: false`, only items at the same position are combined.
-    pub(super) fn repetitions(&mut self, argument: &Node) -> Option<Value> {
+    pub(super) fn repetitions(&mut self, argument: &Node) -> Option<HeatValue> {
         let all_pairs = argument.get("permutations").map_or(Some(true), truth)?;
         let mut copies = vec![self.evaluate(argument.get("template")?)];
         for (number, (name, entry)) in argument.get("for_each")?.as_map()?.iter().enumerate() {
-            let Value::List(items) = self.evaluate(&entry.value).value else {
+            let HeatValue::List(items) = self.evaluate(&entry.value).value else {
                 return None;
             };
             if name.is_empty() || copies.len() * items.len() > LIMIT {
@@ -36,7 +36,7 @@ impl Translator<'_> {
                 false => copies.iter().zip(&items).map(filled).collect::<Option<_>>()?,
             };
         }
-        Some(Value::List(copies))
+        Some(HeatValue::List(copies))
     }
 }
 
@@ -44,8 +44,8 @@ impl Translator<'_> {
 /// or if the inserted values need more than `free` bytes.
 fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue, free: &mut usize) -> Option<()> {
     match &mut found.value {
-        Value::List(list) => list.iter_mut().try_for_each(|inner| fill(inner, name, item, free))?,
-        Value::Map(map) => {
+        HeatValue::List(list) => list.iter_mut().try_for_each(|inner| fill(inner, name, item, free))?,
+        HeatValue::Map(map) => {
             for (mut key, (place, mut inner)) in std::mem::take(map) {
                 fill(&mut inner, name, item, free)?;
                 if key.contains(name) {
@@ -56,7 +56,7 @@ fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue, free: &mut us
                 map.insert(key, (place, inner));
             }
         }
-        Value::Text(pieces) => {
+        HeatValue::Text(pieces) => {
             for piece in std::mem::take(pieces) {
                 match piece {
                     Piece::Literal(text) => substitute(&text, &[(name.to_owned(), within(item))], pieces, free)?,
@@ -64,7 +64,7 @@ fn fill(found: &mut LocatedValue, name: &str, item: &LocatedValue, free: &mut us
                 }
             }
         }
-        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        HeatValue::Null | HeatValue::Bool(_) | HeatValue::Number(_) => {}
     }
     Some(())
 }

@@ -6,13 +6,13 @@ use hoist_compose::source::Place;
 
 /// A value with its location in the template.
 #[derive(Debug, Clone)]
-pub struct LocatedValue {
-    pub value: Value,
+pub(crate) struct LocatedValue {
+    pub value: HeatValue,
     pub place: Place,
 }
 
 #[derive(Debug, Clone)]
-pub enum Value {
+pub(crate) enum HeatValue {
     Null,
     Bool(bool),
     Number(String),
@@ -23,7 +23,7 @@ pub enum Value {
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum Piece {
+pub(crate) enum Piece {
     Literal(String),
     Parameter(String),
     /// The stack's name, which is the project's name in Compose.
@@ -36,7 +36,7 @@ pub enum Piece {
     Attribute(String, Vec<String>),
     /// A marker without text. A function changed the default of this parameter, so the text around
     /// the marker is fixed and not a variable.
-    Settled(String),
+    FixedDefault(String),
     /// The index of a copy in a resource group, as the template writes it: `%index%`.
     Index(String),
     Unknown(Unknown),
@@ -44,41 +44,43 @@ pub enum Piece {
 
 /// Result of a function that cannot be evaluated.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Unknown {
+pub(crate) struct Unknown {
     /// Short text of the function for messages.
     pub shown: String,
     pub why: String,
 }
 
 impl LocatedValue {
-    pub fn text(text: impl Into<String>, place: &Place) -> LocatedValue {
+    pub(crate) fn text(text: impl Into<String>, place: &Place) -> LocatedValue {
         LocatedValue {
-            value: Value::Text(vec![Piece::Literal(text.into())]),
+            value: HeatValue::Text(vec![Piece::Literal(text.into())]),
             place: place.clone(),
         }
     }
 
     /// Returns the result of `get_resource`.
-    pub fn named(resource: &str, place: &Place) -> LocatedValue {
+    pub(crate) fn named(resource: &str, place: &Place) -> LocatedValue {
         LocatedValue {
-            value: Value::Text(vec![Piece::Resource(resource.to_owned())]),
+            value: HeatValue::Text(vec![Piece::Resource(resource.to_owned())]),
             place: place.clone(),
         }
     }
 
     /// Returns the pieces of a scalar.
-    pub fn pieces(&self) -> Option<Vec<Piece>> {
+    pub(crate) fn pieces(&self) -> Option<Vec<Piece>> {
         match &self.value {
-            Value::Text(pieces) => Some(pieces.clone()),
-            Value::Bool(value) => Some(vec![Piece::Literal(value.to_string())]),
-            Value::Number(text) => Some(vec![Piece::Literal(text.clone())]),
+            HeatValue::Text(pieces) => Some(pieces.clone()),
+            HeatValue::Bool(value) => Some(vec![Piece::Literal(value.to_string())]),
+            HeatValue::Number(text) => Some(vec![Piece::Literal(text.clone())]),
             _ => None,
         }
     }
 
     /// Returns the first part of a text that cannot be evaluated.
-    pub fn unknown(&self) -> Option<&Unknown> {
-        let Value::Text(pieces) = &self.value else { return None };
+    pub(crate) fn unknown(&self) -> Option<&Unknown> {
+        let HeatValue::Text(pieces) = &self.value else {
+            return None;
+        };
         pieces.iter().find_map(|piece| match piece {
             Piece::Unknown(unknown) => Some(unknown),
             _ => None,
@@ -86,7 +88,7 @@ impl LocatedValue {
     }
 
     /// Returns the text of a scalar without variables and resources.
-    pub fn literal(&self) -> Option<String> {
+    pub(crate) fn literal(&self) -> Option<String> {
         self.pieces()?
             .iter()
             .map(|piece| match piece {
@@ -97,8 +99,10 @@ impl LocatedValue {
     }
 
     /// Returns the first resource that the value refers to, as a whole or by one of its attributes.
-    pub fn resource(&self) -> Option<&str> {
-        let Value::Text(pieces) = &self.value else { return None };
+    pub(crate) fn resource(&self) -> Option<&str> {
+        let HeatValue::Text(pieces) = &self.value else {
+            return None;
+        };
         pieces.iter().find_map(|piece| match piece {
             Piece::Resource(name) | Piece::Attribute(name, _) => Some(name.as_str()),
             _ => None,
@@ -106,10 +110,10 @@ impl LocatedValue {
     }
 
     /// Returns the items of a list. A single value is a list with one item.
-    pub fn items(self) -> Vec<LocatedValue> {
+    pub(crate) fn items(self) -> Vec<LocatedValue> {
         match self.value {
-            Value::List(list) => list,
-            Value::Null => Vec::new(),
+            HeatValue::List(list) => list,
+            HeatValue::Null => Vec::new(),
             _ => vec![self],
         }
     }

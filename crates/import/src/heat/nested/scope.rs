@@ -8,18 +8,18 @@ use hoist_compose::tree::{Entry, Mapping, Node, Value};
 use super::super::template::Resource;
 
 /// Outputs of the replaced resources, by the names of the resource and of the output.
-pub type Outputs = IndexMap<(String, String), Node>;
+pub(crate) type Outputs = IndexMap<(String, String), Node>;
 
 /// New names and values for the names in another template.
 #[derive(Default)]
-pub struct Scope {
+pub(crate) struct NestedScope {
     pub resources: IndexMap<String, String>,
     pub parameters: IndexMap<String, Node>,
     pub conditions: IndexMap<String, String>,
 }
 
-impl Scope {
-    pub fn resource(&self, mut resource: Resource) -> Resource {
+impl NestedScope {
+    pub(crate) fn resource(&self, mut resource: Resource) -> Resource {
         resource.properties = resource.properties.as_ref().map(|node| self.rewrite(node));
         if resource.kind == "DockerInc::Docker::Container"
             && let Some(properties) = &mut resource.properties
@@ -67,7 +67,7 @@ impl Scope {
     }
 
     /// Returns a value with the new names.
-    pub fn rewrite(&self, node: &Node) -> Node {
+    pub(crate) fn rewrite(&self, node: &Node) -> Node {
         let mut new = node.clone();
         match &mut new.value {
             Value::List(list) => list.iter_mut().for_each(|item| *item = self.rewrite(item)),
@@ -113,7 +113,7 @@ impl Scope {
     }
 
     /// Returns a condition, in which a text can be the name of another condition.
-    pub fn condition(&self, node: &Node) -> Node {
+    pub(crate) fn condition(&self, node: &Node) -> Node {
         let mut new = node.clone();
         match &mut new.value {
             Value::Text(text) => {
@@ -134,7 +134,7 @@ impl Scope {
 }
 
 /// Replaces `get_attr` of a replaced resource by its output.
-pub fn insert_outputs(node: &mut Node, outputs: &Outputs, depth: usize) {
+pub(crate) fn insert_outputs(node: &mut Node, outputs: &Outputs, depth: usize) {
     if let Some((function, entry)) = node.as_map().filter(|map| map.len() == 1).and_then(|map| map.first())
         && function == "get_attr"
         && let [resource, path @ ..] = arguments(&entry.value)
@@ -167,7 +167,7 @@ fn arguments(argument: &Node) -> &[Node] {
     argument.as_list().unwrap_or(std::slice::from_ref(argument))
 }
 
-pub fn with(value: Value, place: &Place) -> Node {
+pub(crate) fn with(value: Value, place: &Place) -> Node {
     Node {
         value,
         place: place.clone(),
@@ -175,12 +175,12 @@ pub fn with(value: Value, place: &Place) -> Node {
     }
 }
 
-pub fn text(text: impl Into<String>, place: &Place) -> Node {
+pub(crate) fn text(text: impl Into<String>, place: &Place) -> Node {
     with(Value::Text(text.into()), place)
 }
 
 /// Returns the call of a function.
-pub fn call(function: &str, argument: Node) -> Node {
+pub(crate) fn call(function: &str, argument: Node) -> Node {
     let place = argument.place.clone();
     let entry = Entry {
         key: place.clone(),

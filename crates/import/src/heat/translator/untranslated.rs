@@ -10,12 +10,12 @@ use crate::heat::template::Resource;
 use crate::heat::{graph, servers, types};
 use hoist_compose::source::Diagnostic;
 
-use super::{Role, Translator};
+use super::{ResourceRole, Translator};
 
 impl Translator<'_> {
     /// Reports the resources that no step translated, and the attributes outside of `properties`.
     /// Then writes `x-openstack`.
-    pub fn untouched(&mut self) {
+    pub(crate) fn untouched(&mut self) {
         let template = self.template;
         let mut users: IndexMap<String, &str> = IndexMap::new();
         for (name, resource) in &template.resources {
@@ -25,12 +25,12 @@ impl Translator<'_> {
         }
         for (name, resource) in &template.resources {
             let place = match self.roles.get(name) {
-                Some(Role::Service(service)) => at(["services", service]),
-                Some(Role::Group(group)) => at(["x-hosts", group]),
+                Some(ResourceRole::Service(service)) => at(["services", service]),
+                Some(ResourceRole::Group(group)) => at(["x-hosts", group]),
                 _ => at([]),
             };
             // `external_id` of servers and networks is already translated.
-            let is_used = matches!(self.roles.get(name), Some(Role::Group(_))) || resource.kind == types::NET;
+            let is_used = matches!(self.roles.get(name), Some(ResourceRole::Group(_))) || resource.kind == types::NET;
             let rest = resource.rest.iter();
             for (key, key_place, node) in rest.filter(|(key, ..)| !(is_used && key == "external_id")) {
                 let found = self.evaluate(node);
@@ -72,7 +72,7 @@ impl Translator<'_> {
         // This call reports unknown properties.
         self.open(name);
         let why = match user {
-            _ if resource.kind == types::RANDOM_STRING => match self.invented.get(name) {
+            _ if resource.kind == types::RANDOM_STRING => match self.extra_variables.get(name) {
                 Some(variable) => format!("replaced by the variable `{variable}`"),
                 None => "no service uses it".to_owned(),
             },
@@ -112,9 +112,9 @@ impl Translator<'_> {
     }
 
     /// Adds an error with the reason if the output has neither hosts nor services.
-    pub fn refuse_nothing(&mut self) {
-        let made = |role: &Role| matches!(role, Role::Service(_) | Role::Group(_));
-        if !self.conversion.errors.is_empty() || self.roles.values().any(made) {
+    pub(crate) fn refuse_empty_output(&mut self) {
+        let is_in_output = |role: &ResourceRole| matches!(role, ResourceRole::Service(_) | ResourceRole::Group(_));
+        if !self.conversion.errors.is_empty() || self.roles.values().any(is_in_output) {
             return;
         }
         let template = self.template;
@@ -131,8 +131,11 @@ impl Translator<'_> {
                 .values()
                 .find(|resource| resource.kind == "AWS::EC2::Instance")
         };
-        let telling = of_a_file.or(unknown);
-        let Some(resource) = telling.or_else(instance).or_else(|| template.resources.values().next()) else {
+        let relevant = of_a_file.or(unknown);
+        let Some(resource) = relevant
+            .or_else(instance)
+            .or_else(|| template.resources.values().next())
+        else {
             let found = match template.left_out.is_empty() {
                 true => Diagnostic::error("the template has no resources", None),
                 false => Diagnostic::error(
@@ -144,7 +147,7 @@ impl Translator<'_> {
             self.conversion.errors.push(found);
             return;
         };
-        let hint = match telling {
+        let hint = match relevant {
             Some(_) => self.why_no_counterpart(resource),
             None => format!(
                 "import supports servers (`{}`) and containers (`{}`), single or in groups",

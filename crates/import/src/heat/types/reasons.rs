@@ -3,7 +3,7 @@
 use super::{EXISTS, NO_METADATA};
 
 /// Returns the reason why an attribute outside of a resource's `properties` has no equivalent.
-pub fn why_no_attribute(key: &str) -> &'static str {
+pub(crate) fn why_no_attribute(key: &str) -> &'static str {
     match key {
         "metadata" | "Metadata" => NO_METADATA,
         "deletion_policy" | "DeletionPolicy" => "Hoist deletes volumes only with `hoist down -v`",
@@ -14,7 +14,7 @@ pub fn why_no_attribute(key: &str) -> &'static str {
 }
 
 /// Returns the reason why a resource type has no equivalent, or the alternative in Hoist.
-pub fn why_no_counterpart(kind: &str) -> &'static str {
+pub(crate) fn why_no_counterpart(kind: &str) -> &'static str {
     const BALANCING: [&str; 7] = [
         "OS::Octavia::",
         "OS::Neutron::LBaaS::",

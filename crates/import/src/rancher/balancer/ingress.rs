@@ -9,7 +9,7 @@ use crate::rancher::values;
 use super::{OWN, RouteSpec};
 
 /// Writes `x-ingress` of all services, after all balancers are translated.
-pub fn write(stack: &mut Stack, conversion: &mut Conversion) {
+pub(crate) fn write(stack: &mut Stack, conversion: &mut Conversion) {
     let specs = std::mem::take(&mut stack.specs);
     for (service, own) in specs
         .iter()

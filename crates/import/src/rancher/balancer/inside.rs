@@ -9,14 +9,14 @@ use hoist_compose::source::Place;
 
 use super::super::service_links::AliasTarget;
 use super::super::stack::{Stack, warn};
-use super::{Route, same_port};
+use super::{ResolvedRule, same_port};
 
 /// Stores the targets of the balancer's name. The balanced services get the name as an alias if
 /// other services could use it.
 pub(super) fn name(
     stack: &mut Stack,
     name: &str,
-    routes: &[Route],
+    routes: &[ResolvedRule],
     place: &Place,
     links: &mut Links,
     conversion: &mut Conversion,
@@ -53,7 +53,7 @@ pub(super) fn name(
 }
 
 /// Returns whether a call to the services directly has the same result as a call to the balancer.
-fn stands_for(routes: &[Route], services: usize) -> bool {
+fn stands_for(routes: &[ResolvedRule], services: usize) -> bool {
     routes.iter().all(|route| {
         let spec = &route.rule.spec;
         let ports = spec.target.as_ref().zip(route.rule.inside.as_ref());
@@ -65,7 +65,7 @@ fn stands_for(routes: &[Route], services: usize) -> bool {
 
 /// Returns how to call a service without the balancer `name`, and which requests the balancer sent
 /// to it.
-fn direct(route: &Route, name: &str) -> String {
+fn direct(route: &ResolvedRule, name: &str) -> String {
     let spec = &route.rule.spec;
     let host = spec.host.as_deref().filter(|host| *host != name);
     let asked = format!(

@@ -1,9 +1,9 @@
 //! Translates balancers of the older type. They use links, ports and labels instead of `lb_config`.
 
 use super::super::labels::{Label, placed};
-use super::super::stack::Keys;
+use super::super::stack::ServiceKeys;
 use super::super::values;
-use super::{OWN_INGRESS, RouteSpec, Rule, same_port, sticky};
+use super::{OWN_INGRESS, PortRule, RouteSpec, same_port, sticky};
 use crate::conversion::Conversion;
 use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
@@ -45,7 +45,7 @@ const SELECTOR: &str = "io.rancher.service.selector.link";
 
 /// Returns the rules of an older balancer. Each port leads to every linked or selected service, and
 /// labels select the requests for a service.
-pub(super) fn rules(keys: &mut Keys, name: &str, conversion: &mut Conversion) -> Vec<Rule> {
+pub(super) fn rules(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) -> Vec<PortRule> {
     let labels = keys.take("labels").as_ref().map(placed).unwrap_or_default();
     let secure = labels.iter().filter(|label| label.key == SECURE);
     let secure: Vec<&str> = secure.flat_map(|label| values::list(&label.value)).collect();
@@ -63,15 +63,19 @@ pub(super) fn rules(keys: &mut Keys, name: &str, conversion: &mut Conversion) ->
             let label = labels
                 .iter()
                 .find(|label| label.key.strip_prefix(TARGET) == Some(service));
-            rules.extend(requested(label, &ports, name, conversion).into_iter().map(|rule| Rule {
-                service: Some(service.to_owned()),
-                place: item.place.clone(),
-                ..rule
-            }));
+            rules.extend(
+                requested(label, &ports, name, conversion)
+                    .into_iter()
+                    .map(|rule| PortRule {
+                        service: Some(service.to_owned()),
+                        place: item.place.clone(),
+                        ..rule
+                    }),
+            );
         }
     }
     for label in labels.iter().filter(|label| label.key == SELECTOR) {
-        rules.extend(ports.iter().map(|port| Rule {
+        rules.extend(ports.iter().map(|port| PortRule {
             selector: Some(label.value.clone()),
             place: label.place.clone(),
             ..port.clone()
@@ -91,13 +95,13 @@ pub(super) fn rules(keys: &mut Keys, name: &str, conversion: &mut Conversion) ->
 }
 
 /// Returns the rule for all requests to a port.
-fn plain(text: &str, internal: bool, secure: &[&str], place: &Place) -> Rule {
+fn plain(text: &str, internal: bool, secure: &[&str], place: &Place) -> PortRule {
     let port = super::port(text);
     let protocol = match secure.iter().any(|secure| same_port(secure, port.source)) {
         true => "https",
         false => port.protocol.unwrap_or("http"),
     };
-    Rule {
+    PortRule {
         spec: RouteSpec {
             source: Some(port.source.to_owned()),
             target: Some(port.target.to_owned()),
@@ -114,12 +118,12 @@ fn plain(text: &str, internal: bool, secure: &[&str], place: &Place) -> Rule {
 
 /// Returns the rules for a service. For each port, these are the requests in the service's label,
 /// or all requests if the label has none for this port.
-fn requested(label: Option<&Label>, ports: &[Rule], name: &str, conversion: &mut Conversion) -> Vec<Rule> {
+fn requested(label: Option<&Label>, ports: &[PortRule], name: &str, conversion: &mut Conversion) -> Vec<PortRule> {
     let requests = label.map(|label| values::list(&label.value)).unwrap_or_default();
     let mut rules = Vec::new();
     for port in ports {
         let asked = requests.iter().filter_map(|text| request(text, &port.spec));
-        let asked: Vec<Rule> = asked.map(|spec| Rule { spec, ..port.clone() }).collect();
+        let asked: Vec<PortRule> = asked.map(|spec| PortRule { spec, ..port.clone() }).collect();
         match asked.is_empty() {
             true => rules.push(port.clone()),
             false => rules.extend(asked),

@@ -9,7 +9,7 @@ use crate::rancher::{keys, questions, values};
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Mapping, Node};
 
-use super::{Keys, Stack, place_of};
+use super::{ServiceKeys, Stack, place_of};
 
 /// Sections next to `services`.
 const SECTIONS: [&str; 3] = ["volumes", "networks", "secrets"];
@@ -88,7 +88,7 @@ impl Stack {
             );
             return conversion.not_converted_value(Vec::new(), name, Some(&values::shown(node)), &why, place);
         }
-        let keys = self.services.entry(name.to_owned()).or_insert_with(|| Keys {
+        let keys = self.services.entry(name.to_owned()).or_insert_with(|| ServiceKeys {
             place: place.clone(),
             values: IndexMap::new(),
         });
@@ -160,14 +160,14 @@ fn in_order<'d>(documents: &'d [Node], conversion: &mut Conversion) -> Vec<&'d N
 }
 
 /// Returns whether name or content show that a file is the second file of a stack.
-pub fn is_rancher_compose(document: &Node) -> bool {
+pub(crate) fn is_rancher_compose(document: &Node) -> bool {
     let name = crate::file_name(document.place.source.name.as_ref());
     name.starts_with("rancher-compose") || questions::catalogue(document).is_some()
 }
 
 /// Returns the services of a file. They are below `services` in version 2, and at the top level in
 /// version 1.
-pub fn services_of(document: &Node) -> Option<Mapping> {
+pub(crate) fn services_of(document: &Node) -> Option<Mapping> {
     let mapping = document.as_map()?;
     if let Some(services) = document.get("services") {
         return services.as_map().cloned();
@@ -186,8 +186,8 @@ pub fn services_of(document: &Node) -> Option<Mapping> {
     )
 }
 
-/// Returns whether a node looks like a service of one of the two files.
-pub fn is_service(node: &Node) -> bool {
+/// Returns whether a node is probably a service of one of the two files.
+pub(crate) fn is_service(node: &Node) -> bool {
     node.get("image").or(node.get("build")).is_some() || adds(node)
 }
 

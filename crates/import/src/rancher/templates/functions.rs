@@ -14,13 +14,13 @@ use gotmpl::{Template, TemplateError, Value};
 use super::limits::LIMIT;
 
 /// Returns `None` for invalid arguments.
-type Function = fn(&[Value]) -> Option<Value>;
+type SprigFunction = fn(&[Value]) -> Option<Value>;
 
 const MANY: usize = usize::MAX;
 
 /// Name, number of arguments, and implementation. The last argument is the value of a pipeline.
 #[rustfmt::skip]
-const FUNCTIONS: &[(&str, RangeInclusive<usize>, Function)] = &[
+const FUNCTIONS: &[(&str, RangeInclusive<usize>, SprigFunction)] = &[
     ("default", 1..=2, |a| Some(a.get(1).filter(|value| value.is_truthy()).unwrap_or(&a[0]).clone())),
     ("empty", 1..=1, |a| flag(!a[0].is_truthy())),
     ("coalesce", 1..=MANY, |a| Some(a.iter().find(|value| value.is_truthy()).cloned().unwrap_or(Value::Nil))),
@@ -78,7 +78,7 @@ const FUNCTIONS: &[(&str, RangeInclusive<usize>, Function)] = &[
 ];
 
 /// Adds all functions to a template.
-pub fn add(template: Template) -> Template {
+pub(crate) fn add(template: Template) -> Template {
     FUNCTIONS.iter().fold(template, |template, (name, count, function)| {
         template.func(name, move |arguments| {
             let result = count.contains(&arguments.len()).then(|| function(arguments));

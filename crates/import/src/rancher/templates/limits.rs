@@ -10,7 +10,7 @@ use gotmpl::parse::{CommandNode, Expr, PipeNode, Pos};
 use gotmpl::{Template, TemplateError, Value};
 
 /// Maximum size of the output or of one value in bytes, and maximum number of executed nodes.
-pub const LIMIT: usize = 1 << 20;
+pub(crate) const LIMIT: usize = 1 << 20;
 /// Maximum size of all arguments and results together, in bytes.
 const TOTAL: usize = 32 * LIMIT;
 /// Maximum number of iterations of all loops together.
@@ -20,14 +20,14 @@ const DEPTH: usize = 32;
 /// Maximum number of verbs in a format of `printf`. Each of them can print a value of full size.
 const VERBS: usize = 64;
 /// Maximum number of `else if` and `else with` in a file. The parser recurses for each of a chain.
-pub const BRANCHES: usize = 200;
+pub(crate) const BRANCHES: usize = 200;
 
 // The names contain a space, so a template cannot call these functions.
 const CHECK_SIZE: &str = "check size";
 const CHECK_FORMAT: &str = "check format";
 
 /// Adds the limits to a template, with the functions that [`add_checks`] inserts.
-pub fn add(template: Template) -> Template {
+pub(crate) fn add(template: Template) -> Template {
     let total = AtomicUsize::new(0);
     let checked = |value: Option<&Value>, why: &str| value.cloned().ok_or_else(|| TemplateError::Exec(why.to_owned()));
     template
@@ -48,7 +48,7 @@ pub fn add(template: Template) -> Template {
 }
 
 /// Inserts the checks into a pipeline, but not into the pipelines inside it.
-pub fn add_checks(pipe: &mut PipeNode) {
+pub(crate) fn add_checks(pipe: &mut PipeNode) {
     for mut command in std::mem::take(&mut pipe.commands) {
         for argument in command.args.iter_mut().skip(1) {
             if matches!(argument, Expr::Dot(_) | Expr::Field(..) | Expr::Variable(..)) {
@@ -101,7 +101,7 @@ fn size(value: &Value, depth: usize) -> Option<usize> {
 }
 
 /// Returns the byte offset of the first `else if` or `else with` beyond [`BRANCHES`].
-pub fn excess_branch(text: &str) -> Option<usize> {
+pub(crate) fn excess_branch(text: &str) -> Option<usize> {
     let is_chained = |offset: &usize| {
         let rest = text[offset + "else".len()..].trim_start();
         rest.starts_with("if") || rest.starts_with("with")

@@ -10,25 +10,25 @@ use gotmpl::{Template, TemplateError, Value};
 
 use hoist_compose::source::{Diagnostic, Place, Source};
 
-use super::rendered::{Origin, Rendered, mark};
+use super::rendered::{Rendered, TemplateNode, mark};
 use super::{functions, limits};
 
 /// Name of the template for the whole file, as opposed to those of `define`.
 const MAIN: &str = "the file";
 
 /// A parsed template.
-pub struct Program {
+pub(crate) struct Program {
     source: Arc<Source>,
     trees: Vec<(String, ListNode)>,
     /// The nodes by the number of their mark.
-    origins: Vec<Origin>,
-    pub uses: Vec<Use>,
+    origins: Vec<TemplateNode>,
+    pub uses: Vec<FieldAccess>,
     /// Warnings about actions.
     pub remarks: Vec<(String, Place)>,
 }
 
 /// An occurrence of `.OBJECT.NAME`, such as `.Values.PORT`.
-pub struct Use {
+pub(crate) struct FieldAccess {
     pub object: String,
     pub name: String,
     pub action: Place,
@@ -37,7 +37,7 @@ pub struct Use {
 }
 
 impl Program {
-    pub fn parse(source: &Arc<Source>) -> Result<Self, Box<Diagnostic>> {
+    pub(crate) fn parse(source: &Arc<Source>) -> Result<Self, Box<Diagnostic>> {
         if let Some(offset) = limits::excess_branch(&source.text) {
             let message = format!(
                 "the template is too large: it has more than {} `else if`",
@@ -65,7 +65,7 @@ impl Program {
         Ok(program)
     }
 
-    pub fn execute(&self, data: &Value) -> Result<Rendered, Box<Diagnostic>> {
+    pub(crate) fn execute(&self, data: &Value) -> Result<Rendered, Box<Diagnostic>> {
         let mut template = functions::add(limits::add(Template::new(MAIN)));
         for (name, tree) in &self.trees {
             template = template.add_parse_tree(name, tree.clone());
@@ -85,7 +85,7 @@ impl Program {
             if let Some(place) = self.visit(&mut node) {
                 let text = mark(self.origins.len()).into();
                 list.nodes.push(Node::Text(TextNode { pos: list.pos, text }));
-                self.origins.push(Origin {
+                self.origins.push(TemplateNode {
                     place,
                     is_text: matches!(node, Node::Text(_)),
                 });
@@ -141,12 +141,14 @@ impl Program {
                 };
                 match argument {
                     Expr::Pipe(_, inner) => self.visit_pipe(inner, action, false),
-                    Expr::Field(_, path) | Expr::Variable(_, _, path) if path.len() == 2 => self.uses.push(Use {
-                        object: path[0].to_string(),
-                        name: path[1].to_string(),
-                        action: action.clone(),
-                        only_prints,
-                    }),
+                    Expr::Field(_, path) | Expr::Variable(_, _, path) if path.len() == 2 => {
+                        self.uses.push(FieldAccess {
+                            object: path[0].to_string(),
+                            name: path[1].to_string(),
+                            action: action.clone(),
+                            only_prints,
+                        })
+                    }
                     _ => {}
                 }
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use hoist_compose::parse::{self, Foreign};
+use hoist_compose::parse::{self, ForeignYaml};
 use hoist_compose::source::{Diagnostic, Place, Source};
 use hoist_compose::tree::{Node, Value};
 
@@ -14,25 +14,25 @@ use super::limits::LIMIT;
 const MARK: char = '\0';
 
 /// Returns the text that announces the output of the node with this number.
-pub fn mark(number: usize) -> String {
+pub(crate) fn mark(number: usize) -> String {
     format!("{MARK}{number}")
 }
 
 /// A node of a template.
 #[derive(Clone)]
-pub struct Origin {
+pub(crate) struct TemplateNode {
     pub place: Place,
     /// Whether the output is a copy of the node. Otherwise the node is an action.
     pub is_text: bool,
 }
 
 /// The output of a template.
-pub struct Rendered {
+pub(crate) struct Rendered {
     template: Arc<Source>,
-    origins: Vec<Origin>,
+    origins: Vec<TemplateNode>,
     text: String,
     /// The executed nodes, each with the offset at which its output begins.
-    parts: Vec<(usize, Origin)>,
+    parts: Vec<(usize, TemplateNode)>,
     /// Actions that printed a missing value.
     pub without_value: Vec<Place>,
 }
@@ -55,7 +55,7 @@ impl fmt::Write for Rendered {
 }
 
 impl Rendered {
-    pub fn new(template: &Arc<Source>, origins: Vec<Origin>) -> Self {
+    pub(crate) fn new(template: &Arc<Source>, origins: Vec<TemplateNode>) -> Self {
         Rendered {
             template: Arc::clone(template),
             origins,
@@ -66,17 +66,17 @@ impl Rendered {
     }
 
     /// Returns the location of the node that was executed last.
-    pub fn last_place(&self) -> Option<Place> {
+    pub(crate) fn last_place(&self) -> Option<Place> {
         self.parts.last().map(|(_, origin)| origin.place.clone())
     }
 
     /// Returns the byte offsets of the executed nodes in the template.
-    pub fn executed(&self) -> BTreeSet<usize> {
+    pub(crate) fn executed(&self) -> BTreeSet<usize> {
         self.parts.iter().map(|(_, origin)| origin.place.start).collect()
     }
 
     /// Parses the output as YAML. Documents and messages have locations in the template.
-    pub fn parse(&self) -> Result<Foreign, Box<Diagnostic>> {
+    pub(crate) fn parse(&self) -> Result<ForeignYaml, Box<Diagnostic>> {
         let source = Arc::new(Source::new(&self.template.name, &self.text));
         let mut parsed = parse::parse_foreign(&source).map_err(|mut found| {
             self.map_message(&mut found);
@@ -128,11 +128,11 @@ impl Rendered {
     /// Returns start and end of the part of the template that yields a byte of the output.
     fn origin_of(&self, byte: usize) -> (usize, usize) {
         match self.parts[..self.parts.partition_point(|(begin, _)| *begin <= byte)].last() {
-            Some((begin, Origin { place, is_text: true })) => {
+            Some((begin, TemplateNode { place, is_text: true })) => {
                 let start = place.start + byte - begin;
                 (start, start + 1)
             }
-            Some((_, Origin { place, .. })) => (place.start, place.start + place.length),
+            Some((_, TemplateNode { place, .. })) => (place.start, place.start + place.length),
             None => (0, 0),
         }
     }

@@ -3,14 +3,14 @@
 use crate::call::Refusal;
 
 #[derive(Debug)]
-pub(super) struct Constraint<'a> {
+pub(super) struct NodeConstraint<'a> {
     pub key: &'a str,
     is_equal: bool,
     value: &'a str,
 }
 
-impl Constraint<'_> {
-    pub(super) fn parse(text: &str) -> Result<Constraint<'_>, Refusal> {
+impl NodeConstraint<'_> {
+    pub(super) fn parse(text: &str) -> Result<NodeConstraint<'_>, Refusal> {
         let operators = [("==", true), ("!=", false)];
         let parts = operators
             .iter()
@@ -29,7 +29,7 @@ impl Constraint<'_> {
         if value.is_empty() || !value.chars().all(is_valid) {
             return Err(invalid(format!("value '{value}' is invalid")));
         }
-        Ok(Constraint { key, is_equal, value })
+        Ok(NodeConstraint { key, is_equal, value })
     }
 
     /// Returns whether a node with this value satisfies the constraint. Case does not matter.
@@ -44,14 +44,14 @@ fn invalid(message: String) -> Refusal {
 
 #[cfg(test)]
 mod tests {
-    use super::Constraint;
+    use super::NodeConstraint;
 
     #[test]
     fn constraints_compare_without_case() {
-        let equal = Constraint::parse("node.labels.tier==Web").unwrap();
+        let equal = NodeConstraint::parse("node.labels.tier==Web").unwrap();
         assert!(equal.key == "node.labels.tier" && equal.accepts("web") && !equal.accepts(""));
-        assert!(Constraint::parse("node.role != manager").unwrap().accepts("worker"));
-        assert!(Constraint::parse("node.role = manager").is_err());
-        assert!(Constraint::parse("node.role == a,b").is_err());
+        assert!(NodeConstraint::parse("node.role != manager").unwrap().accepts("worker"));
+        assert!(NodeConstraint::parse("node.role = manager").is_err());
+        assert!(NodeConstraint::parse("node.role == a,b").is_err());
     }
 }

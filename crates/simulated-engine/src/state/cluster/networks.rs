@@ -5,24 +5,24 @@ use serde_json::{Value, json};
 use crate::call::Refusal;
 use crate::fields::Fields;
 use crate::state::State;
-use crate::state::containers::Container;
+use crate::state::containers::SimulatedContainer;
 use crate::state::identity::find;
-use crate::state::networks::{Network, Subnet, of_configuration};
+use crate::state::networks::{SimulatedNetwork, Subnet4, of_configuration};
 
 /// The identifier of the first network's VXLAN.
 const FIRST_VXLAN: usize = 4097;
 
 impl State {
     /// Returns the network that publishes ports on all nodes.
-    pub(super) fn ingress_network(&mut self) -> Network {
-        let subnet = Subnet::default_of_cluster(0);
+    pub(super) fn ingress_network(&mut self) -> SimulatedNetwork {
+        let subnet = Subnet4::default_of_cluster(0);
         let id = self.ids.of_cluster();
         let report = json!({
             "Name": "ingress", "Id": id, "Created": self.tick().to_string(), "Scope": "swarm", "Driver": "overlay",
             "IPAM": {"Driver": "default", "Config": [subnet.report()]}, "Ingress": true,
             "Options": {"com.docker.network.driver.overlay.vxlanid_list": "4096"},
         });
-        Network {
+        SimulatedNetwork {
             id,
             report,
             subnet: Some(subnet),
@@ -37,7 +37,7 @@ impl State {
         };
         let ipam = request.get("IPAM").cloned().unwrap_or_default();
         let mut ranges = of_configuration(&ipam)?;
-        let subnet = ranges.subnet.unwrap_or_else(|| Subnet::default_of_cluster(networks));
+        let subnet = ranges.subnet.unwrap_or_else(|| Subnet4::default_of_cluster(networks));
         match ranges.pools.iter_mut().find(|pool| !pool.text("Subnet").contains(':')) {
             Some(pool) if pool.lacks("Gateway") => pool["Gateway"] = json!(subnet.gateway().to_string()),
             Some(_) => {}
@@ -61,7 +61,7 @@ impl State {
             "Internal": field("Internal"), "Attachable": field("Attachable"), "Options": options,
             "Labels": field("Labels"),
         });
-        let network = Network {
+        let network = SimulatedNetwork {
             id: id.clone(),
             report,
             subnet: Some(subnet),
@@ -73,7 +73,7 @@ impl State {
     }
 
     /// Returns a network of the cluster that a host's engine knows.
-    pub(in crate::state) fn cluster_network(&self, host: usize, wanted: &str) -> Option<&Network> {
+    pub(in crate::state) fn cluster_network(&self, host: usize, wanted: &str) -> Option<&SimulatedNetwork> {
         let networks = &self.cluster.as_ref()?.networks;
         let found = find(
             wanted,
@@ -86,14 +86,14 @@ impl State {
 
     /// Returns the networks of the cluster that a host's engine lists: all of them on a manager, and
     /// those that it uses on a worker.
-    pub(in crate::state) fn networks_of_cluster(&self, host: usize) -> impl Iterator<Item = &Network> {
+    pub(in crate::state) fn networks_of_cluster(&self, host: usize) -> impl Iterator<Item = &SimulatedNetwork> {
         let manages = self.managed(host).is_ok();
         let networks = self.cluster.iter().flat_map(|cluster| cluster.networks.values());
         networks.filter(move |network| manages || !self.connected(host, &network.id).is_empty())
     }
 
     /// Returns the connection of a container to a network of the cluster.
-    pub(in crate::state) fn cluster_endpoint<'a>(&self, container: &'a Container) -> Option<&'a Value> {
+    pub(in crate::state) fn cluster_endpoint<'a>(&self, container: &'a SimulatedContainer) -> Option<&'a Value> {
         let networks = &self.cluster.as_ref()?.networks;
         let mut endpoints = container.endpoints.values();
         endpoints.find(|endpoint| networks.contains_key(endpoint.text("NetworkID")))

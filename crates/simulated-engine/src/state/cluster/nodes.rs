@@ -3,26 +3,26 @@
 use serde_json::{Value, json};
 
 use super::Meta;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::containers::PROCESSORS;
 use crate::state::identity::find;
 use crate::state::system::MEMORY;
-use crate::state::{Host, State};
+use crate::state::{SimulatedHost, State};
 use hoist_engine::labels;
 
 #[derive(Debug)]
-pub(super) struct Node {
+pub(super) struct SimulatedNode {
     pub host: usize,
     /// *NodeSpec*
     pub spec: Value,
     meta: Meta,
 }
 
-impl Node {
-    pub(super) fn new(host: usize, meta: Meta) -> Node {
-        Node {
+impl SimulatedNode {
+    pub(super) fn new(host: usize, meta: Meta) -> SimulatedNode {
+        SimulatedNode {
             host,
             spec: json!({"Labels": {}, "Role": "manager", "Availability": "active"}),
             meta,
@@ -44,7 +44,7 @@ impl Node {
     }
 
     pub(super) fn address(&self) -> String {
-        Host::address(self.host)
+        SimulatedHost::address(self.host)
     }
 }
 
@@ -62,7 +62,7 @@ impl State {
         for (key, value) in new {
             node.spec["Labels"][*key] = json!(value);
         }
-        self.settle();
+        self.reconcile();
         Ok(())
     }
 
@@ -82,11 +82,11 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn hostname(&self, node: &Node) -> &str {
+    pub(super) fn hostname(&self, node: &SimulatedNode) -> &str {
         self.hosts.get_index(node.host).map_or("", |(name, _)| name)
     }
 
-    fn node_report(&self, host: usize, id: &str, node: &Node) -> Result<Value, Refusal> {
+    fn node_report(&self, host: usize, id: &str, node: &SimulatedNode) -> Result<Value, Refusal> {
         let api = self.hosts[node.host].api;
         let offered = self.hosts[node.host].resources.iter();
         let offered = offered.map(|(kind, value)| json!({"DiscreteResourceSpec": {"Kind": kind, "Value": value}}));
@@ -115,7 +115,7 @@ impl State {
         form("Node", report, self.hosts[host].api)
     }
 
-    pub(super) fn list_nodes(&self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn list_nodes(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         if let Some(other) = filters.keys().find(|name| *name != "node.label") {
             return Err(Refusal::not_simulated(format!("the filter `{other}` for nodes")));
@@ -123,7 +123,7 @@ impl State {
         let nodes = self.managed(host)?.nodes.iter();
         let wanted = nodes.filter(|(_, node)| has_labels(node.spec.get("Labels"), filters.get("node.label")));
         let reports = wanted.map(|(id, node)| self.node_report(host, id, node));
-        Answer::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
     }
 
     fn node_id(&self, host: usize, wanted: &str) -> Result<String, Refusal> {
@@ -134,12 +134,12 @@ impl State {
             .map_err(|_| Refusal::not_found(format!("node {wanted} not found")))
     }
 
-    pub(super) fn inspect_node(&self, host: usize, wanted: &str) -> Outcome {
+    pub(super) fn inspect_node(&self, host: usize, wanted: &str) -> ApiResult {
         let id = self.node_id(host, wanted)?;
-        Answer::ok(self.node_report(host, &id, &self.managed(host)?.nodes[&id])?)
+        SimulatedResponse::ok(self.node_report(host, &id, &self.managed(host)?.nodes[&id])?)
     }
 
-    pub(super) fn update_node(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(super) fn update_node(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let id = self.node_id(host, wanted)?;
         let spec = form("NodeSpec", call.json()?, self.hosts[host].api)?;
         let meta = self.managed(host)?.nodes[&id].meta;
@@ -147,7 +147,7 @@ impl State {
         let meta = self.changed(meta);
         let node = &mut self.cluster_mut()?.nodes[&id];
         (node.spec, node.meta) = (spec, meta);
-        self.settle();
-        Ok(Answer::Empty(200))
+        self.reconcile();
+        Ok(SimulatedResponse::Empty(200))
     }
 }

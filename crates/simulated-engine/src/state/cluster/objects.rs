@@ -5,8 +5,8 @@ use base64::engine::general_purpose::STANDARD;
 use indexmap::IndexMap;
 use serde_json::{Value, json};
 
-use super::{Cluster, Meta};
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::{Meta, SimulatedCluster};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::State;
@@ -17,44 +17,44 @@ use crate::state::routes::unknown;
 const LARGEST: usize = 500 * 1024;
 
 #[derive(Debug)]
-pub(super) struct Object {
+pub(super) struct ConfigOrSecret {
     /// *ConfigSpec* or *SecretSpec*
     pub spec: Value,
     meta: Meta,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum ConfigOrSecretKind {
     Config,
     Secret,
 }
 
-impl Kind {
+impl ConfigOrSecretKind {
     fn word(self) -> &'static str {
         match self {
-            Kind::Config => "config",
-            Kind::Secret => "secret",
+            ConfigOrSecretKind::Config => "config",
+            ConfigOrSecretKind::Secret => "secret",
         }
     }
 
     fn specification(self) -> &'static str {
         match self {
-            Kind::Config => "ConfigSpec",
-            Kind::Secret => "SecretSpec",
+            ConfigOrSecretKind::Config => "ConfigSpec",
+            ConfigOrSecretKind::Secret => "SecretSpec",
         }
     }
 
-    fn of(self, cluster: &Cluster) -> &IndexMap<String, Object> {
+    fn of(self, cluster: &SimulatedCluster) -> &IndexMap<String, ConfigOrSecret> {
         match self {
-            Kind::Config => &cluster.configs,
-            Kind::Secret => &cluster.secrets,
+            ConfigOrSecretKind::Config => &cluster.configs,
+            ConfigOrSecretKind::Secret => &cluster.secrets,
         }
     }
 
-    fn of_mut(self, cluster: &mut Cluster) -> &mut IndexMap<String, Object> {
+    fn of_mut(self, cluster: &mut SimulatedCluster) -> &mut IndexMap<String, ConfigOrSecret> {
         match self {
-            Kind::Config => &mut cluster.configs,
-            Kind::Secret => &mut cluster.secrets,
+            ConfigOrSecretKind::Config => &mut cluster.configs,
+            ConfigOrSecretKind::Secret => &mut cluster.secrets,
         }
     }
 
@@ -62,24 +62,24 @@ impl Kind {
     /// the id.
     fn references(self) -> (&'static str, &'static str) {
         match self {
-            Kind::Config => ("Configs", "ConfigID"),
-            Kind::Secret => ("Secrets", "SecretID"),
+            ConfigOrSecretKind::Config => ("Configs", "ConfigID"),
+            ConfigOrSecretKind::Secret => ("Secrets", "SecretID"),
         }
     }
 }
 
 impl State {
-    pub(super) fn object_route(&mut self, host: usize, call: &Call, path: &[&str]) -> Outcome {
+    pub(super) fn object_route(&mut self, host: usize, call: &ApiCall, path: &[&str]) -> ApiResult {
         let kind = match path.first() {
-            Some(&"configs") => Kind::Config,
-            _ => Kind::Secret,
+            Some(&"configs") => ConfigOrSecretKind::Config,
+            _ => ConfigOrSecretKind::Secret,
         };
         match (call.method.as_str(), &path[1..]) {
             ("GET", []) => self.list_objects(host, kind, call),
             ("POST", ["create"]) => self.create_object(host, kind, call),
             ("GET", [name]) => {
                 let id = self.object_id(host, kind, name)?;
-                Answer::ok(self.object_report(host, kind, &id)?)
+                SimulatedResponse::ok(self.object_report(host, kind, &id)?)
             }
             ("POST", [name, "update"]) => self.update_object(host, kind, name, call),
             ("DELETE", [name]) => self.remove_object(host, kind, name),
@@ -87,7 +87,7 @@ impl State {
         }
     }
 
-    fn object_id(&self, host: usize, kind: Kind, wanted: &str) -> Result<String, Refusal> {
+    fn object_id(&self, host: usize, kind: ConfigOrSecretKind, wanted: &str) -> Result<String, Refusal> {
         let objects = kind.of(self.managed(host)?).iter();
         let found = find(
             wanted,
@@ -97,12 +97,12 @@ impl State {
         found.map(str::to_owned).map_err(missing)
     }
 
-    fn object_report(&self, host: usize, kind: Kind, id: &str) -> Result<Value, Refusal> {
+    fn object_report(&self, host: usize, kind: ConfigOrSecretKind, id: &str) -> Result<Value, Refusal> {
         let object = &kind.of(self.managed(host)?)[id];
         let mut spec = object.spec.clone();
         let name = match kind {
-            Kind::Config => "ClusterConfig",
-            Kind::Secret => {
+            ConfigOrSecretKind::Config => "ClusterConfig",
+            ConfigOrSecretKind::Secret => {
                 spec["Data"] = Value::Null;
                 "Secret"
             }
@@ -111,7 +111,7 @@ impl State {
         form(name, report, self.hosts[host].api)
     }
 
-    fn list_objects(&self, host: usize, kind: Kind, call: &Call) -> Outcome {
+    fn list_objects(&self, host: usize, kind: ConfigOrSecretKind, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         if let Some(other) = filters.keys().find(|name| !["label", "name"].contains(&name.as_str())) {
             return Err(Refusal::not_simulated(format!(
@@ -127,10 +127,10 @@ impl State {
             named && has_labels(object.spec.get("Labels"), filters.get("label"))
         });
         let reports = wanted.map(|(id, _)| self.object_report(host, kind, id));
-        Answer::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
     }
 
-    fn create_object(&mut self, host: usize, kind: Kind, call: &Call) -> Outcome {
+    fn create_object(&mut self, host: usize, kind: ConfigOrSecretKind, call: &ApiCall) -> ApiResult {
         let mut spec = form(kind.specification(), call.json()?, self.hosts[host].api)?;
         if spec["Labels"].is_null() {
             spec["Labels"] = json!({});
@@ -151,7 +151,7 @@ impl State {
         }
         let content = STANDARD.decode(spec.text("Data"));
         let content = content.map_err(|error| Refusal::invalid(error.to_string()))?;
-        if content.len() >= LARGEST || (kind == Kind::Secret && content.is_empty()) {
+        if content.len() >= LARGEST || (kind == ConfigOrSecretKind::Secret && content.is_empty()) {
             return Err(Refusal::of_manager(
                 "InvalidArgument",
                 format!(
@@ -168,11 +168,11 @@ impl State {
         let id = self.ids.of_cluster();
         let meta = self.new_meta();
         let objects = kind.of_mut(self.cluster_mut()?);
-        objects.insert(id.clone(), Object { spec, meta });
-        Answer::created(&id)
+        objects.insert(id.clone(), ConfigOrSecret { spec, meta });
+        SimulatedResponse::created(&id)
     }
 
-    fn update_object(&mut self, host: usize, kind: Kind, wanted: &str, call: &Call) -> Outcome {
+    fn update_object(&mut self, host: usize, kind: ConfigOrSecretKind, wanted: &str, call: &ApiCall) -> ApiResult {
         let id = self.object_id(host, kind, wanted)?;
         let spec = form(kind.specification(), call.json()?, self.hosts[host].api)?;
         let object = &kind.of(self.managed(host)?)[&id];
@@ -192,10 +192,10 @@ impl State {
             labels => labels.clone(),
         };
         object.meta = meta;
-        Ok(Answer::Empty(200))
+        Ok(SimulatedResponse::Empty(200))
     }
 
-    fn remove_object(&mut self, host: usize, kind: Kind, wanted: &str) -> Outcome {
+    fn remove_object(&mut self, host: usize, kind: ConfigOrSecretKind, wanted: &str) -> ApiResult {
         let id = self.object_id(host, kind, wanted)?;
         let (list, field) = kind.references();
         let cluster = self.cluster_mut()?;
@@ -217,13 +217,16 @@ impl State {
             return Err(Refusal::of_manager("InvalidArgument", message));
         }
         kind.of_mut(cluster).shift_remove(&id);
-        Answer::done()
+        SimulatedResponse::done()
     }
 }
 
 /// Checks that the configs and secrets of a service exist.
-pub(super) fn check_references(cluster: &Cluster, spec: &Value) -> Result<(), Refusal> {
-    for (kind, name_field) in [(Kind::Secret, "SecretName"), (Kind::Config, "ConfigName")] {
+pub(super) fn check_references(cluster: &SimulatedCluster, spec: &Value) -> Result<(), Refusal> {
+    for (kind, name_field) in [
+        (ConfigOrSecretKind::Secret, "SecretName"),
+        (ConfigOrSecretKind::Config, "ConfigName"),
+    ] {
         let (list, id_field) = kind.references();
         let references = spec["TaskTemplate"]["ContainerSpec"].items(list).iter();
         let missing = references.filter(|reference| {

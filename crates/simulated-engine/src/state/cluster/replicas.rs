@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::specification::Mode;
-use super::tasks::TaskState;
+use super::specification::ServiceMode;
+use super::tasks::SimulatedTaskState;
 use crate::fields::Fields;
 use crate::state::State;
 
@@ -11,8 +11,8 @@ use crate::state::State;
 const FAILURES: i64 = 3;
 
 impl State {
-    /// Starts and removes tasks until the cluster is as its specifications say.
-    pub(super) fn settle(&mut self) {
+    /// Starts and removes tasks until all services match their specifications.
+    pub(super) fn reconcile(&mut self) {
         let Some(cluster) = &self.cluster else {
             return;
         };
@@ -20,7 +20,7 @@ impl State {
         let pending = cluster
             .tasks
             .iter()
-            .filter(|(_, task)| task.state == TaskState::Pending);
+            .filter(|(_, task)| task.state == SimulatedTaskState::Pending);
         let pending: Vec<String> = pending.map(|(id, _)| id.clone()).collect();
         self.leave_nodes();
         for task in pending {
@@ -41,7 +41,7 @@ impl State {
             task.is_active()
                 && node.is_some_and(|(id, node)| node.is_drained() || !self.satisfies(id, node, &task.template))
         });
-        let leaving: Vec<(String, String, u64, TaskState)> = leaving
+        let leaving: Vec<(String, String, u64, SimulatedTaskState)> = leaving
             .map(|(id, task)| (id.clone(), task.service.clone(), task.slot, task.state))
             .collect();
         for (task, service, slot, state) in leaving {
@@ -54,19 +54,19 @@ impl State {
 
     fn is_global(&self, service: &str) -> bool {
         let services = self.cluster.as_ref().map(|cluster| &cluster.services);
-        services.is_some_and(|services| Mode::of(&services[service].spec).is_global())
+        services.is_some_and(|services| ServiceMode::of(&services[service].spec).is_global())
     }
 
     /// Returns whether a replica gets a new task if the last one ended in a state.
-    pub(super) fn restarts(&self, service: &str, state: TaskState) -> bool {
+    pub(super) fn restarts(&self, service: &str, state: SimulatedTaskState) -> bool {
         let Some(cluster) = &self.cluster else {
             return false;
         };
         let spec = &cluster.services[service].spec;
         match spec["TaskTemplate"]["RestartPolicy"].text("Condition") {
-            _ if Mode::of(spec).is_job() => state != TaskState::Complete,
+            _ if ServiceMode::of(spec).is_job() => state != SimulatedTaskState::Complete,
             "none" => false,
-            "on-failure" => state != TaskState::Complete,
+            "on-failure" => state != SimulatedTaskState::Complete,
             _ => true,
         }
     }
@@ -77,7 +77,7 @@ impl State {
             return;
         };
         let waiting = cluster.tasks.iter();
-        let waiting = waiting.filter(|(_, task)| task.is_active() && task.state == TaskState::Starting);
+        let waiting = waiting.filter(|(_, task)| task.is_active() && task.state == SimulatedTaskState::Starting);
         let waiting: Vec<String> = waiting.map(|(id, _)| id.clone()).collect();
         for id in &waiting {
             self.check_health(id);
@@ -114,11 +114,11 @@ impl State {
                 .filter(|task| task.service == service && task.run == run)
         };
         let slots: BTreeSet<u64> = own().map(|task| task.slot).collect();
-        let mode = Mode::of(&found.spec);
+        let mode = ServiceMode::of(&found.spec);
         let wanted: BTreeSet<u64> = match mode {
-            Mode::Replicated(replicas) => (1..=replicas).collect(),
-            Mode::ReplicatedJob(completions) => (0..completions).collect(),
-            Mode::Global | Mode::GlobalJob => {
+            ServiceMode::Replicated(replicas) => (1..=replicas).collect(),
+            ServiceMode::ReplicatedJob(completions) => (0..completions).collect(),
+            ServiceMode::Global | ServiceMode::GlobalJob => {
                 let template = &found.spec["TaskTemplate"];
                 let fits = cluster.nodes.iter().filter(|(id, node)| {
                     let runs =
@@ -126,7 +126,7 @@ impl State {
                     node.is_available() && !runs && self.satisfies(id, node, template)
                 });
                 // A global job does not start on nodes that become available later.
-                let has_run = mode == Mode::GlobalJob && own().next().is_some();
+                let has_run = mode == ServiceMode::GlobalJob && own().next().is_some();
                 let missing: Vec<String> = fits.filter(|_| !has_run).map(|(id, _)| id.clone()).collect();
                 for node in missing {
                     self.start_replica(service, 0, Some(node));
@@ -147,7 +147,7 @@ impl State {
         }
     }
 
-    /// Starts a replica. If its tasks end, starts new ones as the restart policy says. Returns
+    /// Starts a replica. If its tasks end, starts new ones according to the restart policy. Returns
     /// whether the first task failed.
     pub(super) fn start_replica(&mut self, service: &str, slot: u64, node: Option<String>) -> bool {
         let mut failed = false;

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::constraints::Constraint;
-use super::nodes::Node;
+use super::constraints::NodeConstraint;
+use super::nodes::SimulatedNode;
 use crate::fields::Fields;
 use crate::state::State;
 use crate::state::containers::PROCESSORS;
 use crate::state::system::MEMORY;
 
-/// Why a node does not suit a task, in the order in which Swarm checks it.
+/// The filter that rejects a node for a task, in the order in which Swarm applies the filters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Obstacle {
+enum SchedulingFilter {
     Unavailable,
     Resources,
     Constraints,
@@ -22,27 +22,27 @@ enum Obstacle {
     Replicas,
 }
 
-impl Obstacle {
-    /// Describes the obstacle for a number of nodes.
+impl SchedulingFilter {
+    /// Returns Swarm's message for a number of rejected nodes.
     fn explain(self, nodes: usize) -> String {
         let s = if nodes == 1 { "" } else { "s" };
         match self {
-            Obstacle::Unavailable => format!("{nodes} node{s} not available for new tasks"),
-            Obstacle::Resources => format!("insufficient resources on {nodes} node{s}"),
-            Obstacle::Constraints => format!("scheduling constraints not satisfied on {nodes} node{s}"),
-            Obstacle::Platform => format!("unsupported platform on {nodes} node{s}"),
-            Obstacle::Port => format!("host-mode port already in use on {nodes} node{s}"),
-            Obstacle::Replicas => "max replicas per node limit exceed".to_owned(),
+            SchedulingFilter::Unavailable => format!("{nodes} node{s} not available for new tasks"),
+            SchedulingFilter::Resources => format!("insufficient resources on {nodes} node{s}"),
+            SchedulingFilter::Constraints => format!("scheduling constraints not satisfied on {nodes} node{s}"),
+            SchedulingFilter::Platform => format!("unsupported platform on {nodes} node{s}"),
+            SchedulingFilter::Port => format!("host-mode port already in use on {nodes} node{s}"),
+            SchedulingFilter::Replicas => "max replicas per node limit exceed".to_owned(),
         }
     }
 }
 
 impl State {
     /// Returns whether a node satisfies the constraints of a task template.
-    pub(super) fn satisfies(&self, id: &str, node: &Node, template: &Value) -> bool {
+    pub(super) fn satisfies(&self, id: &str, node: &SimulatedNode, template: &Value) -> bool {
         let constraints = template["Placement"].texts("Constraints");
         constraints
-            .filter_map(|text| Constraint::parse(text).ok())
+            .filter_map(|text| NodeConstraint::parse(text).ok())
             .all(|constraint| {
                 let label = |prefix: &str| {
                     let (start, name) = constraint.key.split_at_checked(prefix.len())?;
@@ -64,16 +64,17 @@ impl State {
             })
     }
 
-    /// Returns the node with the fewest tasks of a service among those that suit a new one.
+    /// Returns the node with the fewest tasks of a service among those that are eligible for a new
+    /// task.
     ///
     /// # Errors
     ///
-    /// Explains why no node suits it, as Swarm does.
+    /// Explains why no node is eligible, as Swarm does.
     pub(super) fn choose_node(&self, service: &str, template: &Value, ports: &[Value]) -> Result<String, String> {
         let Some(cluster) = &self.cluster else {
             return Err("no suitable node".to_owned());
         };
-        let mut obstacles: BTreeMap<Obstacle, usize> = BTreeMap::new();
+        let mut obstacles: BTreeMap<SchedulingFilter, usize> = BTreeMap::new();
         let mut fitting = Vec::new();
         for (id, node) in &cluster.nodes {
             match self.obstacle(id, node, service, template, ports) {
@@ -83,7 +84,7 @@ impl State {
         }
         let spread = template["Placement"].items("Preferences").first();
         let descriptor = spread.map_or("", |preference| preference["Spread"].text("SpreadDescriptor"));
-        let label = |node: &Node| match descriptor.strip_prefix("node.labels.") {
+        let label = |node: &SimulatedNode| match descriptor.strip_prefix("node.labels.") {
             Some(name) => node.spec["Labels"].text(name).to_owned(),
             None => String::new(),
         };
@@ -100,7 +101,7 @@ impl State {
         let first = name
             .bytes()
             .fold(0, |sum: usize, byte| sum.wrapping_mul(31).wrapping_add(byte.into()));
-        let load = |id: &String, node: &Node| {
+        let load = |id: &String, node: &SimulatedNode| {
             let group = label(node);
             let same_group = |other: &str| cluster.nodes.get(other).is_some_and(|other| label(other) == group);
             let itself = |other: &str| other == id;
@@ -110,7 +111,7 @@ impl State {
         match fitting.into_iter().min_by_key(|(id, node)| load(id, node)) {
             Some((id, _)) => Ok(id.clone()),
             None => {
-                let mut obstacles: Vec<(Obstacle, usize)> = obstacles.into_iter().collect();
+                let mut obstacles: Vec<(SchedulingFilter, usize)> = obstacles.into_iter().collect();
                 obstacles.sort_by_key(|(_, nodes)| std::cmp::Reverse(*nodes));
                 let reasons = obstacles.iter().map(|(obstacle, nodes)| obstacle.explain(*nodes));
                 let reasons: Vec<String> = reasons.collect();
@@ -119,7 +120,14 @@ impl State {
         }
     }
 
-    fn obstacle(&self, id: &str, node: &Node, service: &str, template: &Value, ports: &[Value]) -> Option<Obstacle> {
+    fn obstacle(
+        &self,
+        id: &str,
+        node: &SimulatedNode,
+        service: &str,
+        template: &Value,
+        ports: &[Value],
+    ) -> Option<SchedulingFilter> {
         let cluster = self.cluster.as_ref()?;
         let placement = &template["Placement"];
         let here = || {
@@ -154,22 +162,22 @@ impl State {
                 && ["", "x86_64", "amd64"].contains(&platform.text("Architecture"))
         };
         let obstacles = [
-            (!node.is_available(), Obstacle::Unavailable),
+            (!node.is_available(), SchedulingFilter::Unavailable),
             (
                 exceeds("NanoCPUs", PROCESSORS * 1_000_000_000)
                     || exceeds("MemoryBytes", MEMORY)
                     || !generic.iter().all(offers),
-                Obstacle::Resources,
+                SchedulingFilter::Resources,
             ),
-            (!self.satisfies(id, node, template), Obstacle::Constraints),
+            (!self.satisfies(id, node, template), SchedulingFilter::Constraints),
             (
                 !platforms.is_empty() && !platforms.iter().any(runs_here),
-                Obstacle::Platform,
+                SchedulingFilter::Platform,
             ),
-            (port_taken, Obstacle::Port),
+            (port_taken, SchedulingFilter::Port),
             (
                 most > 0 && own >= usize::try_from(most).unwrap_or(usize::MAX),
-                Obstacle::Replicas,
+                SchedulingFilter::Replicas,
             ),
         ];
         obstacles

@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::constraints::Constraint;
+use super::constraints::NodeConstraint;
 use super::objects::check_references;
-use super::specification::{Mode, stored};
-use super::{Cluster, Meta};
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::specification::{ServiceMode, stored};
+use super::{Meta, SimulatedCluster};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::State;
 use crate::state::identity::find;
-use crate::state::networks::Network;
+use crate::state::networks::SimulatedNetwork;
 
 /// The first port that the cluster publishes if the specification names none.
 const FIRST_FREE_PORT: i64 = 30000;
 
 #[derive(Debug)]
-pub(super) struct Service {
+pub(super) struct SimulatedService {
     pub spec: Value,
     pub previous: Option<Value>,
     /// *Endpoint*
@@ -33,7 +33,7 @@ pub(super) struct Service {
 }
 
 impl State {
-    pub(super) fn create_service(&mut self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn create_service(&mut self, host: usize, call: &ApiCall) -> ApiResult {
         let spec = self.checked_spec(host, call, None)?;
         let mut services = self.managed(host)?.services.values();
         if services.any(|other| other.spec["Name"] == spec["Name"]) {
@@ -45,21 +45,21 @@ impl State {
         }
         let id = self.ids.of_cluster();
         let meta = self.new_meta();
-        let service = Service {
+        let service = SimulatedService {
             endpoint: self.endpoint(&spec, &Value::Null),
-            run: Mode::of(&spec).is_job().then_some((0, meta.created)),
+            run: ServiceMode::of(&spec).is_job().then_some((0, meta.created)),
             spec,
             previous: None,
             update_status: None,
             meta,
         };
         self.cluster_mut()?.services.insert(id.clone(), service);
-        self.settle();
-        Answer::created(&id)
+        self.reconcile();
+        SimulatedResponse::created(&id)
     }
 
     /// Reads and checks the specification in a call. `own` is the id of an existing service.
-    fn checked_spec(&self, host: usize, call: &Call, own: Option<&str>) -> Result<Value, Refusal> {
+    fn checked_spec(&self, host: usize, call: &ApiCall, own: Option<&str>) -> Result<Value, Refusal> {
         let mut spec = stored(call.json()?, self.hosts[host].api)?;
         let cluster = self.managed(host)?;
         let networks = spec["TaskTemplate"].get_mut("Networks").and_then(Value::as_array_mut);
@@ -78,7 +78,7 @@ impl State {
     }
 
     fn no_cluster_network(&self, host: usize, wanted: &str) -> Refusal {
-        match self.network(host, wanted).map(Network::name) {
+        match self.network(host, wanted).map(SimulatedNetwork::name) {
             Ok(name) => Refusal::forbidden(format!(
                 "The network {name} cannot be used with services. Only networks scoped to the swarm can be used, such as \
                  those created with the overlay driver."
@@ -170,12 +170,12 @@ impl State {
         form("Service", report, self.hosts[host].api)
     }
 
-    pub(super) fn inspect_service(&self, host: usize, wanted: &str) -> Outcome {
+    pub(super) fn inspect_service(&self, host: usize, wanted: &str) -> ApiResult {
         let id = self.service_id(host, wanted)?;
-        Answer::ok(self.service_report(host, &id)?)
+        SimulatedResponse::ok(self.service_report(host, &id)?)
     }
 
-    pub(super) fn list_services(&self, host: usize, call: &Call) -> Outcome {
+    pub(super) fn list_services(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         if let Some(other) = filters.keys().find(|name| !["label", "name"].contains(&name.as_str())) {
             return Err(Refusal::not_simulated(format!("the filter `{other}` for services")));
@@ -188,10 +188,10 @@ impl State {
             named && has_labels(service.spec.get("Labels"), filters.get("label"))
         });
         let reports = wanted.map(|(id, _)| self.service_report(host, id));
-        Answer::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
     }
 
-    pub(super) fn update_service(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(super) fn update_service(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         if !call.parameter("rollback").is_empty() {
             return Err(Refusal::not_simulated("a rollback to the previous specification"));
         }
@@ -220,11 +220,11 @@ impl State {
         (service.endpoint, service.meta, service.update_status) = (endpoint, meta, None);
         service.run = service.run.map(|(run, _)| (run + 1, meta.updated));
         self.update(&id);
-        self.settle();
-        Answer::ok(json!({ "Warnings": null }))
+        self.reconcile();
+        SimulatedResponse::ok(json!({ "Warnings": null }))
     }
 
-    pub(super) fn remove_service(&mut self, host: usize, wanted: &str) -> Outcome {
+    pub(super) fn remove_service(&mut self, host: usize, wanted: &str) -> ApiResult {
         let id = self.service_id(host, wanted)?;
         let cluster = self.cluster_mut()?;
         cluster.services.shift_remove(&id);
@@ -233,8 +233,8 @@ impl State {
         for task in own {
             self.forget_task(&task);
         }
-        self.settle();
-        Ok(Answer::Empty(200))
+        self.reconcile();
+        Ok(SimulatedResponse::Empty(200))
     }
 }
 
@@ -266,7 +266,7 @@ fn check(spec: &Value) -> Result<(), Refusal> {
         }
     }
     for constraint in template["Placement"].texts("Constraints") {
-        Constraint::parse(constraint)?;
+        NodeConstraint::parse(constraint)?;
     }
     let container = &template["ContainerSpec"];
     if container.lacks("Image") {
@@ -293,14 +293,14 @@ fn check(spec: &Value) -> Result<(), Refusal> {
         }
     }
     let has_update = spec.get("UpdateConfig").is_some() || spec.get("RollbackConfig").is_some();
-    match Mode::of(spec).is_job() && has_update {
+    match ServiceMode::of(spec).is_job() && has_update {
         true => invalid("Jobs may not have an update config"),
         false => Ok(()),
     }
 }
 
 /// Checks that no other service publishes the same ports in the routing mesh.
-fn check_ports(cluster: &Cluster, spec: &Value, own: Option<&str>) -> Result<(), Refusal> {
+fn check_ports(cluster: &SimulatedCluster, spec: &Value, own: Option<&str>) -> Result<(), Refusal> {
     let others = cluster.services.iter().filter(|(id, _)| Some(id.as_str()) != own);
     for (id, other) in others {
         for port in spec["EndpointSpec"].items("Ports") {

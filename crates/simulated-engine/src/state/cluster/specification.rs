@@ -118,33 +118,33 @@ fn mode(requested: &Value) -> Result<Value, Refusal> {
 
 /// How many replicas a service has, and whether they run to completion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mode {
+pub(super) enum ServiceMode {
     Replicated(u64),
     Global,
     ReplicatedJob(u64),
     GlobalJob,
 }
 
-impl Mode {
-    pub(super) fn of(spec: &Value) -> Mode {
+impl ServiceMode {
+    pub(super) fn of(spec: &Value) -> ServiceMode {
         let mode = &spec["Mode"];
         let number = |mode: &Value, name: &str| mode.get(name).and_then(Value::as_u64).unwrap_or_default();
         if let Some(job) = mode.get("ReplicatedJob") {
-            Mode::ReplicatedJob(number(job, "TotalCompletions"))
+            ServiceMode::ReplicatedJob(number(job, "TotalCompletions"))
         } else if let Some(replicated) = mode.get("Replicated") {
-            Mode::Replicated(number(replicated, "Replicas"))
+            ServiceMode::Replicated(number(replicated, "Replicas"))
         } else if mode.get("GlobalJob").is_some() {
-            Mode::GlobalJob
+            ServiceMode::GlobalJob
         } else {
-            Mode::Global
+            ServiceMode::Global
         }
     }
 
     pub(super) fn is_job(self) -> bool {
-        matches!(self, Mode::ReplicatedJob(_) | Mode::GlobalJob)
+        matches!(self, ServiceMode::ReplicatedJob(_) | ServiceMode::GlobalJob)
     }
 
     pub(super) fn is_global(self) -> bool {
-        matches!(self, Mode::Global | Mode::GlobalJob)
+        matches!(self, ServiceMode::Global | ServiceMode::GlobalJob)
     }
 }

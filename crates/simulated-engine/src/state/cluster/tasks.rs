@@ -11,11 +11,11 @@ use crate::call::Refusal;
 use crate::fields::Fields;
 use crate::schema::form;
 use crate::state::State;
-use crate::state::containers::{Health, KILLED, RunState};
+use crate::state::containers::{KILLED, RunState, SimulatedHealth};
 use container::{attachment, container_request, endpoint, task_name};
 
 #[derive(Debug)]
-pub(super) struct Task {
+pub(super) struct SimulatedTask {
     pub service: String,
     /// The number of the replica; 0 for a global service.
     pub slot: u64,
@@ -26,7 +26,7 @@ pub(super) struct Task {
     pub endpoint: Value,
     /// The ports of the service at that time.
     pub ports: Vec<Value>,
-    pub state: TaskState,
+    pub state: SimulatedTaskState,
     /// Whether the cluster wants the task to run.
     pub is_wanted: bool,
     error: String,
@@ -40,10 +40,10 @@ pub(super) struct Task {
     meta: Meta,
 }
 
-/// The states that tasks settle in.
+/// The stable states of tasks. The simulation skips the transitional ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum TaskState {
-    /// There is no suitable node.
+pub(super) enum SimulatedTaskState {
+    /// No node is eligible.
     Pending,
     /// Waits until the restart delay of its predecessor has passed.
     Ready,
@@ -56,44 +56,49 @@ pub(super) enum TaskState {
     Rejected,
 }
 
-impl TaskState {
+impl SimulatedTaskState {
     /// Returns the API's word and the message that Swarm gives to the state.
     fn words(self) -> (&'static str, &'static str) {
         match self {
-            TaskState::Pending => ("pending", "pending task scheduling"),
-            TaskState::Ready => ("ready", "ready to start"),
-            TaskState::Starting => ("starting", "starting"),
-            TaskState::Running => ("running", "started"),
-            TaskState::Complete => ("complete", "finished"),
-            TaskState::Shutdown => ("shutdown", "shutdown"),
-            TaskState::Failed => ("failed", "started"),
-            TaskState::Rejected => ("rejected", "preparing"),
+            SimulatedTaskState::Pending => ("pending", "pending task scheduling"),
+            SimulatedTaskState::Ready => ("ready", "ready to start"),
+            SimulatedTaskState::Starting => ("starting", "starting"),
+            SimulatedTaskState::Running => ("running", "started"),
+            SimulatedTaskState::Complete => ("complete", "finished"),
+            SimulatedTaskState::Shutdown => ("shutdown", "shutdown"),
+            SimulatedTaskState::Failed => ("failed", "started"),
+            SimulatedTaskState::Rejected => ("rejected", "preparing"),
         }
     }
 
     pub(super) fn has_ended(self) -> bool {
         matches!(
             self,
-            TaskState::Complete | TaskState::Shutdown | TaskState::Failed | TaskState::Rejected
+            SimulatedTaskState::Complete
+                | SimulatedTaskState::Shutdown
+                | SimulatedTaskState::Failed
+                | SimulatedTaskState::Rejected
         )
     }
 
     pub(super) fn has_failed(self) -> bool {
-        matches!(self, TaskState::Failed | TaskState::Rejected)
+        matches!(self, SimulatedTaskState::Failed | SimulatedTaskState::Rejected)
     }
 }
 
-impl Task {
+impl SimulatedTask {
     /// Returns whether it occupies its node.
     pub(super) fn is_active(&self) -> bool {
         self.is_wanted && !self.state.has_ended()
     }
 
-    /// Takes over the state and exit code of its container.
-    fn settle(&mut self, (state, container, exit_code): (TaskState, String, i64)) {
+    /// Copies the state and exit code of its container.
+    fn set_outcome(&mut self, (state, container, exit_code): (SimulatedTaskState, String, i64)) {
         self.error = match (state, exit_code) {
-            (TaskState::Failed, KILLED) => "task: non-zero exit (137): dockerexec: unhealthy container".to_owned(),
-            (TaskState::Failed, code) => format!("task: non-zero exit ({code})"),
+            (SimulatedTaskState::Failed, KILLED) => {
+                "task: non-zero exit (137): dockerexec: unhealthy container".to_owned()
+            }
+            (SimulatedTaskState::Failed, code) => format!("task: non-zero exit ({code})"),
             _ => String::new(),
         };
         (self.state, self.container, self.exit_code) = (state, Some(container), exit_code);
@@ -101,8 +106,8 @@ impl Task {
 }
 
 impl State {
-    /// Creates a task and, if there is a suitable node, its container. A task of a global service
-    /// has a given node.
+    /// Creates a task and, if a node is eligible, its container. A task of a global service has a
+    /// given node.
     pub(super) fn new_task(&mut self, service: &str, slot: u64, node: Option<String>) -> String {
         let id = self.ids.of_cluster();
         let meta = self.new_meta();
@@ -115,14 +120,14 @@ impl State {
             // Only services have this field.
             fields.remove("Runtime");
         }
-        let task = Task {
+        let task = SimulatedTask {
             service: service.to_owned(),
             slot,
             node,
             template,
             endpoint: found.spec.get("EndpointSpec").cloned().unwrap_or_default(),
             ports: found.endpoint.items("Ports").to_vec(),
-            state: TaskState::Pending,
+            state: SimulatedTaskState::Pending,
             is_wanted: true,
             error: String::new(),
             container: None,
@@ -138,7 +143,7 @@ impl State {
         id
     }
 
-    /// Starts a pending task if there is a suitable node.
+    /// Starts a pending task if a node is eligible.
     pub(super) fn place(&mut self, id: &str) {
         let Some(cluster) = &self.cluster else {
             return;
@@ -154,7 +159,7 @@ impl State {
                 self.note(id, |task| {
                     task.node = Some(node);
                     match started {
-                        Ok(outcome) => task.settle(outcome),
+                        Ok(outcome) => task.set_outcome(outcome),
                         Err((state, message)) => (task.state, task.error) = (state, message),
                     }
                 });
@@ -163,8 +168,8 @@ impl State {
         }
     }
 
-    /// Changes a task and notes the time.
-    fn note(&mut self, id: &str, change: impl FnOnce(&mut Task)) {
+    /// Changes a task and records the time.
+    fn note(&mut self, id: &str, change: impl FnOnce(&mut SimulatedTask)) {
         let now = self.tick();
         let Some(cluster) = self.cluster.as_mut() else {
             return;
@@ -207,10 +212,14 @@ impl State {
 
     /// Creates and starts the container of a task. Returns the state, the container and its exit
     /// code, or the state and the error of a task that has none.
-    fn start_task(&mut self, id: &str, node: &str) -> Result<(TaskState, String, i64), (TaskState, String)> {
-        let rejected = |refusal: Refusal| (TaskState::Rejected, refusal.message);
+    fn start_task(
+        &mut self,
+        id: &str,
+        node: &str,
+    ) -> Result<(SimulatedTaskState, String, i64), (SimulatedTaskState, String)> {
+        let rejected = |refusal: Refusal| (SimulatedTaskState::Rejected, refusal.message);
         let Some(cluster) = &self.cluster else {
-            return Err((TaskState::Rejected, String::new()));
+            return Err((SimulatedTaskState::Rejected, String::new()));
         };
         let found = &cluster.nodes[node];
         let host = found.host;
@@ -245,34 +254,34 @@ impl State {
         let started = self.run(host, &container);
         started.map_err(|refusal| {
             let message = format!("starting container failed: {}", refusal.message);
-            (TaskState::Failed, message)
+            (SimulatedTaskState::Failed, message)
         })?;
         Ok(self.outcome_of(host, container))
     }
 
     /// Returns the state of a task whose container has started, with the container and its exit
     /// code. Stops the container if it is unhealthy.
-    fn outcome_of(&mut self, host: usize, container: String) -> (TaskState, String, i64) {
+    fn outcome_of(&mut self, host: usize, container: String) -> (SimulatedTaskState, String, i64) {
         let found = &self.hosts[host].containers[&container];
         let code = found.exit_code;
         let state = match (found.state, found.health) {
-            (RunState::Exited, _) if code == 0 => TaskState::Complete,
-            (RunState::Exited, _) => TaskState::Failed,
-            (_, Some(Health::Starting)) => TaskState::Starting,
-            (_, Some(Health::Unhealthy)) => {
+            (RunState::Exited, _) if code == 0 => SimulatedTaskState::Complete,
+            (RunState::Exited, _) => SimulatedTaskState::Failed,
+            (_, Some(SimulatedHealth::Starting)) => SimulatedTaskState::Starting,
+            (_, Some(SimulatedHealth::Unhealthy)) => {
                 self.end(host, &container, None);
-                return (TaskState::Failed, container, KILLED);
+                return (SimulatedTaskState::Failed, container, KILLED);
             }
-            _ => TaskState::Running,
+            _ => SimulatedTaskState::Running,
         };
         (state, container, code)
     }
 
-    /// Looks again at the health of a task that was `starting`.
+    /// Rechecks the health of a task that was `starting`.
     pub(super) fn check_health(&mut self, id: &str) {
         if let Some((host, container)) = self.container_of_task(id) {
             let outcome = self.outcome_of(host, container);
-            self.note(id, |task| task.settle(outcome));
+            self.note(id, |task| task.set_outcome(outcome));
         }
     }
 
@@ -288,7 +297,7 @@ impl State {
             .then_some((host, container))
     }
 
-    /// Ends a task for good. It stays in the history.
+    /// Ends a task permanently. It stays in the history.
     pub(super) fn end_task(&mut self, id: &str) {
         let mut exit_code = 0;
         if let Some((host, container)) = self.container_of_task(id) {
@@ -300,7 +309,7 @@ impl State {
         self.note(id, |task| {
             task.is_wanted = false;
             if !task.state.has_ended() {
-                (task.state, task.error) = (TaskState::Shutdown, String::new());
+                (task.state, task.error) = (SimulatedTaskState::Shutdown, String::new());
                 task.exit_code = exit_code;
             }
         });
@@ -313,7 +322,7 @@ impl State {
             self.hosts[host].containers[&container].state = RunState::Created;
         }
         self.note(id, |task| {
-            (task.state, task.is_wanted, task.error) = (TaskState::Ready, true, String::new());
+            (task.state, task.is_wanted, task.error) = (SimulatedTaskState::Ready, true, String::new());
         });
     }
 

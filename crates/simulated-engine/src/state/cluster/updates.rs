@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::services::Service;
-use super::tasks::{Task, TaskState};
+use super::services::SimulatedService;
+use super::tasks::{SimulatedTask, SimulatedTaskState};
 use crate::fields::Fields;
 use crate::state::State;
 
@@ -43,7 +43,7 @@ impl State {
             }
         }
         let mut tasks = self.cluster.iter().flat_map(|cluster| cluster.tasks.values());
-        if tasks.any(|task| task.service == service && task.is_active() && task.state == TaskState::Starting) {
+        if tasks.any(|task| task.service == service && task.is_active() && task.state == SimulatedTaskState::Starting) {
             let status = json!({"State": "updating", "StartedAt": began, "Message": "update in progress"});
             self.set_update_status(service, status);
             return;
@@ -85,7 +85,7 @@ impl State {
         failed <= config["MaxFailureRatio"].as_f64().unwrap_or_default() || config.text("FailureAction") == "continue"
     }
 
-    /// Pauses an update or restores the previous specification, as the service demands.
+    /// Pauses an update or restores the previous specification, as the service specifies.
     fn stop_update(&mut self, service: &str, began: &str, failed: &str) {
         let Some(cluster) = &self.cluster else {
             return;
@@ -104,7 +104,8 @@ impl State {
             return Vec::new();
         };
         let found = &cluster.services[service];
-        let mut newest: indexmap::IndexMap<(u64, Option<&String>), (&String, &Task)> = indexmap::IndexMap::new();
+        let mut newest: indexmap::IndexMap<(u64, Option<&String>), (&String, &SimulatedTask)> =
+            indexmap::IndexMap::new();
         for (id, task) in cluster.tasks.iter().filter(|(_, task)| task.service == service) {
             let node = task.node.as_ref().filter(|_| task.slot == 0);
             newest.insert((task.slot, node), (id, task));
@@ -118,7 +119,7 @@ impl State {
 
     /// Returns whether a task must be replaced. New constraints that its node satisfies do not
     /// matter (SwarmKit: `IsTaskDirty`).
-    fn is_outdated(&self, service: &Service, task: &Task) -> bool {
+    fn is_outdated(&self, service: &SimulatedService, task: &SimulatedTask) -> bool {
         let without = |template: &Value, fields: &[&str]| {
             let mut template = template.clone();
             for field in fields {

@@ -4,13 +4,13 @@ use serde_json::{Value, json};
 
 use super::RunState;
 use super::ending::exit_code;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::schema::form;
 use crate::state::State;
 
 impl State {
-    pub(in crate::state) fn create_command(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn create_command(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let command = form("ExecConfig", call.json()?, self.hosts[host].api)?;
         let id = self.container_id(host, wanted)?;
         match self.hosts[host].containers[&id].state {
@@ -36,21 +36,21 @@ impl State {
             "ProcessConfig": {"arguments": command["Cmd"]},
         });
         self.hosts[host].commands.insert(exec.clone(), report);
-        Ok(Answer::Json(201, json!({ "Id": exec })))
+        Ok(SimulatedResponse::Json(201, json!({ "Id": exec })))
     }
 
-    pub(in crate::state) fn start_command(&mut self, host: usize, exec: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn start_command(&mut self, host: usize, exec: &str, call: &ApiCall) -> ApiResult {
         let report = self.command_report(host, exec)?;
         report["ExitCode"] = json!(exit_code(report["ProcessConfig"].texts("arguments")).unwrap_or(0));
         match call.json()?.flag("Detach") {
-            true => Ok(Answer::Empty(200)),
-            false => Ok(Answer::Attached),
+            true => Ok(SimulatedResponse::Empty(200)),
+            false => Ok(SimulatedResponse::Attached),
         }
     }
 
-    pub(in crate::state) fn inspect_command(&mut self, host: usize, exec: &str) -> Outcome {
+    pub(in crate::state) fn inspect_command(&mut self, host: usize, exec: &str) -> ApiResult {
         let report = self.command_report(host, exec)?.clone();
-        Answer::ok(report)
+        SimulatedResponse::ok(report)
     }
 
     fn command_report(&mut self, host: usize, exec: &str) -> Result<&mut Value, Refusal> {
@@ -59,11 +59,11 @@ impl State {
     }
 
     /// Returns the log of a container, which is empty. With `follow`, it ends with the container.
-    pub(in crate::state) fn logs(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn logs(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let follows = call.flag("follow");
         match self.container(host, wanted)?.state {
-            RunState::Running | RunState::Paused if follows => Ok(Answer::Later),
-            _ => Ok(Answer::Stream(Vec::new())),
+            RunState::Running | RunState::Paused if follows => Ok(SimulatedResponse::Later),
+            _ => Ok(SimulatedResponse::Stream(Vec::new())),
         }
     }
 }

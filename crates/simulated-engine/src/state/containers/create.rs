@@ -3,10 +3,10 @@
 use indexmap::IndexMap;
 use serde_json::{Value, json};
 
-use super::files::Files;
+use super::files::StoredFiles;
 use super::settings;
-use super::{Container, RunState};
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::{RunState, SimulatedContainer};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::schema::form;
 use crate::state::State;
@@ -29,9 +29,9 @@ const MASKED_PATHS: [&str; 10] = [
 const READONLY_PATHS: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
 impl State {
-    pub(in crate::state) fn create_container(&mut self, host: usize, call: &Call) -> Outcome {
+    pub(in crate::state) fn create_container(&mut self, host: usize, call: &ApiCall) -> ApiResult {
         let (id, warnings) = self.new_container(host, call.parameter("name"), call.json()?)?;
-        Ok(Answer::Json(201, json!({"Id": id, "Warnings": warnings})))
+        Ok(SimulatedResponse::Json(201, json!({"Id": id, "Warnings": warnings})))
     }
 
     /// Creates a container from a *ContainerCreate* request. Returns its id and the warnings.
@@ -96,7 +96,7 @@ impl State {
         let mounts = self.mount_points(host, &config, &host_config)?;
         let endpoints = self.first_endpoints(host, &host_config, networking.as_ref())?;
         let created = self.tick();
-        let container = Container {
+        let container = SimulatedContainer {
             id: id.clone(),
             name,
             image_id,
@@ -105,7 +105,7 @@ impl State {
             endpoints,
             ports: json!({}),
             mounts,
-            files: Files::default(),
+            files: StoredFiles::default(),
             state: RunState::Created,
             exit_code: 0,
             restarts: 0,

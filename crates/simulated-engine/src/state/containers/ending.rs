@@ -17,7 +17,7 @@ pub(super) fn exit_code<'a>(command: impl IntoIterator<Item = &'a str>) -> Optio
         ("exit", [_, code, ..]) => Some(code.parse().unwrap_or(2)),
         ("exit", _) => Some(0),
         ("sh" | "bash" | "ash", [_, option, script, ..]) if option.starts_with('-') && option.ends_with('c') => {
-            // The result of a script with several ends depends on its commands.
+            // The result of a script with several `exit` commands depends on its commands.
             if script.matches("exit ").count() > 1 {
                 return None;
             }

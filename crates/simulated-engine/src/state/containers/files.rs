@@ -8,20 +8,20 @@ use sha2::{Digest, Sha256};
 use tar::{Archive, Builder, EntryType, Header};
 
 use super::mounts::cleaned;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::state::State;
 
 /// Files by absolute path. Those of a volume begin at its root.
-pub(in crate::state) type Files = BTreeMap<String, File>;
+pub(in crate::state) type StoredFiles = BTreeMap<String, StoredFile>;
 
 #[derive(Debug, Clone)]
-pub(in crate::state) struct File {
+pub(in crate::state) struct StoredFile {
     header: Header,
     content: Vec<u8>,
 }
 
-impl File {
+impl StoredFile {
     /// Returns the kind, owner and permissions, and the digest of the content.
     pub(in crate::state) fn summary(&self) -> String {
         let header = &self.header;
@@ -34,7 +34,7 @@ impl File {
 }
 
 impl State {
-    /// Returns the place of a path: the volume that is mounted there, and the path in it.
+    /// Returns the location of a path: the volume that is mounted there, and the path in it.
     fn location(&self, host: usize, id: &str, path: &str) -> (Option<String>, String) {
         let mounts = self.hosts[host].containers[id].mounts.iter();
         let volumes = mounts.filter(|mount| mount.text("Type") == "volume");
@@ -59,7 +59,7 @@ impl State {
     }
 
     /// Writes a file or folder on the host. A file replaces a folder with its content.
-    fn write_on_host(&mut self, host: usize, path: String, file: File) {
+    fn write_on_host(&mut self, host: usize, path: String, file: StoredFile) {
         let host = &mut self.hosts[host];
         if !file.header.entry_type().is_dir() {
             let below = format!("{path}/");
@@ -71,7 +71,7 @@ impl State {
     }
 
     /// Returns the files of a container, including single files that it mounts from the host.
-    pub(in crate::state) fn container_files(&self, host: usize, id: &str) -> Option<Files> {
+    pub(in crate::state) fn container_files(&self, host: usize, id: &str) -> Option<StoredFiles> {
         let host = &self.hosts[host];
         let container = host.containers.get(id)?;
         let mounted = container.mounts.iter().filter_map(|mount| {
@@ -81,7 +81,7 @@ impl State {
         Some(container.files.clone().into_iter().chain(mounted).collect())
     }
 
-    pub(in crate::state) fn upload(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn upload(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         let folder = cleaned(call.parameter("path"));
         let broken = |error: std::io::Error| Refusal::failed(error.to_string());
@@ -89,7 +89,7 @@ impl State {
         for entry in archive.entries().map_err(broken)? {
             let mut entry = entry.map_err(broken)?;
             let path = entry.path().map_err(broken)?.display().to_string();
-            let mut file = File {
+            let mut file = StoredFile {
                 header: entry.header().clone(),
                 content: Vec::new(),
             };
@@ -110,11 +110,11 @@ impl State {
                 files.insert(path, file);
             }
         }
-        Ok(Answer::Empty(200))
+        Ok(SimulatedResponse::Empty(200))
     }
 
     /// Returns a folder or file as an archive whose paths begin with the last part of the path.
-    pub(in crate::state) fn download(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn download(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         let path = cleaned(call.parameter("path"));
         let name = path.rsplit('/').next().unwrap_or_default().to_owned();
@@ -126,7 +126,7 @@ impl State {
         };
         let mounts = &host.containers[&id].mounts;
         let is_mount = mounts.iter().any(|mount| mount.text("Destination") == path);
-        let below: Vec<(String, &File)> = files
+        let below: Vec<(String, &StoredFile)> = files
             .iter()
             .filter_map(|(file, content)| {
                 let rest = file.strip_prefix(inside.trim_end_matches('/'))?;
@@ -159,7 +159,7 @@ impl State {
         }
         let stat: Value =
             json!({"name": name, "size": 0, "mode": 0, "mtime": "0001-01-01T00:00:00Z", "linkTarget": ""});
-        Ok(Answer::Archive {
+        Ok(SimulatedResponse::Archive {
             stat,
             archive: archive.into_inner().map_err(broken)?,
         })

@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use super::ending::exit_code;
 use super::settings::{adjust_resources, check_restart_policy};
-use super::{Container, Health, RunState};
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::{RunState, SimulatedContainer, SimulatedHealth};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::schema::form;
 use crate::state::State;
 use crate::state::networks::endpoints::leave_all;
 
-/// How often a container that ends again and again has restarted already.
+/// The restart count of a container that exits repeatedly.
 const RESTARTS: i64 = 3;
 /// The exit code of a process that was killed.
 pub(in crate::state) const KILLED: i64 = 137;
@@ -26,14 +26,14 @@ const SIGNALS: [(&str, i64); 7] = [
     ("WINCH", 28),
 ];
 
-impl Container {
+impl SimulatedContainer {
     /// Returns the command with its arguments.
     pub(super) fn command(&self) -> impl Iterator<Item = &str> {
         self.config.texts("Entrypoint").chain(self.config.texts("Cmd"))
     }
 
     /// Returns the result that the healthcheck will have; `None` without one.
-    fn checked(&self) -> Option<Health> {
+    fn checked(&self) -> Option<SimulatedHealth> {
         let check = self.config.get("Healthcheck")?;
         let mut words = check.texts("Test");
         let code = match words.next()? {
@@ -42,13 +42,13 @@ impl Container {
             _ => exit_code(words),
         };
         Some(match code {
-            None | Some(0) => Health::Healthy,
-            Some(_) => Health::Unhealthy,
+            None | Some(0) => SimulatedHealth::Healthy,
+            Some(_) => SimulatedHealth::Unhealthy,
         })
     }
 
-    /// Returns the state after the start: the container runs, has ended, or ends again and again.
-    fn settled(&self) -> (RunState, i64, i64) {
+    /// Returns the state after the start: the container runs, has exited, or restarts repeatedly.
+    fn state_after_start(&self) -> (RunState, i64, i64) {
         let Some(code) = exit_code(self.command()) else {
             return (RunState::Running, 0, 0);
         };
@@ -63,16 +63,16 @@ impl Container {
 }
 
 impl State {
-    pub(in crate::state) fn start_container(&mut self, host: usize, wanted: &str) -> Outcome {
+    pub(in crate::state) fn start_container(&mut self, host: usize, wanted: &str) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         match self.hosts[host].containers[&id].state {
             RunState::Paused => Err(Refusal::conflict(
                 "cannot start a paused container, try unpause instead",
             )),
-            RunState::Running | RunState::Restarting => Ok(Answer::Empty(304)),
+            RunState::Running | RunState::Restarting => Ok(SimulatedResponse::Empty(304)),
             RunState::Created | RunState::Exited => {
                 self.run(host, &id)?;
-                Answer::done()
+                SimulatedResponse::done()
             }
         }
     }
@@ -96,10 +96,10 @@ impl State {
         if container.host_config.lacks("Runtime") {
             container.host_config["Runtime"] = json!("runc");
         }
-        (container.state, container.exit_code, container.restarts) = container.settled();
+        (container.state, container.exit_code, container.restarts) = container.state_after_start();
         container.health = container.checked();
         if holds_health && container.health.is_some() {
-            container.health = Some(Health::Starting);
+            container.health = Some(SimulatedHealth::Starting);
         }
         container.started = Some(now);
         container.finished = None;
@@ -116,19 +116,19 @@ impl State {
     /// Ends the healthchecks of containers that are `starting`.
     pub(in crate::state) fn check_waiting(&mut self) {
         let containers = self.hosts.values_mut().flat_map(|host| host.containers.values_mut());
-        for container in containers.filter(|container| container.health == Some(Health::Starting)) {
+        for container in containers.filter(|container| container.health == Some(SimulatedHealth::Starting)) {
             container.health = container.checked();
         }
     }
 
-    pub(in crate::state) fn stop_container(&mut self, host: usize, wanted: &str) -> Outcome {
+    pub(in crate::state) fn stop_container(&mut self, host: usize, wanted: &str) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         match self.hosts[host].containers[&id].is_running() {
             true => {
                 self.end(host, &id, None);
-                Answer::done()
+                SimulatedResponse::done()
             }
-            false => Ok(Answer::Empty(304)),
+            false => Ok(SimulatedResponse::Empty(304)),
         }
     }
 
@@ -153,12 +153,12 @@ impl State {
         container.finished = Some(now);
         container.ended_with = change;
         if container.health.is_some() {
-            container.health = Some(Health::Unhealthy);
+            container.health = Some(SimulatedHealth::Unhealthy);
         }
         leave_all(container);
     }
 
-    pub(in crate::state) fn kill_container(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn kill_container(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         if !self.hosts[host].containers[&id].is_running() {
             return Err(Refusal::conflict(format!(
@@ -169,10 +169,10 @@ impl State {
         if ["", "KILL", "9", "TERM", "15", "INT", "QUIT"].contains(&signal) {
             self.end(host, &id, None);
         }
-        Answer::done()
+        SimulatedResponse::done()
     }
 
-    pub(in crate::state) fn pause_container(&mut self, host: usize, wanted: &str, pauses: bool) -> Outcome {
+    pub(in crate::state) fn pause_container(&mut self, host: usize, wanted: &str, pauses: bool) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         let container = &mut self.hosts[host].containers[&id];
         match (container.state, pauses) {
@@ -184,10 +184,10 @@ impl State {
             (_, true) => return Err(Refusal::conflict(format!("Container {id} is not running"))),
             (_, false) => return Err(Refusal::failed(format!("Container {id} is not paused"))),
         }
-        Answer::done()
+        SimulatedResponse::done()
     }
 
-    pub(in crate::state) fn remove_container(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn remove_container(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let id = self.container_id(host, wanted)?;
         let container = &self.hosts[host].containers[&id];
         if container.is_running() && !call.flag("force") {
@@ -202,7 +202,7 @@ impl State {
             )));
         }
         self.delete(host, &id, call.flag("v"));
-        Answer::done()
+        SimulatedResponse::done()
     }
 
     /// Removes a container, running or not, and with `volumes` its anonymous volumes.
@@ -226,7 +226,7 @@ impl State {
         }
     }
 
-    pub(in crate::state) fn rename_container(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn rename_container(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let name = call.parameter("name");
         if name.is_empty() {
             return Err(Refusal::invalid("Neither old nor new names may be empty"));
@@ -251,10 +251,10 @@ impl State {
             )));
         }
         self.hosts[host].containers[&id].name = name;
-        Answer::done()
+        SimulatedResponse::done()
     }
 
-    pub(in crate::state) fn update_container(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn update_container(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let given = call.json()?;
         let mut update = form("ContainerUpdate", given, self.hosts[host].api)?;
         let warnings = adjust_resources(&mut update)?;
@@ -277,12 +277,12 @@ impl State {
         } else {
             json!(warnings)
         };
-        Answer::ok(json!({ "Warnings": warnings }))
+        SimulatedResponse::ok(json!({ "Warnings": warnings }))
     }
 
     /// Waits for the end of a container (Engine API: *ContainerWait*).
-    pub(in crate::state) fn wait_for_container(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
-        let ended = |code: i64| Answer::ok(json!({"StatusCode": code, "Error": null}));
+    pub(in crate::state) fn wait_for_container(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
+        let ended = |code: i64| SimulatedResponse::ok(json!({"StatusCode": code, "Error": null}));
         let condition = call.parameter("condition");
         let found = self.container(host, wanted);
         let removed = self.hosts[host].removed.iter();
@@ -295,7 +295,7 @@ impl State {
                     ended(container.exit_code)
                 }
                 "" | "not-running" if !container.is_running() => ended(container.exit_code),
-                _ => Ok(Answer::Later),
+                _ => Ok(SimulatedResponse::Later),
             },
         }
     }

@@ -72,7 +72,7 @@ impl State {
             let found = found.map_err(|error| Refusal::invalid(error.message))?;
             for mount in &found.mounts {
                 if mount.text("Type") == "tmpfs" {
-                    // Engines look for a volume without a name.
+                    // Engines look up a volume with an empty name.
                     return Err(Refusal::not_found("get: no such volume"));
                 }
                 let mut mount = mount.clone();

@@ -4,8 +4,8 @@
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
-use super::{Container, Health, RunState};
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::{RunState, SimulatedContainer, SimulatedHealth};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::State;
@@ -25,12 +25,12 @@ impl RunState {
     }
 }
 
-impl Health {
+impl SimulatedHealth {
     fn word(self) -> &'static str {
         match self {
-            Health::Starting => "starting",
-            Health::Healthy => "healthy",
-            Health::Unhealthy => "unhealthy",
+            SimulatedHealth::Starting => "starting",
+            SimulatedHealth::Healthy => "healthy",
+            SimulatedHealth::Unhealthy => "unhealthy",
         }
     }
 }
@@ -39,9 +39,9 @@ fn time(at: Option<Timestamp>) -> String {
     at.map_or_else(|| NEVER.to_owned(), |at| at.to_string())
 }
 
-impl Container {
+impl SimulatedContainer {
     fn state_report(&self) -> Value {
-        let failing = self.health == Some(Health::Unhealthy) && self.is_running();
+        let failing = self.health == Some(SimulatedHealth::Unhealthy) && self.is_running();
         let failures = if failing { 3 } else { 0 };
         let log = failing.then(|| json!([{"Start": NEVER, "End": NEVER, "ExitCode": 1, "Output": ""}]));
         let health = self.health.map(|health| {
@@ -64,9 +64,9 @@ impl Container {
         let since = |at: Option<Timestamp>| duration(at.map_or(0, |at| now.duration_since(at).as_secs()));
         let health = match self.health {
             None => "",
-            Some(Health::Starting) => " (health: starting)",
-            Some(Health::Healthy) => " (healthy)",
-            Some(Health::Unhealthy) => " (unhealthy)",
+            Some(SimulatedHealth::Starting) => " (health: starting)",
+            Some(SimulatedHealth::Healthy) => " (healthy)",
+            Some(SimulatedHealth::Unhealthy) => " (unhealthy)",
         };
         match self.state {
             RunState::Created => "Created".to_owned(),
@@ -112,7 +112,7 @@ fn duration(seconds: i64) -> String {
 }
 
 impl State {
-    pub(in crate::state) fn inspect_container(&self, host: usize, wanted: &str) -> Outcome {
+    pub(in crate::state) fn inspect_container(&self, host: usize, wanted: &str) -> ApiResult {
         let container = self.container(host, wanted)?;
         let id = &container.id;
         let command: Vec<&str> = container.command().collect();
@@ -156,10 +156,10 @@ impl State {
             "GraphDriver": {"Data": null, "Name": "overlay2"}, "Mounts": container.mounts,
             "Config": container.config, "NetworkSettings": settings,
         });
-        Answer::ok(form("ContainerInspect", report, self.hosts[host].api)?)
+        SimulatedResponse::ok(form("ContainerInspect", report, self.hosts[host].api)?)
     }
 
-    pub(in crate::state) fn list_containers(&self, host: usize, call: &Call) -> Outcome {
+    pub(in crate::state) fn list_containers(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         let known = ["label", "volume", "network", "name"];
         if let Some(other) = filters.keys().find(|name| !known.contains(&name.as_str())) {
@@ -168,7 +168,7 @@ impl State {
         let any = |filter: &str, matches: &dyn Fn(&String) -> bool| {
             filters.get(filter).is_none_or(|values| values.iter().any(matches))
         };
-        let wanted = |container: &&Container| {
+        let wanted = |container: &&SimulatedContainer| {
             let has_volume = |name: &String| {
                 let mut mounts = container.mounts.iter();
                 mounts.any(|mount| mount.text("Name") == name || mount.text("Destination") == name)
@@ -188,10 +188,10 @@ impl State {
         let reports = newest_first
             .filter(wanted)
             .map(|container| self.summary(host, container));
-        Answer::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
     }
 
-    fn summary(&self, host: usize, container: &Container) -> Result<Value, Refusal> {
+    fn summary(&self, host: usize, container: &SimulatedContainer) -> Result<Value, Refusal> {
         let quoted = |word: &str| match word.contains(' ') {
             true => format!("'{word}'"),
             false => word.to_owned(),

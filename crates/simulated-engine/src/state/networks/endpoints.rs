@@ -8,12 +8,12 @@ use std::net::Ipv4Addr;
 
 use serde_json::{Map, Value, json};
 
-use super::Network;
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::SimulatedNetwork;
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::schema::form;
 use crate::state::State;
-use crate::state::containers::Container;
+use crate::state::containers::SimulatedContainer;
 use crate::version::ApiVersion;
 
 /// The first port that an engine publishes if the request names none.
@@ -31,7 +31,7 @@ const OPERATIONAL: [&str; 7] = [
 ];
 
 impl State {
-    pub(in crate::state) fn connect(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn connect(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let request = form("NetworkConnect", call.json()?, self.hosts[host].api)?;
         let id = self.container_id(host, request.text("Container"))?;
         let endpoint = match request.get("EndpointConfig") {
@@ -49,7 +49,7 @@ impl State {
             }
             let joined = self.join(host, &id, &network, endpoint)?;
             self.hosts[host].containers[&id].endpoints.insert(name, joined);
-            return Ok(Answer::Empty(200));
+            return Ok(SimulatedResponse::Empty(200));
         }
         // An engine knows a network of the cluster only while one of its containers uses it.
         let known = match self.network(host, wanted) {
@@ -68,23 +68,23 @@ impl State {
                 container.endpoints.insert(wanted.to_owned(), endpoint);
             }
         }
-        Ok(Answer::Empty(200))
+        Ok(SimulatedResponse::Empty(200))
     }
 
-    pub(in crate::state) fn disconnect(&mut self, host: usize, wanted: &str, call: &Call) -> Outcome {
+    pub(in crate::state) fn disconnect(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
         let request = form("NetworkDisconnect", call.json()?, self.hosts[host].api)?;
         let name = self.network(host, wanted)?.name().to_owned();
         let id = self.container_id(host, request.text("Container"))?;
         let container = &mut self.hosts[host].containers[&id];
         match container.endpoints.shift_remove(&name) {
-            Some(_) => Ok(Answer::Empty(200)),
+            Some(_) => Ok(SimulatedResponse::Empty(200)),
             None => Err(Refusal::failed(format!(
                 "container {id} is not connected to network {name}"
             ))),
         }
     }
 
-    fn is_known_locally(&self, host: usize, network: &Network) -> bool {
+    fn is_known_locally(&self, host: usize, network: &SimulatedNetwork) -> bool {
         network.report.text("Scope") == "local" || !self.connected(host, &network.id).is_empty()
     }
 
@@ -192,7 +192,7 @@ impl State {
         Ok(endpoint)
     }
 
-    fn network_mut(&mut self, host: usize, id: &str) -> Option<&mut Network> {
+    fn network_mut(&mut self, host: usize, id: &str) -> Option<&mut SimulatedNetwork> {
         match self.hosts[host].networks.get_mut(id) {
             Some(network) => Some(network),
             None => self.cluster.as_mut()?.networks.get_mut(id),
@@ -270,7 +270,7 @@ impl State {
 }
 
 /// Disconnects a stopping container. It remembers its networks for the next start.
-pub(in crate::state) fn leave_all(container: &mut Container) {
+pub(in crate::state) fn leave_all(container: &mut SimulatedContainer) {
     for endpoint in container.endpoints.values_mut() {
         for field in OPERATIONAL {
             endpoint[field] = match endpoint[field].is_number() {
@@ -284,7 +284,7 @@ pub(in crate::state) fn leave_all(container: &mut Container) {
 }
 
 /// Adds the names that the engine itself gives to a container on a network.
-fn with_aliases(container: &Container, mut endpoint: Value, version: ApiVersion) -> Value {
+fn with_aliases(container: &SimulatedContainer, mut endpoint: Value, version: ApiVersion) -> Value {
     let short = &container.id[..12];
     let hostname = container.config.text("Hostname");
     let mut aliases: Vec<String> = endpoint.texts("Aliases").map(str::to_owned).collect();

@@ -8,16 +8,16 @@ use crate::call::Refusal;
 use crate::fields::Fields;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::state) struct Subnet {
+pub(in crate::state) struct Subnet4 {
     base: u32,
     pub prefix: u32,
     /// The number of addresses that were assigned so far.
     assigned: u32,
 }
 
-impl Subnet {
-    fn new(address: [u8; 4], prefix: u32) -> Subnet {
-        Subnet {
+impl Subnet4 {
+    fn new(address: [u8; 4], prefix: u32) -> Subnet4 {
+        Subnet4 {
             base: u32::from(Ipv4Addr::from(address)),
             prefix,
             assigned: 0,
@@ -25,20 +25,20 @@ impl Subnet {
     }
 
     /// Returns one of the 31 ranges that engines use by default.
-    pub(in crate::state) fn default_of_engine(index: u8) -> Subnet {
+    pub(in crate::state) fn default_of_engine(index: u8) -> Subnet4 {
         match index {
-            0..15 => Subnet::new([172, 17 + index, 0, 0], 16),
-            _ => Subnet::new([192, 168, (index - 15) * 16, 0], 20),
+            0..15 => Subnet4::new([172, 17 + index, 0, 0], 16),
+            _ => Subnet4::new([192, 168, (index - 15) * 16, 0], 20),
         }
     }
 
     /// Returns one of the ranges that clusters use by default.
-    pub(in crate::state) fn default_of_cluster(index: usize) -> Subnet {
+    pub(in crate::state) fn default_of_cluster(index: usize) -> Subnet4 {
         let index = u16::try_from(index).unwrap_or(u16::MAX).to_be_bytes();
-        Subnet::new([10, index[0], index[1], 0], 24)
+        Subnet4::new([10, index[0], index[1], 0], 24)
     }
 
-    pub(in crate::state) fn overlaps(&self, other: &Subnet) -> bool {
+    pub(in crate::state) fn overlaps(&self, other: &Subnet4) -> bool {
         let shift = 32 - self.prefix.min(other.prefix);
         shift == 32 || self.base >> shift == other.base >> shift
     }
@@ -61,7 +61,7 @@ impl Subnet {
     }
 }
 
-impl std::fmt::Display for Subnet {
+impl std::fmt::Display for Subnet4 {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", Ipv4Addr::from(self.base), self.prefix)
     }
@@ -106,7 +106,7 @@ impl Subnet6 {
 pub(in crate::state) struct Ranges {
     /// The entries of `IPAM.Config`.
     pub pools: Vec<Value>,
-    pub subnet: Option<Subnet>,
+    pub subnet: Option<Subnet4>,
     pub subnet6: Option<Subnet6>,
 }
 
@@ -133,7 +133,7 @@ pub(in crate::state) fn of_configuration(ipam: &Value) -> Result<Ranges, Refusal
         if prefix > 32 {
             return Err(invalid());
         }
-        ranges.subnet.get_or_insert(Subnet::new(address.octets(), prefix));
+        ranges.subnet.get_or_insert(Subnet4::new(address.octets(), prefix));
     }
     Ok(ranges)
 }
@@ -144,16 +144,16 @@ mod tests {
 
     #[test]
     fn ranges_overlap_if_one_contains_the_other() {
-        let wide = Subnet::new([10, 77, 0, 0], 16);
-        let narrow = Subnet::new([10, 77, 5, 0], 24);
+        let wide = Subnet4::new([10, 77, 0, 0], 16);
+        let narrow = Subnet4::new([10, 77, 5, 0], 24);
         assert!(wide.overlaps(&narrow) && narrow.overlaps(&wide));
-        assert!(!Subnet::default_of_engine(0).overlaps(&Subnet::default_of_engine(1)));
-        assert!(!Subnet::default_of_engine(15).overlaps(&Subnet::default_of_engine(16)));
+        assert!(!Subnet4::default_of_engine(0).overlaps(&Subnet4::default_of_engine(1)));
+        assert!(!Subnet4::default_of_engine(15).overlaps(&Subnet4::default_of_engine(16)));
     }
 
     #[test]
     fn addresses_start_after_the_gateway() {
-        let mut subnet = Subnet::default_of_cluster(258);
+        let mut subnet = Subnet4::default_of_cluster(258);
         assert_eq!(
             (subnet.to_string().as_str(), subnet.gateway()),
             ("10.1.2.0/24", [10, 1, 2, 1].into())

@@ -4,15 +4,15 @@
 use serde_json::{Value, json};
 
 use crate::fields::Fields;
-use crate::state::cluster::Cluster;
-use crate::state::networks::Network;
+use crate::state::cluster::SimulatedCluster;
+use crate::state::networks::SimulatedNetwork;
 
 /// The label prefix of containers that belong to tasks.
 const SYSTEM: &str = "com.docker.swarm";
 
 /// Returns the name of a task's container: `SERVICE.SLOT.TASK`, or `SERVICE.NODE.TASK` for a global
 /// service.
-pub(super) fn task_name(cluster: &Cluster, id: &str, node: Option<&str>) -> String {
+pub(super) fn task_name(cluster: &SimulatedCluster, id: &str, node: Option<&str>) -> String {
     let task = &cluster.tasks[id];
     let service = cluster.services[&task.service].spec.text("Name");
     match (task.slot, node) {
@@ -22,7 +22,7 @@ pub(super) fn task_name(cluster: &Cluster, id: &str, node: Option<&str>) -> Stri
 }
 
 /// Returns a network as tasks refer to it (Engine API: *Network* of a task).
-pub(super) fn attachment(network: &Network) -> Value {
+pub(super) fn attachment(network: &SimulatedNetwork) -> Value {
     let report = &network.report;
     let labels = report.get("Labels").filter(|labels| labels.is_object());
     let configs = report["IPAM"].items("Config").iter();
@@ -47,7 +47,7 @@ pub(super) fn endpoint(attached: &Value) -> Value {
 }
 
 /// Returns the request for a task's container on a node.
-pub(super) fn container_request(cluster: &Cluster, id: &str, node: &str, hostname: &str) -> Value {
+pub(super) fn container_request(cluster: &SimulatedCluster, id: &str, node: &str, hostname: &str) -> Value {
     let task = &cluster.tasks[id];
     let container = &task.template["ContainerSpec"];
     let field = |name: &str| container.get(name).cloned().unwrap_or_default();

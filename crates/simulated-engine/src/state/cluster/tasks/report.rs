@@ -1,17 +1,18 @@
-//! What the API reports about tasks.
+//! Reports of tasks, as the API lists and inspects them.
 
 use jiff::SignedDuration;
 use serde_json::{Value, json};
 
-use super::{Task, TaskState};
-use crate::call::{Answer, Call, Outcome, Refusal};
+use super::{SimulatedTask, SimulatedTaskState};
+use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::State;
-use crate::state::cluster::specification::Mode;
+use crate::state::cluster::specification::ServiceMode;
 
-/// How long a cluster lists no task that ends at once and is started again. Clients rely on it: they
-/// list the tasks after they have created a service, and what has ended by then does not count.
+/// The time for which the cluster hides a task that exits at once and is restarted. Clients rely on
+/// this delay: they list the tasks after they create a service, and ignore those that have already
+/// ended.
 const ENDING_DELAY: SignedDuration = SignedDuration::from_millis(300);
 
 impl State {
@@ -21,26 +22,26 @@ impl State {
         let is_job = cluster
             .services
             .get(&task.service)
-            .is_some_and(|service| Mode::of(&service.spec).is_job());
+            .is_some_and(|service| ServiceMode::of(&service.spec).is_job());
         let (state, message) = match task.state.words() {
             // It was never healthy, and so it never ran.
             (state, _) if task.error.contains("unhealthy") => (state, "starting"),
             words => words,
         };
         let desired = match (task.is_wanted, task.state) {
-            (true, TaskState::Ready) => "ready",
+            (true, SimulatedTaskState::Ready) => "ready",
             (true, _) if is_job => "complete",
             (true, _) => "running",
-            (false, TaskState::Complete) if is_job => "complete",
+            (false, SimulatedTaskState::Complete) if is_job => "complete",
             (false, _) => "shutdown",
         };
         let mut status = json!({
             "Timestamp": task.changed.to_string(), "State": state, "Message": message, "Err": task.error,
             "PortStatus": {"Ports": self.published_by(id)},
         });
-        if task.container.is_some() || task.state == TaskState::Rejected {
+        if task.container.is_some() || task.state == SimulatedTaskState::Rejected {
             let container = task.container.as_deref().unwrap_or_default();
-            let process = i64::from(task.state == TaskState::Running);
+            let process = i64::from(task.state == SimulatedTaskState::Running);
             status["ContainerStatus"] = json!({
                 "ContainerID": container, "PID": 1000 * process, "ExitCode": task.exit_code,
             });
@@ -75,14 +76,14 @@ impl State {
         published.collect()
     }
 
-    pub(in crate::state::cluster) fn inspect_task(&self, host: usize, wanted: &str) -> Outcome {
+    pub(in crate::state::cluster) fn inspect_task(&self, host: usize, wanted: &str) -> ApiResult {
         match self.managed(host)?.tasks.contains_key(wanted) {
-            true => Answer::ok(self.task_report(host, wanted)?),
+            true => SimulatedResponse::ok(self.task_report(host, wanted)?),
             false => Err(Refusal::not_found(format!("task {wanted} not found"))),
         }
     }
 
-    pub(in crate::state::cluster) fn list_tasks(&self, host: usize, call: &Call) -> Outcome {
+    pub(in crate::state::cluster) fn list_tasks(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         let known = ["label", "service", "node"];
         if let Some(other) = filters.keys().find(|name| !known.contains(&name.as_str())) {
@@ -104,13 +105,13 @@ impl State {
                 && any("node", &[node, hostname])
                 && has_labels(own, filters.get("label"))
         });
-        let is_listed = |task: &Task| {
-            let completes = task.state == TaskState::Complete && !self.restarts(&task.service, task.state);
+        let is_listed = |task: &SimulatedTask| {
+            let completes = task.state == SimulatedTaskState::Complete && !self.restarts(&task.service, task.state);
             !task.state.has_ended() || completes || self.now >= task.meta.created + ENDING_DELAY
         };
         let wanted = wanted.filter(|(_, task)| is_listed(task));
         let reports = wanted.map(|(id, _)| self.task_report(host, id));
-        Answer::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
     }
 
     /// Returns all tasks, the newest first.

@@ -10,7 +10,7 @@ use super::graph::{place, syntax, without_properties};
 use crate::source::{Diagnostic, Source};
 
 /// An error of the YAML library. All positions are byte offsets in the source.
-pub struct Fault<'s> {
+pub struct SyntaxError<'s> {
     pub source: &'s Arc<Source>,
     pub problem: &'static str,
     /// The position at which the library could not continue.
@@ -23,7 +23,7 @@ pub struct Fault<'s> {
     pub scalar: Option<Range<usize>>,
 }
 
-impl Fault<'_> {
+impl SyntaxError<'_> {
     pub fn explain(&self) -> Box<Diagnostic> {
         self.unclosed_quote()
             .or_else(|| self.text_after_quote())

@@ -32,11 +32,12 @@ async fn send_to_a_slow_reader(limit: Duration) -> Result<(), String> {
         address: address.ip().to_string(),
         port: address.port(),
     };
-    let wire = Wire::with_limits("lab-1", &endpoint, Duration::from_secs(1), limit).expect("a plain endpoint");
+    let http_client =
+        HttpClient::with_limits("lab-1", &endpoint, Duration::from_secs(1), limit).expect("a plain endpoint");
     let chunks = stream::iter((0..CHUNKS).map(|_| Ok(Frame::data(Bytes::from(vec![0; CHUNK])))));
     let body: Frames = Box::pin(chunks);
     let request = Request::post("http://engine/images/load").body(Either::Right(StreamBody::new(body)));
-    let answered = wire.send(request.expect("a request")).await;
+    let answered = http_client.send(request.expect("a request")).await;
     reader.abort();
     answered.map(drop).map_err(|error| crate::error::cause_chain(&error))
 }

@@ -1,4 +1,4 @@
-//! Converts the different forms of an attribute to one form, so that two values can merge.
+//! Normalizes the values of an attribute to the same syntax, so that they can be merged.
 
 use crate::source::Place;
 use crate::tree::{Entry, Mapping, Node, Value, float_text};

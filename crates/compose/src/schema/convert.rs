@@ -1,8 +1,8 @@
 //! Converts scalars to the types in the schema. For example, `"3"` becomes 3, `90s` becomes `1m30s`,
 //! and `64m` becomes 67108864.
 
-use super::attribute::Shape;
-use super::scalar::{Becomes, Scalar};
+use super::attribute::Syntax;
+use super::scalar::{Scalar, TargetType};
 use crate::findings::Findings;
 use crate::tree::{Node, Value};
 use crate::units;
@@ -10,35 +10,35 @@ use crate::units;
 /// Returns a converted copy of the value of one of Hoist's own keys. `name` is the key.
 ///
 /// The tree keeps the values below `x-` keys as written, for the output of `hoist config`.
-pub fn settle_copy(node: &Node, shape: &'static Shape, name: &str, findings: &mut Findings) -> Node {
+pub fn converted_copy(node: &Node, syntax: &'static Syntax, name: &str, findings: &mut Findings) -> Node {
     let mut copy = node.clone();
-    each(&mut copy, shape, &format!("`{name}`"), findings);
+    each(&mut copy, syntax, &format!("`{name}`"), findings);
     copy
 }
 
-fn each(node: &mut Node, shape: &'static Shape, name: &str, findings: &mut Findings) {
-    let Some(shape) = shape.alternative(&node.value) else {
+fn each(node: &mut Node, syntax: &'static Syntax, name: &str, findings: &mut Findings) {
+    let Some(syntax) = syntax.alternative(&node.value) else {
         return;
     };
-    match (&mut node.value, shape) {
-        (Value::List(list), Shape::List(item) | Shape::Set(item)) => {
+    match (&mut node.value, syntax) {
+        (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
             for node in list {
                 each(node, item, &format!("an entry of {name}"), findings);
             }
         }
-        (Value::Map(mapping), Shape::Map(_, value)) => {
+        (Value::Map(mapping), Syntax::Map(_, value)) => {
             for (key, entry) in mapping.iter_mut() {
                 each(&mut entry.value, value, &format!("`{key}`"), findings);
             }
         }
-        (Value::Map(mapping), Shape::Object(object)) => {
+        (Value::Map(mapping), Syntax::Object(object)) => {
             for (name, entry) in mapping.iter_mut() {
                 if let Some(key) = object.key(name) {
-                    each(&mut entry.value, &key.shape, &format!("`{name}`"), findings);
+                    each(&mut entry.value, &key.syntax, &format!("`{name}`"), findings);
                 }
             }
         }
-        (_, Shape::Scalar(settled)) => scalar(node, settled, name, findings),
+        (_, Syntax::Scalar(converted)) => scalar(node, converted, name, findings),
         _ => {}
     }
 }
@@ -48,25 +48,25 @@ pub fn scalar(node: &mut Node, scalar: &Scalar, name: &str, findings: &mut Findi
     if node.is_invalid() || node.is_null() {
         return;
     }
-    let settled = match scalar.becomes {
-        Becomes::Itself => return,
-        Becomes::Text => text(&node.value),
-        Becomes::Boolean => boolean(node, name, findings),
-        Becomes::Whole => whole(&node.value).map(Value::Integer),
-        Becomes::Unsigned(_) if !scalar.at_once && node.as_text().is_some() => {
+    let converted = match scalar.becomes {
+        TargetType::Itself => return,
+        TargetType::Text => text(&node.value),
+        TargetType::Boolean => boolean(node, name, findings),
+        TargetType::Whole => whole(&node.value).map(Value::Integer),
+        TargetType::Unsigned(_) if !scalar.at_once && node.as_text().is_some() => {
             findings.error(format!("{name} must be a number without quotes"), &node.place);
             node.value = Value::Invalid;
             return;
         }
-        Becomes::Unsigned(bits) => unsigned(&node.value, bits),
-        Becomes::Decimal => decimal(&node.value).map(Value::Float),
-        Becomes::Cpus => decimal(&node.value).filter(|cpus| cpus.is_finite()).map(Value::Float),
-        Becomes::Duration => duration(&node.value),
-        Becomes::Bytes => bytes(&node.value),
-        Becomes::FileMode => file_mode(&node.value),
-        Becomes::DeviceCount => device_count(&node.value),
+        TargetType::Unsigned(bits) => unsigned(&node.value, bits),
+        TargetType::Decimal => decimal(&node.value).map(Value::Float),
+        TargetType::Cpus => decimal(&node.value).filter(|cpus| cpus.is_finite()).map(Value::Float),
+        TargetType::Duration => duration(&node.value),
+        TargetType::Bytes => bytes(&node.value),
+        TargetType::FileMode => file_mode(&node.value),
+        TargetType::DeviceCount => device_count(&node.value),
     };
-    match settled {
+    match converted {
         Some(value) => node.value = value,
         None => mismatch(node, name, &scalar.words(), findings),
     }

@@ -28,7 +28,7 @@ use tower_service::Service;
 use tracing::Instrument;
 
 use super::endpoint::Endpoint;
-use super::request::{cause_of, said};
+use super::request::{cause_of, error_message};
 use super::tls;
 
 type AnyError = Box<dyn Error + Send + Sync>;
@@ -42,8 +42,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long sent data may stay unacknowledged before the connection counts as lost.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// The same limit for streamed bodies. An engine that unpacks a large layer or waits for its disk
-/// reads nothing for a while. To the kernel, this looks like an unreachable host. The limit is
-/// longer than that of a [transfer](mod@crate::copy::transfer), whose error is more specific.
+/// reads nothing for a while. The kernel cannot distinguish this from an unreachable host. The
+/// limit is longer than that of a [transfer](mod@crate::copy::transfer), whose error is more
+/// specific.
 const STREAM_LIMIT: Duration = Duration::from_secs(150);
 /// Lower than the idle limits of common firewalls and load balancers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -54,7 +55,7 @@ const LARGEST_BUFFER: usize = 64 * 1024;
 
 /// The pooled connections to one endpoint. Clones share them.
 #[derive(Clone, Debug)]
-pub(super) struct Wire {
+pub(super) struct HttpClient {
     client: Client<Dialer, Body>,
     /// For requests with a streamed body.
     streams: Client<Dialer, Body>,
@@ -64,13 +65,13 @@ pub(super) struct Wire {
     host: Arc<str>,
 }
 
-impl Wire {
+impl HttpClient {
     /// Creates the client without connecting. Fails only if the endpoint's TLS files are unusable.
-    pub(super) fn new(host: &str, endpoint: &Endpoint) -> Result<Wire, String> {
-        Wire::with_limits(host, endpoint, ANSWER_LIMIT, STREAM_LIMIT)
+    pub(super) fn new(host: &str, endpoint: &Endpoint) -> Result<HttpClient, String> {
+        HttpClient::with_limits(host, endpoint, ANSWER_LIMIT, STREAM_LIMIT)
     }
 
-    fn with_limits(host: &str, endpoint: &Endpoint, answer: Duration, stream: Duration) -> Result<Wire, String> {
+    fn with_limits(host: &str, endpoint: &Endpoint, answer: Duration, stream: Duration) -> Result<HttpClient, String> {
         let dialer = Dialer::new(endpoint)?;
         let client = |limit| {
             let mut builder = Client::builder(TokioExecutor::new());
@@ -80,7 +81,7 @@ impl Wire {
                 .pool_max_idle_per_host(IDLE_CONNECTIONS)
                 .build(dialer.clone().with_limit(limit))
         };
-        Ok(Wire {
+        Ok(HttpClient {
             client: client(Some(answer)),
             streams: client(Some(stream)),
             attachments: client(None),
@@ -113,7 +114,7 @@ impl Wire {
             }
             let status = answer.status().as_u16();
             let body = answer.into_body().collect().await.map(Collected::to_bytes);
-            let message = said(&body.unwrap_or_default());
+            let message = error_message(&body.unwrap_or_default());
             Err(SendError::Refused { status, message })
         };
         let logged = answered.inspect_err(move |error| {
@@ -249,7 +250,7 @@ impl Dialer {
         })
     }
 
-    async fn dial(self) -> Result<Wired, AnyError> {
+    async fn dial(self) -> Result<HyperStream, AnyError> {
         let stream: Box<dyn ByteStream> = match self {
             Dialer::Unix(socket) => Box::new(UnixStream::connect(&socket).await?),
             Dialer::Tcp { mut connector, uri } => Box::new(connector.call(uri).await?.into_inner()),
@@ -268,14 +269,14 @@ impl Dialer {
                 )
             }
         };
-        Ok(Wired(TokioIo::new(stream)))
+        Ok(HyperStream(TokioIo::new(stream)))
     }
 }
 
 impl Service<Uri> for Dialer {
-    type Response = Wired;
+    type Response = HyperStream;
     type Error = AnyError;
-    type Future = Pin<Box<dyn Future<Output = Result<Wired, AnyError>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = Result<HyperStream, AnyError>> + Send>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), AnyError>> {
         Poll::Ready(Ok(()))
@@ -323,15 +324,15 @@ trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 /// One connection with the traits that hyper requires.
-struct Wired(TokioIo<Box<dyn ByteStream>>);
+struct HyperStream(TokioIo<Box<dyn ByteStream>>);
 
-impl Connection for Wired {
+impl Connection for HyperStream {
     fn connected(&self) -> Connected {
         Connected::new()
     }
 }
 
-impl hyper::rt::Read for Wired {
+impl hyper::rt::Read for HyperStream {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -341,7 +342,7 @@ impl hyper::rt::Read for Wired {
     }
 }
 
-impl hyper::rt::Write for Wired {
+impl hyper::rt::Write for HyperStream {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.0).poll_write(context, bytes)
     }
