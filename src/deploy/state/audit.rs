@@ -4,15 +4,18 @@
 //! command is recorded too. [`chain`] stores and verifies the records.
 
 pub mod chain;
+mod record;
+mod running;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use tokio::sync::Mutex;
 
 use self::chain::Chain;
+pub use self::record::Record;
+pub use self::running::Audit;
+use self::running::Command;
 use super::digest_key;
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
@@ -27,53 +30,6 @@ use hoist_engine::error::cause_chain;
 const LIMIT: Duration = Duration::from_secs(10);
 /// The same limit after Ctrl-C.
 const INTERRUPTED_LIMIT: Duration = Duration::from_secs(3);
-
-/// One audit record. It has no error message, because those can quote values of the project.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Record {
-    /// Position in the chain, from 1.
-    pub number: u64,
-    /// RFC 3339, by the clock of the operator's machine.
-    pub at: String,
-    /// The common name of the client certificate, or else `user@machine`.
-    pub identity: String,
-    /// SHA-256 of the client certificate.
-    pub fingerprint: Option<String>,
-    pub user: String,
-    pub machine: String,
-    pub project: String,
-    pub command: String,
-    /// `started`, `succeeded`, `failed` or `interrupted`.
-    pub result: String,
-    /// The hash of the previous record.
-    pub previous: String,
-}
-
-impl Record {
-    /// Returns the SHA-256 of the record's compact JSON.
-    pub fn hash(&self) -> String {
-        digest::hexadecimal(&Sha256::digest(self.json()))
-    }
-
-    fn json(&self) -> String {
-        serde_json::json!(self).to_string()
-    }
-}
-
-/// The audit state of the running command. The default records nothing.
-#[derive(Clone, Default)]
-pub struct Audit(Arc<Mutex<Option<Command>>>);
-
-struct Command {
-    project: String,
-    text: String,
-    /// Whether the command is known to change something.
-    changes: bool,
-    started: bool,
-    chain: Option<Chain>,
-    /// Connections to the engines, kept open for the last record.
-    tunnels: Vec<Arc<Tunnel>>,
-}
 
 /// Runs `work`, a changing command that uses `operator`, and records its start and its result in the
 /// cluster that it connects to. `command` must contain no value that may be secret.

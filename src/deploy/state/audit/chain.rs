@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::Record;
+use super::record::Record;
 use hoist_engine::error::unless_missing;
 use hoist_engine::objects::VersionedConfig;
 use hoist_engine::{Engine, EngineError, labels};
