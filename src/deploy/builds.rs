@@ -6,9 +6,9 @@ use indexmap::IndexMap;
 
 use super::deployment::Deployment;
 use super::error::DeployError;
-use super::execute;
 use super::operator::Operator;
 use super::state::contents::Contents;
+use super::steps::execute;
 use crate::plan::resources::images;
 use crate::plan::{Action, Plan, Reason, Step, order};
 use hoist_compose::{Project, Service};

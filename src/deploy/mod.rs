@@ -6,13 +6,12 @@ pub mod commands;
 pub mod deployment;
 pub mod error;
 pub mod event;
-pub mod execute;
 pub mod hosts;
 pub mod operator;
 pub mod selection;
 mod session;
 pub mod state;
-mod steps;
+pub mod steps;
 pub mod wait;
 
 pub use deployment::Deployment;

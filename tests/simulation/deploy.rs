@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hoist::deploy::event::{Event, Events};
-use hoist::deploy::execute::execute;
 use hoist::deploy::state::contents::Contents;
+use hoist::deploy::steps::execute::execute;
 use hoist::deploy::{DeployError, Deployment, Operator};
 use hoist::hosts::UnknownHostKeys;
 use hoist::hosts::openstack::CloudInputs;

@@ -3,7 +3,7 @@
 use super::DeploymentSession;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
-use crate::deploy::execute::subject;
+use crate::deploy::steps::execute::subject;
 use crate::plan::{Intent, UpOptions};
 use hoist_engine::Observation;
 

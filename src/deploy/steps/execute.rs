@@ -9,12 +9,12 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tracing::Instrument;
 
-use super::deployment::Deployment;
-use super::error::{DeployError, StepError, StepFailure};
-use super::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
-use super::steps::mirror;
-use super::steps::remove_resource::{self, remove_when_unused};
-use super::steps::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services};
+use super::mirror;
+use super::remove_resource::{self, remove_when_unused};
+use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services};
+use crate::deploy::deployment::Deployment;
+use crate::deploy::error::{DeployError, StepError, StepFailure};
+use crate::deploy::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
 use crate::plan::resources::project_files;
 use crate::plan::{Action, ObjectKind, Plan};
 
@@ -394,7 +394,7 @@ fn tell_failure(action: &Action, error: &StepError, deployment: &Deployment) {
     }
     match action {
         Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => {
-            let progress = super::event::ImageProgress::Failed { reason };
+            let progress = crate::deploy::event::ImageProgress::Failed { reason };
             deployment.events.emit(Event::Image {
                 image: image.to_string(),
                 progress,
@@ -433,7 +433,7 @@ fn fail_resource(deployment: &Deployment, kind: ResourceKind, name: &str, reason
 }
 
 /// Returns the subject of a step for messages, such as "service `web`".
-pub(super) fn subject(action: &Action) -> String {
+pub(in crate::deploy) fn subject(action: &Action) -> String {
     if let Some(service) = service_of(action) {
         return format!("service `{service}`");
     }
