@@ -1,7 +1,6 @@
 //! Executes plans: runs steps concurrently and waits until services are healthy. Reports progress
 //! through [`event::Events`] and prints nothing.
 
-mod builds;
 pub mod commands;
 pub mod deployment;
 pub mod error;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 
 use super::up::check_named;
-use crate::deploy::builds;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{DeployError, StepFailure};
 use crate::deploy::event::{Event, ImageProgress};
@@ -14,6 +13,7 @@ use crate::deploy::operator::Operator;
 use crate::deploy::selection::Selection;
 use crate::deploy::state::{audit, command_text};
 use crate::deploy::steps;
+use crate::deploy::steps::builds;
 use crate::plan::order;
 use crate::plan::resources::images;
 use hoist_compose::model::{Project, PullPolicy, Service};

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::bootstrap::BootstrapError;
-use crate::deploy::builds;
 use crate::deploy::error::{DeployError, LocatedError};
 use crate::deploy::event::Event;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
@@ -18,6 +17,7 @@ use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock, Taken};
 use crate::deploy::state::{command_text, digest_key, known_projects};
+use crate::deploy::steps::builds;
 use crate::deploy::steps::execute;
 use crate::deploy::steps::mirror;
 use crate::plan::operations::rolling;

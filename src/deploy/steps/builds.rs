@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 
-use super::deployment::Deployment;
-use super::error::DeployError;
-use super::operator::Operator;
-use super::state::contents::Contents;
-use super::steps::execute;
+use super::execute;
+use crate::deploy::deployment::Deployment;
+use crate::deploy::error::DeployError;
+use crate::deploy::operator::Operator;
+use crate::deploy::state::contents::Contents;
 use crate::plan::resources::images;
 use crate::plan::{Action, Plan, Reason, Step, order};
 use hoist_compose::{Project, Service};
@@ -48,7 +48,7 @@ fn steps(project: &Project, services: &[&Service]) -> Vec<Step> {
 }
 
 /// Builds the images of these services, and returns their names.
-pub(super) async fn in_order(
+pub(in crate::deploy) async fn in_order(
     project: &Arc<Project>,
     operator: &Operator,
     builder: Option<&Engine>,
