@@ -17,4 +17,3 @@ pub use deployment::Deployment;
 pub use error::{DeployError, StepError};
 pub use hosts::make_ready::HostOptions;
 pub use operator::Operator;
-pub mod preflight;

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::error::{DeployError, LocatedError};
-use super::operator::Operator;
 use crate::bootstrap::Session;
+use crate::deploy::error::{DeployError, LocatedError};
+use crate::deploy::operator::Operator;
 use crate::hosts::Host;
 use crate::plan::Plan;
 use crate::plan::preflight::hosts::{self, HostReport, Reports};
@@ -20,7 +20,7 @@ use hoist_compose::Project;
 use hoist_engine::images::ImageProperties;
 use hoist_engine::{Engine, Engines, Observation};
 
-const USAGE: &str = include_str!("../../provision/usage.sh");
+const USAGE: &str = include_str!("../../../provision/usage.sh");
 /// Time limit for each query.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
