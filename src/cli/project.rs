@@ -8,7 +8,7 @@ use std::sync::{Arc, Once};
 use super::discovery::{self, ProjectFiles, is_stdin};
 use super::error::CliError;
 use super::settings::Settings;
-use crate::deploy::selection::Selection;
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::state::known_projects::{self, KnownProject};
 use crate::ui::diagnostics;
 use crate::ui::output::Output;

@@ -7,7 +7,6 @@ pub mod error;
 pub mod event;
 pub mod hosts;
 pub mod operator;
-pub mod selection;
 mod session;
 pub mod state;
 pub mod steps;

@@ -8,7 +8,7 @@ use crate::cli::options::replica::{ReplicaOptions, show_dry_run};
 use crate::cli::settings::Settings;
 use crate::deploy::commands::access::Access;
 use crate::deploy::commands::cp::FileCopy;
-use crate::deploy::selection::{Found, unless_failed};
+use crate::deploy::commands::selection::{Found, unless_failed};
 use crate::ui::output::Output;
 
 /// Copy files to all replicas of a service, or from one of them.

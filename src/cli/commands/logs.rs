@@ -7,7 +7,7 @@ use crate::cli::options::scope::{Period, Scope};
 use crate::cli::settings::Settings;
 use crate::deploy::Operator;
 use crate::deploy::commands::logs::Logs;
-use crate::deploy::selection::Selection;
+use crate::deploy::commands::selection::Selection;
 use crate::ui::logs::{self as shown, LogLine, LogPrinter};
 use crate::ui::output::{Output, Stream};
 use hoist_engine::logs::LogOptions;

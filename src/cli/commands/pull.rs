@@ -5,8 +5,8 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::commands::service_images;
-use crate::deploy::selection::Selection;
 use crate::ui::output::Output;
 use hoist_compose::model::PullPolicy;
 

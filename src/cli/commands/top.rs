@@ -7,7 +7,7 @@ use crate::cli::options::format::TableFormat;
 use crate::cli::options::scope::Scope;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::inspect;
-use crate::deploy::selection::unless_failed;
+use crate::deploy::commands::selection::unless_failed;
 use crate::ui::lists;
 use crate::ui::output::Output;
 

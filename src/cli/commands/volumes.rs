@@ -9,7 +9,7 @@ use crate::cli::options::waiting::WaitOptions;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy;
-use crate::deploy::selection::unless_failed;
+use crate::deploy::commands::selection::unless_failed;
 use crate::ui::output::Output;
 use crate::ui::{lists, tables, volume_move as shown};
 

@@ -6,7 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::options::global;
 use crate::cli::settings::Settings;
 use crate::cli::{discovery, project};
-use crate::deploy::selection::Selection;
+use crate::deploy::commands::selection::Selection;
 use crate::ui::output::Output;
 
 /// The replicas that a command acts on.

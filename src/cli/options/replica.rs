@@ -6,7 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::access::Access;
-use crate::deploy::selection::{Replica, Selection};
+use crate::deploy::commands::selection::{Replica, Selection};
 use crate::ui::output::Output;
 
 /// The choice among the replicas.

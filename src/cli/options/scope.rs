@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::deploy::selection::Selection;
+use crate::deploy::commands::selection::Selection;
 use crate::ui::output::Output;
 
 /// The services and hosts to show.

@@ -2,10 +2,10 @@
 //!
 //! These commands take no lock, so they work during a deployment.
 
+use crate::deploy::commands::selection::{Found, Replica, Selection, unless_failed};
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Found, Replica, Selection, unless_failed};
 use crate::deploy::state::{audit, command_text};
 
 /// The connections to the hosts of a selection.

@@ -15,11 +15,11 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::deploy::commands::selection::{Replica, Selection, unless_failed};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::{Event, Events, HookLine};
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Replica, Selection, unless_failed};
 use crate::deploy::steps::containers::final_name;
 use hoist_engine::activity::ContainerEvent;
 use hoist_engine::log_cursor::LogCursor;

@@ -15,9 +15,9 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use self::paths::{Existing, Source};
+use crate::deploy::commands::selection::Replica;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Replica;
 use hoist_engine::EngineError;
 use hoist_engine::file_system::PathKind;
 

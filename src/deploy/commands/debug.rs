@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::access::Access;
 use super::one_off::{self, OneOffContainer};
+use crate::deploy::commands::selection::Replica;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Replica;
 use crate::deploy::steps::images;
 use hoist_engine::{ImageName, labels, models};
 

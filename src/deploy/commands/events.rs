@@ -7,10 +7,10 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 
+use crate::deploy::commands::selection::{Selection, unless_failed};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Selection, unless_failed};
 use hoist_engine::activity::ContainerEvent;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Engine, EngineError, labels};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::deploy::commands::selection::{Found, Replica, Selection};
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
-use crate::deploy::selection::{Found, Replica, Selection};
 use hoist_engine::activity::{Process, Usage};
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};

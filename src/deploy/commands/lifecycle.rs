@@ -15,9 +15,9 @@ pub use signals::{kill, set_paused};
 pub use wait::wait;
 
 use self::targets::{Order, Targets};
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::error::{DeployError, StepError};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Selection;
 use crate::deploy::steps::dependencies;
 use hoist_compose::model::{Dependency, DependencyCondition};
 

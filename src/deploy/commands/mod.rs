@@ -1,4 +1,4 @@
-//! One module per command, with its steps in order.
+//! One module per command, with its steps in order, and what several commands share.
 
 pub mod access;
 pub mod attach;
@@ -26,6 +26,7 @@ pub mod rebalance;
 pub mod recover;
 pub mod rolling_upgrade;
 pub mod run;
+pub mod selection;
 pub mod service_images;
 pub mod status;
 pub mod up;

@@ -7,9 +7,9 @@ use futures_util::future::join_all;
 
 use super::inspect::ANSWER_LIMIT;
 use super::ps::{self, MeshPorts, ReplicaStatus};
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
-use crate::deploy::selection::Selection;
 use hoist_engine::activity::Usage;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedNode};
 use hoist_engine::{Observation, labels, observe};

@@ -7,11 +7,11 @@ use futures_util::future::join_all;
 
 use super::ps::{self, MeshPorts, ReplicaStatus};
 use super::status::{self, HostStatus, VolumeStatus};
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, Survey};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Selection;
 use crate::hosts::Host;
 use crate::plan::resources::volumes::is_instance;
 use hoist_compose::Project;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::one_off::OneOffContainer;
 use super::up;
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Selection;
 use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 
 use super::up::check_named;
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{DeployError, StepFailure};
 use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Selection;
 use crate::deploy::state::{audit, command_text};
 use crate::deploy::steps;
 use crate::deploy::steps::builds;

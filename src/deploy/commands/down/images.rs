@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::deploy::commands::selection::unless_failed;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::unless_failed;
 use crate::plan::DownOptions;
 use crate::plan::resources::images;
 use hoist_compose::Project;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::FutureExt;
 
 use super::targets::Targets;
+use crate::deploy::commands::selection::Replica;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::ContainerProgress::{Restarting, Started, Starting, Stopped, Stopping};
-use crate::deploy::selection::Replica;
 use crate::deploy::steps::batches;
 use crate::deploy::steps::containers::{self, ExistingContainer, StartedContainer};
 use crate::plan::swarm::update_pace::OnFailure;

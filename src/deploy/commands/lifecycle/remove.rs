@@ -2,10 +2,10 @@
 
 use super::targets::Targets;
 use super::{containers, swarm};
+use crate::deploy::commands::selection::{Replica, Selection};
 use crate::deploy::error::{DeployError, StepError};
 use crate::deploy::event::{ContainerProgress, ServiceProgress};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Replica, Selection};
 use crate::deploy::steps::execute;
 use crate::deploy::steps::{container_files, remove_resource};
 use crate::plan::resources::anonymous_volumes;

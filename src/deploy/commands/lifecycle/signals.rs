@@ -1,10 +1,10 @@
 //! Runs `kill`, `pause` and `unpause`. They act on containers, also on those of Swarm services.
 
 use super::targets::{self, Targets};
+use crate::deploy::commands::selection::{Replica, Selection};
 use crate::deploy::error::{DeployError, StepError};
 use crate::deploy::event::ContainerProgress::{Killed, Killing, Paused, Unpaused};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Replica, Selection};
 use crate::deploy::state::audit;
 
 /// Sends a signal to the running containers, and returns their number.

@@ -9,12 +9,12 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
 
 use crate::deploy::commands::history;
+use crate::deploy::commands::selection::{Replica, Selection};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{DeployError, StepError, StepFailure};
 use crate::deploy::event::{ContainerProgress, Event, ServiceProgress};
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Replica, Selection};
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Taken};
 use crate::deploy::state::{command_text, digest_key};

@@ -4,9 +4,9 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 
 use super::targets::Targets;
+use crate::deploy::commands::selection::{Replica, Selection};
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::{Replica, Selection};
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::observation::ObservedContainer;
 

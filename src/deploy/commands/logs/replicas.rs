@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Selection;
 use crate::deploy::steps::containers::final_name;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, TaskState};

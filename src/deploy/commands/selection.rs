@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::deployment::engine_of;
-use super::error::DeployError;
-use super::hosts::pool::{self, Pool};
-use super::operator::Operator;
+use crate::deploy::deployment::engine_of;
+use crate::deploy::error::DeployError;
+use crate::deploy::hosts::pool::{self, Pool};
+use crate::deploy::operator::Operator;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, observe};
