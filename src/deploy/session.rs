@@ -91,6 +91,20 @@ impl<'a> DeploymentSession<'a> {
         })
     }
 
+    /// Reads the project's contents, and creates a session for a command that builds and copies no image.
+    ///
+    /// # Errors
+    ///
+    /// A content or the key for the digests cannot be read.
+    pub(super) fn without_builder(
+        project: &'a Arc<Project>,
+        operator: &'a Operator,
+        pool: &'a Pool,
+    ) -> Result<Self, DeployError> {
+        let contents = Contents::read(project)?.with_sources(project, true)?;
+        Self::new(project, operator, pool, None, contents)
+    }
+
     /// Queries these images too.
     pub(super) fn with_images<'i>(mut self, images: impl IntoIterator<Item = &'i ImageName>) -> Self {
         self.exact_images = images.into_iter().cloned().collect();

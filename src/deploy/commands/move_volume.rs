@@ -22,7 +22,6 @@ use crate::deploy::event::{Event, ResourceKind, ResourceProgress, ServiceProgres
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
-use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
 use crate::deploy::steps::container_files;
 use crate::deploy::steps::{hooks, remove_resource};
@@ -77,13 +76,7 @@ pub async fn planned(
 ) -> Result<VolumeMove, DeployError> {
     check(project)?;
     let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::new(
-        project,
-        operator,
-        &pool,
-        None,
-        Contents::read(project)?.with_sources(project, true)?,
-    )?;
+    let session = DeploymentSession::without_builder(project, operator, &pool)?;
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;
     nobody_else_uses(&session.deployment(), &planned).await?;
@@ -125,13 +118,7 @@ async fn change(
     volume: &str,
     to: &str,
 ) -> Result<usize, DeployError> {
-    let session = DeploymentSession::new(
-        project,
-        operator,
-        pool,
-        None,
-        Contents::read(project)?.with_sources(project, true)?,
-    )?;
+    let session = DeploymentSession::without_builder(project, operator, pool)?;
     let deployment = session.deployment();
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;

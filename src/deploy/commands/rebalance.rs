@@ -16,7 +16,6 @@ use crate::deploy::event::{Event, ServiceProgress};
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
-use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
 use crate::deploy::wait::condition::{all_run_once, is_alive};
 use crate::plan::Intent;
@@ -54,13 +53,7 @@ async fn spread(
     services: &[String],
 ) -> Result<(), DeployError> {
     let started = Instant::now();
-    let session = DeploymentSession::new(
-        project,
-        operator,
-        pool,
-        None,
-        Contents::read(project)?.with_sources(project, true)?,
-    )?;
+    let session = DeploymentSession::without_builder(project, operator, pool)?;
     let deployment = session.deployment();
     let manager = deployment.manager()?;
     let mut observed = session.observe().await?;
@@ -127,13 +120,7 @@ async fn spread(
 pub async fn moves(project: &Arc<Project>, operator: &Operator, services: &[String]) -> Result<Vec<Move>, DeployError> {
     check(project, services)?;
     let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::new(
-        project,
-        operator,
-        &pool,
-        None,
-        Contents::read(project)?.with_sources(project, true)?,
-    )?;
+    let session = DeploymentSession::without_builder(project, operator, &pool)?;
     let observed = session.observe().await?;
     let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
     Ok(moves)

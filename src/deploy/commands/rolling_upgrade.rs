@@ -133,13 +133,7 @@ pub async fn steps(
 ) -> Result<Vec<Scales>, DeployError> {
     up::check_named(project, [&upgrade.new])?;
     let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::new(
-        project,
-        operator,
-        &pool,
-        None,
-        Contents::read(project)?.with_sources(project, true)?,
-    )?;
+    let session = DeploymentSession::without_builder(project, operator, &pool)?;
     let begun = begin(&session, &session.observe().await?, upgrade)?;
     Ok(begun.now.steps(begun.last, upgrade.batch).collect())
 }
