@@ -1,5 +1,6 @@
 //! Waits until a local host has booted, by connecting to its SSH port without logging in.
 
+use std::convert::Infallible;
 use std::io::Read;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use tokio::net::TcpStream;
 
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::observation::ObservedContainer;
-use hoist_engine::{Engine, EngineError, LogOptions};
+use hoist_engine::{Engine, EngineError, LogOptions, Progress, wait_until};
 
 /// How long to wait. After this time, a login attempt gives better information about the problem.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -31,8 +32,7 @@ pub enum Outcome {
 
 pub async fn watch(engine: &Engine, container: &ObservedContainer, address: &str) -> Result<Outcome, EngineError> {
     tokio::select! {
-        () = greeted(address) => Ok(Outcome::Up),
-        () = tokio::time::sleep(LIMIT) => Ok(Outcome::Slow),
+        greeted = wait_until(LIMIT, INTERVAL, || greeting(address)) => Ok(greeted.unwrap_or(Outcome::Slow)),
         ended = engine.wait_exit(&container.id, ExitCondition::NotRunning) => {
             ended?;
             // Without this, the engine's restart policy would start the container again and again.
@@ -45,10 +45,11 @@ pub async fn watch(engine: &Engine, container: &ObservedContainer, address: &str
     }
 }
 
-async fn greeted(address: &str) {
-    while tokio::time::timeout(GREETING_TIMEOUT, greets(address)).await != Ok(true) {
-        tokio::time::sleep(INTERVAL).await;
-    }
+async fn greeting(address: &str) -> Result<Progress<Outcome>, Infallible> {
+    Ok(match tokio::time::timeout(GREETING_TIMEOUT, greets(address)).await {
+        Ok(true) => Progress::Ready(Outcome::Up),
+        Ok(false) | Err(_) => Progress::Pending("sshd does not answer".to_owned()),
+    })
 }
 
 async fn greets(address: &str) -> bool {
