@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use minijinja::context;
-use tokio::time::Instant;
 
 use super::{Bootstrap, PROVING, STARTING};
 use crate::bootstrap::docker::first_container;
@@ -16,10 +15,15 @@ use crate::bootstrap::ssh::reach::new_engine;
 use crate::bootstrap::ssh::session::Session;
 use crate::bootstrap::templates::CLOSE_API;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, applied_settings};
-use hoist_engine::{Endpoint, tls};
+use hoist_engine::{Endpoint, RetryPolicy, retry, tls};
 
-/// How long a newly opened port may take to answer.
-const PORT_TIMEOUT: Duration = Duration::from_secs(10);
+/// For a newly opened port that does not answer yet.
+const NEW_PORT: RetryPolicy = RetryPolicy {
+    first: Duration::from_millis(300),
+    longest: Duration::from_millis(300),
+    attempts: 100,
+    limit: Duration::from_secs(10),
+};
 
 impl Bootstrap<'_> {
     pub(super) async fn verify_first_container(
@@ -42,31 +46,22 @@ impl Bootstrap<'_> {
         changed: bool,
     ) -> Result<String, BootstrapError> {
         (self.progress)(BootstrapProgress::ProvingApi);
-        let deadline = Instant::now() + PORT_TIMEOUT;
-        loop {
-            match verify_api(endpoint).await {
-                Ok(version) => return Ok(version),
-                Err(VerifyError::Open) => {
-                    session.run_as_root(PROVING, CLOSE_API).await?;
-                    return Err(BootstrapError::ApiOpen {
-                        host: self.host.name.clone(),
-                        address: self.host.login.address.clone(),
-                        port: self.settings.port,
-                    });
-                }
-                Err(VerifyError::Unreachable(_)) if changed && Instant::now() < deadline => {
-                    tokio::time::sleep(Duration::from_millis(300)).await;
-                }
-                Err(VerifyError::WrongEngine(reason)) => {
-                    return Err(match tls::refusal(&self.host.name, &reason) {
-                        Some(reason) => self.untrusted(TrustError::Tls { reasons: vec![reason] }),
-                        None => self.failed(PROVING, reason, Vec::new()),
-                    });
-                }
-                Err(VerifyError::Unreachable(reason)) => {
-                    return Err(self.unreachable(session, endpoint, reason).await?);
-                }
+        let may_answer_later = |error: &VerifyError| changed && matches!(error, VerifyError::Unreachable(_));
+        match retry(NEW_PORT, may_answer_later, || verify_api(endpoint)).await {
+            Ok(version) => Ok(version),
+            Err(VerifyError::Open) => {
+                session.run_as_root(PROVING, CLOSE_API).await?;
+                Err(BootstrapError::ApiOpen {
+                    host: self.host.name.clone(),
+                    address: self.host.login.address.clone(),
+                    port: self.settings.port,
+                })
             }
+            Err(VerifyError::WrongEngine(reason)) => Err(match tls::refusal(&self.host.name, &reason) {
+                Some(reason) => self.untrusted(TrustError::Tls { reasons: vec![reason] }),
+                None => self.failed(PROVING, reason, Vec::new()),
+            }),
+            Err(VerifyError::Unreachable(reason)) => Err(self.unreachable(session, endpoint, reason).await?),
         }
     }
 
