@@ -6,6 +6,7 @@ use clap::Args;
 use clap_complete::engine::{ArgValueCandidates, CompletionCandidate};
 
 use crate::cli::error::CliError;
+use crate::cli::options::format::RequestedFormat;
 use crate::cli::project::Files;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
@@ -33,7 +34,7 @@ pub struct ConfigArguments {
         value_name = "FORMAT",
         add = ArgValueCandidates::new(formats)
     )]
-    format: String,
+    format: RequestedFormat,
     /// Print service names, dependencies first
     #[arg(long)]
     services: bool,
@@ -106,10 +107,10 @@ pub async fn config(arguments: ConfigArguments, settings: &Settings, output: &Ou
         let project = command.files.load(&arguments.services_asked, command.stages())?.project;
         let pinned = digests::override_file(&project, &settings.read_only_operator(output)).await?;
         if arguments.lock_image_digests {
-            return command.write(&match arguments.format.as_str() {
-                "" | "yaml" => digests::yaml(&pinned),
-                "json" => format!("{pinned:#}\n"),
-                other => return Err(unknown_format(other, "`yaml` or `json`")),
+            return command.write(&match &arguments.format {
+                RequestedFormat::Default | RequestedFormat::Yaml => digests::yaml(&pinned),
+                RequestedFormat::Json => format!("{pinned:#}\n"),
+                RequestedFormat::Other(other) => return Err(unknown_format(other, "`yaml` or `json`")),
             });
         }
         command.files.add("image digests", pinned.to_string());
@@ -134,7 +135,7 @@ impl Command<'_> {
         let asked = self.arguments;
         let text = if asked.support {
             let loaded = self.load(&asked.services_asked, self.stages())?;
-            support::render(&loaded.support, asked.format == "json")
+            support::render(&loaded.support, asked.format == RequestedFormat::Json)
         } else if asked.services && asked.no_interpolate {
             lists::names_in(&self.model()?.data(), "services")
         } else if asked.services {
@@ -174,10 +175,10 @@ impl Command<'_> {
     /// Returns the whole project, or the merged files without normalization.
     fn whole(&self) -> Result<(), CliError> {
         let asked = self.arguments;
-        let format = match asked.format.as_str() {
-            "" | "yaml" => Format::Yaml,
-            "json" => Format::Json,
-            other => {
+        let format = match &asked.format {
+            RequestedFormat::Default | RequestedFormat::Yaml => Format::Yaml,
+            RequestedFormat::Json => Format::Json,
+            RequestedFormat::Other(other) => {
                 // Docker Compose validates the files first.
                 if asked.no_interpolate {
                     self.model()?;
@@ -248,12 +249,12 @@ impl Command<'_> {
 
     fn variables(&self) -> Result<String, CliError> {
         let found = variables::of(&self.model()?.data());
-        match self.arguments.format.to_lowercase().as_str() {
-            "yaml" if self.arguments.quiet => Ok(String::new()),
-            "yaml" => Ok(lists::variables_yaml(&found)),
-            "json" => Ok(lists::variables_json(&found)),
-            "" | "table" | "pretty" => Ok(lists::variables_table(&found)),
-            other => Err(unknown_format(other, "`table`, `yaml` or `json`")),
+        match self.arguments.format.of_variables() {
+            RequestedFormat::Yaml if self.arguments.quiet => Ok(String::new()),
+            RequestedFormat::Yaml => Ok(lists::variables_yaml(&found)),
+            RequestedFormat::Json => Ok(lists::variables_json(&found)),
+            RequestedFormat::Default => Ok(lists::variables_table(&found)),
+            RequestedFormat::Other(other) => Err(unknown_format(&other, "`table`, `yaml` or `json`")),
         }
     }
 

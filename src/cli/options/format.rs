@@ -92,3 +92,37 @@ pub enum TextFormat {
     Text,
     Json,
 }
+
+/// Formats of `hoist config`. An unknown word is an error only if the output has a format.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RequestedFormat {
+    /// YAML, or a table for `--variables`.
+    Default,
+    Yaml,
+    Json,
+    Other(String),
+}
+
+impl From<&str> for RequestedFormat {
+    fn from(word: &str) -> Self {
+        match word {
+            "" => RequestedFormat::Default,
+            "yaml" => RequestedFormat::Yaml,
+            "json" => RequestedFormat::Json,
+            other => RequestedFormat::Other(other.to_owned()),
+        }
+    }
+}
+
+impl RequestedFormat {
+    /// Returns the format of `--variables`, which ignores case and has names for its table.
+    pub fn of_variables(&self) -> Self {
+        match self {
+            RequestedFormat::Other(word) => match word.to_lowercase().as_str() {
+                "table" | "pretty" => RequestedFormat::Default,
+                other => other.into(),
+            },
+            known => known.clone(),
+        }
+    }
+}
