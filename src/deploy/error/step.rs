@@ -61,11 +61,10 @@ pub enum StepError {
     #[error("service `{service}` cannot be scheduled: one of its networks has no address left")]
     NoAddress { service: String },
     /// No host, registry or local engine provides the image.
-    #[error("the image `{image}`{} cannot be pulled: {reason}", of(service.as_deref()))]
+    #[error("the image `{image}` of service `{service}` cannot be pulled: {reason}")]
     ImageMissing {
         image: String,
-        /// `None` if no service of the project has an image of this name.
-        service: Option<String>,
+        service: String,
         reason: String,
     },
     /// The service was not up within the time limit.
@@ -141,10 +140,6 @@ impl std::fmt::Display for RestoredReplicas {
         let runs = if up < wanted { "is not fully up" } else { "runs again" };
         write!(f, "the previous version {runs}: {up} of {wanted} {state}")
     }
-}
-
-fn of(service: Option<&str>) -> String {
-    service.map_or_else(String::new, |service| format!(" of service `{service}`"))
 }
 
 fn on(host: Option<&str>) -> String {

@@ -72,7 +72,7 @@ impl DeploymentSession<'_> {
             if engine.image(image.as_str()).await?.is_none() {
                 return Err(StepError::ImageMissing {
                     image: image.to_string(),
-                    service: Some(service.name.clone()),
+                    service: service.name.clone(),
                     reason: format!("{} does not have it, and the pull policy is `never`", engine.name),
                 });
             }

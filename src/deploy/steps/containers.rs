@@ -267,7 +267,7 @@ pub(in crate::deploy) async fn make(
             ..
         } if message.to_lowercase().contains("image") => StepError::ImageMissing {
             image: planned.image.to_string(),
-            service: Some(planned.service.clone()),
+            service: planned.service.clone(),
             reason: message.clone(),
         },
         _ => StepError::Engine(error),

@@ -96,7 +96,7 @@ pub(in crate::deploy) async fn provide(
         let reason = "it is in no registry, and this machine no longer has it".to_owned();
         return Err(StepError::ImageMissing {
             image: image.to_string(),
-            service: Some(service.to_owned()),
+            service: service.to_owned(),
             reason,
         });
     }
@@ -248,7 +248,7 @@ pub(in crate::deploy) fn missing(image: &ImageName, service: &str, error: &Engin
     };
     StepError::ImageMissing {
         image: image.to_string(),
-        service: Some(service.to_owned()),
+        service: service.to_owned(),
         reason,
     }
 }

@@ -354,7 +354,7 @@ async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &Observed
     if blocked::lacks_image(&reason) {
         return StepError::ImageMissing {
             image: planned.image.to_string(),
-            service: Some(service),
+            service,
             reason,
         };
     }

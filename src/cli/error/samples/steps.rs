@@ -65,11 +65,11 @@ pub fn steps() -> Vec<Sample> {
         },
         ImageMissing {
             image: "shop/web:9".into(),
-            service: Some("web".into()),
+            service: "web".into(),
             reason: "manifest unknown".into()
         } | ImageMissing {
             image: format!("sha256:{}", "1f2e3d4c".repeat(8)),
-            service: Some("web".into()),
+            service: "web".into(),
             reason: "it is in no registry, and this machine no longer has it".into()
         },
         TimedOut {

@@ -93,7 +93,7 @@ async fn official(deployment: &Deployment) -> Result<Result<ImageName, String>, 
 fn missing(reason: &str) -> StepError {
     StepError::ImageMissing {
         image: OFFICIAL.to_owned(),
-        service: Some(NAME.to_owned()),
+        service: NAME.to_owned(),
         reason: reason.to_owned(),
     }
 }
