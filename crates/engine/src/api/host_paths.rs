@@ -31,7 +31,7 @@ pub struct HostFolder {
 }
 
 impl HostFolder {
-    /// See [`Engine::file_state`].
+    /// Returns the state of a file; `None` if it does not exist.
     pub async fn state(&self, name: &Path) -> Result<Option<FileState>, EngineError> {
         self.engine.file_state(&self.helper, &below("/path", name)).await
     }

@@ -185,7 +185,7 @@ impl Engine {
     }
 
     /// Returns the state of a file in a container; `None` if one of the two does not exist.
-    pub async fn file_state(&self, container: &str, path: &Path) -> Result<Option<FileState>, EngineError> {
+    pub(crate) async fn file_state(&self, container: &str, path: &Path) -> Result<Option<FileState>, EngineError> {
         // The bits of Go's `fs.FileMode`.
         const FOLDER: u32 = 1 << 31;
         const LINK: u32 = 1 << 27;
