@@ -6,7 +6,8 @@
 //! 2. `ui`
 //! 3. `deploy`
 //! 4. `plan`, `hosts`, `bootstrap`, and the crate `hoist_import`
-//! 5. `difference`, `private_file`, `visible`, and the crates `hoist_compose` and `hoist_engine`
+//! 5. `difference`, `private_file`, and the crates `hoist_compose` and `hoist_engine`
+//! 6. `visible`
 //!
 //! A layer uses only the ones below it, except for the plain data types in `docs/architecture.md`.
 
