@@ -1,22 +1,18 @@
 //! Executes plans: runs steps concurrently and waits until services are healthy. Reports progress
 //! through [`event::Events`] and prints nothing.
 
-mod builds;
 pub mod commands;
 pub mod deployment;
 pub mod error;
 pub mod event;
-pub mod execute;
 pub mod hosts;
 pub mod operator;
-pub mod selection;
 mod session;
 pub mod state;
-mod steps;
+pub mod steps;
 pub mod wait;
 
 pub use deployment::Deployment;
 pub use error::{DeployError, StepError};
 pub use hosts::make_ready::HostOptions;
 pub use operator::Operator;
-pub mod preflight;

@@ -13,12 +13,12 @@ use std::time::{Duration, Instant};
 use super::deployment::Deployment;
 use super::error::{DeployError, LocatedError};
 use super::event::Event;
-use super::execute;
 use super::hosts::pool::Pool;
+use super::hosts::preflight::Preflight;
 use super::operator::Operator;
-use super::preflight::Preflight;
 use super::state::contents::Contents;
 use super::state::digest_key;
+use super::steps::execute;
 use super::steps::mirror;
 use super::wait::address_probe::{self, ProbeOutcome};
 use super::wait::published;
@@ -89,6 +89,20 @@ impl<'a> DeploymentSession<'a> {
             exact_images: Vec::new(),
             pulled: BTreeMap::new(),
         })
+    }
+
+    /// Reads the project's contents, and creates a session for a command that builds and copies no image.
+    ///
+    /// # Errors
+    ///
+    /// A content or the key for the digests cannot be read.
+    pub(super) fn without_builder(
+        project: &'a Arc<Project>,
+        operator: &'a Operator,
+        pool: &'a Pool,
+    ) -> Result<Self, DeployError> {
+        let contents = Contents::read(project)?.with_sources(project, true)?;
+        Self::new(project, operator, pool, None, contents)
     }
 
     /// Queries these images too.

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::deploy::commands::selection::{Replica, SelectedContainers, Selection};
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
-use crate::deploy::selection::{Replica, SelectedContainers, Selection};
 use hoist_engine::activity::{ContainerUsage, ProcessColumns};
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};

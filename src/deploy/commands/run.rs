@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use super::one_off::OneOffContainer;
 use super::up;
+use crate::deploy::commands::selection::Selection;
 use crate::deploy::error::DeployError;
-use crate::deploy::execute;
 use crate::deploy::operator::Operator;
-use crate::deploy::selection::Selection;
 use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
 use crate::deploy::state::{audit, command_text, known_projects};
 use crate::deploy::steps::containers;
+use crate::deploy::steps::execute;
 use crate::plan::operations::rolling;
 use crate::plan::{ContainerPlan, Intent, UpOptions};
 use hoist_compose::{Project, Service};

@@ -1,12 +1,14 @@
 //! Carries out the steps of a plan, one module per kind of change.
 
 pub(in crate::deploy) mod batches;
+pub(in crate::deploy) mod builds;
 pub(in crate::deploy) mod carried_volumes;
 pub(in crate::deploy) mod container_files;
 mod container_request;
 pub(in crate::deploy) mod containers;
 pub(in crate::deploy) mod dependencies;
 mod endpoints;
+pub mod execute;
 pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;
 pub(in crate::deploy) mod images;

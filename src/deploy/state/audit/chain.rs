@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::AuditRecord;
+use super::record::AuditRecord;
 use hoist_engine::error::unless_missing;
 use hoist_engine::objects::VersionedConfig;
 use hoist_engine::{Engine, EngineError, labels};
