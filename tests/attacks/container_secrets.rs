@@ -1,4 +1,4 @@
-//! Looks for the secrets of a service that runs as containers in its layer and on its host.
+//! Searches for the secrets of a service that runs as containers in its layer and on its host.
 
 use std::path::Path;
 

@@ -16,7 +16,7 @@ struct Pool {
     project: Project,
     machines: Vec<Host>,
     /// A container on the network of the machines. It also acts as a metadata service.
-    neighbour: String,
+    outsider: String,
     /// The settings that admit only this machine.
     closed: String,
 }
@@ -31,7 +31,7 @@ impl Pool {
         let machines = tokio::runtime::Runtime::new()
             .unwrap()
             .block_on(bare_hosts::create(&provider, &metal, &names));
-        let neighbour = docker(&[
+        let outsider = docker(&[
             "run",
             "-d",
             "--cap-add=NET_ADMIN",
@@ -56,7 +56,7 @@ impl Pool {
         Pool {
             project,
             machines,
-            neighbour,
+            outsider,
             closed,
         }
     }
@@ -78,11 +78,11 @@ impl Pool {
         inside(&self.machines[0].id, script)
     }
 
-    /// Returns the ports that the neighbour reaches.
+    /// Returns the ports that the outsider reaches.
     fn open_ports(&self, host: usize) -> Vec<u16> {
         let address = &self.machines[host].login.address;
         let probes = PORTS.map(|port| format!("(nc -w 2 {address} {port} -e true && echo {port}) &"));
-        let answers = inside(&self.neighbour, &format!("{} wait", probes.concat()));
+        let answers = inside(&self.outsider, &format!("{} wait", probes.concat()));
         PORTS
             .into_iter()
             .filter(|port| answers.lines().any(|line| line == port.to_string()))
@@ -101,7 +101,7 @@ fn hosts_admit_only_operators_members_and_clients() {
     accepted_host_key_is_shown(&pool);
     state_is_private(&pool);
     let started = engine_start(&pool.machines[0].id);
-    neighbour_and_container_are_kept_out(&pool);
+    outsider_and_container_are_kept_out(&pool);
     lock_out_is_rolled_back(&pool);
     former_host_cannot_return(&pool);
     assert_eq!(engine_start(&pool.machines[0].id), started);
@@ -123,7 +123,7 @@ fn state_is_private(pool: &Pool) {
     assert_eq!(run(find.args(["-type", "f", "-perm", "/077"])).succeeds().stdout, "");
 }
 
-fn neighbour_and_container_are_kept_out(pool: &Pool) {
+fn outsider_and_container_are_kept_out(pool: &Pool) {
     let address = &pool.machines[0].login.address;
     assert_eq!(pool.open_ports(0), PORTS);
     assert!(pool.container_reaches(METADATA, 80) && pool.container_reaches(address, 2377));
@@ -131,7 +131,7 @@ fn neighbour_and_container_are_kept_out(pool: &Pool) {
     pool.project.hoist(&["up"]);
     assert_eq!(pool.open_ports(0), [0; 0]);
     assert!(!pool.container_reaches(METADATA, 80) && !pool.container_reaches(address, 2377));
-    assert!(pool.container_reaches(&inside(&pool.neighbour, "hostname -i"), 80));
+    assert!(pool.container_reaches(&inside(&pool.outsider, "hostname -i"), 80));
     get(&format!("{address}:8080"), "/hostname").unwrap();
     assert!(pool.project.hoist(&["plan"]).contains("nothing to do"));
 }

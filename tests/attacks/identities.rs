@@ -169,7 +169,7 @@ fn revoked_operator_and_former_ca_stay_out(pool: &mut Pool) {
     let revoke = ["pki", "revoke", "bob"];
     pool.project
         .act_when("new certificate", &revoke, |id| send_signal(id, "-KILL"));
-    // The attacker makes the host look as if it had its new certificate.
+    // The attacker pretends that the host has its new certificate.
     pool.root("docker node update --label-rm dev.hoist.trust $(docker node ls --quiet)");
     pool.project.hoist(&revoke);
     assert!(pool.accepts(&pool.project.keys()) && !pool.accepts(&former_keys));

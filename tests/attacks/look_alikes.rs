@@ -55,7 +55,7 @@ fn assert_untouched(containers: &[String]) {
 }
 
 #[test]
-fn container_with_name_and_labels_of_a_host_gets_no_login_and_no_file() {
+fn container_that_imitates_a_host_gets_no_login_and_no_file() {
     let project = pool("twin");
     let planted = plant(&project, &format!("hoist-{}-lab-1", project.name));
     for command in [

@@ -95,12 +95,12 @@ impl TestPool {
     }
 }
 
-pub fn tls(address: &str, port: u16, authority: &str, certificate: &str, key: &str) -> Endpoint {
+pub fn tls(address: &str, port: u16, ca: &str, certificate: &str, key: &str) -> Endpoint {
     Endpoint::Tls {
         address: address.to_string(),
         port,
         identity: Arc::new(ClientIdentity {
-            ca: authority.to_string(),
+            ca: ca.to_string(),
             certificate: certificate.to_string(),
             key: key.to_string(),
         }),

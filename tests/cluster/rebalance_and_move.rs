@@ -173,9 +173,9 @@ const FILL: &str = "
 
 /// Lists all files with their type, mode, owner, size, time, number of links and checksum.
 fn listing(host: &LocalHost, container: &str) -> String {
-    let look = "cd /data && find . | sort | while read -r name; do
+    let script = "cd /data && find . | sort | while read -r name; do
         stat -c '%N %F %a %u %g %s %Y %h' \"$name\"; done; find . -type f | sort | while read -r name; do sha256sum \"$name\"; done";
-    host.docker(&["exec", container, "sh", "-c", look])
+    host.docker(&["exec", container, "sh", "-c", script])
 }
 
 fn has_volume(host: &LocalHost, volume: &str) -> bool {

@@ -146,14 +146,14 @@ fn expire_certificate(project: &Project, host: &LocalHost) {
         .into();
         parameters
     };
-    let authority_key = KeyPair::generate().unwrap();
-    let mut authority = valid(900, 900);
-    authority.distinguished_name.push(DnType::CommonName, "swarm-ca");
-    authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
-    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    let authority_certificate = authority.self_signed(&authority_key).unwrap().pem();
-    project.write("ca.pem", &authority_certificate);
-    project.write("ca-key.pem", &authority_key.serialize_pem());
+    let ca_key = KeyPair::generate().unwrap();
+    let mut ca = valid(900, 900);
+    ca.distinguished_name.push(DnType::CommonName, "swarm-ca");
+    ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
+    ca.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    let ca_certificate = ca.self_signed(&ca_key).unwrap().pem();
+    project.write("ca.pem", &ca_certificate);
+    project.write("ca-key.pem", &ca_key.serialize_pem());
     let file = |name: &str| project.folder().join(name).to_str().unwrap().to_owned();
     let (certificate, key) = (file("ca.pem"), file("ca-key.pem"));
     host.docker(&[
@@ -180,8 +180,8 @@ fn expire_certificate(project: &Project, host: &LocalHost) {
     let names = ["swarm-manager", node, "swarm-ca"].map(|name| rcgen::SanType::DnsName(name.try_into().unwrap()));
     expired.subject_alt_names = names.to_vec();
     let node_key = KeyPair::generate().unwrap();
-    let issuer = Issuer::from_params(&authority, &authority_key);
-    let certificate = expired.signed_by(&node_key, &issuer).unwrap().pem() + &authority_certificate;
+    let issuer = Issuer::from_params(&ca, &ca_key);
+    let certificate = expired.signed_by(&node_key, &issuer).unwrap().pem() + &ca_certificate;
     project.write("node.pem", &certificate);
     project.write("node-key.pem", &node_key.serialize_pem());
     for name in ["node.pem", "node-key.pem"] {

@@ -96,10 +96,10 @@ async fn silent_engine_causes_timeout_error() {
 
 /// Starts a TLS proxy to the engine's socket, which accepts only clients with a certificate from
 /// this CA. Returns its port.
-async fn tls_proxy(authority: &rcgen::CertifiedIssuer<'static, rcgen::KeyPair>) -> u16 {
-    let (certificate, key) = issue(authority, "127.0.0.1");
+async fn tls_proxy(ca: &rcgen::CertifiedIssuer<'static, rcgen::KeyPair>) -> u16 {
+    let (certificate, key) = issue(ca, "127.0.0.1");
     let mut roots = rustls::RootCertStore::empty();
-    roots.add(authority.der().clone()).unwrap();
+    roots.add(ca.der().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
     let config = rustls::ServerConfig::builder_with_provider(provider)
@@ -129,25 +129,22 @@ async fn tls_proxy(authority: &rcgen::CertifiedIssuer<'static, rcgen::KeyPair>) 
     port
 }
 
-fn authority() -> rcgen::CertifiedIssuer<'static, rcgen::KeyPair> {
+fn new_ca() -> rcgen::CertifiedIssuer<'static, rcgen::KeyPair> {
     let mut parameters = rcgen::CertificateParams::default();
     parameters.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     rcgen::CertifiedIssuer::self_signed(parameters, rcgen::KeyPair::generate().unwrap()).unwrap()
 }
 
-fn issue(
-    authority: &rcgen::CertifiedIssuer<'static, rcgen::KeyPair>,
-    name: &str,
-) -> (rcgen::Certificate, rcgen::KeyPair) {
+fn issue(ca: &rcgen::CertifiedIssuer<'static, rcgen::KeyPair>, name: &str) -> (rcgen::Certificate, rcgen::KeyPair) {
     let key = rcgen::KeyPair::generate().unwrap();
     let parameters = rcgen::CertificateParams::new(vec![name.to_owned()]).unwrap();
-    (parameters.signed_by(&key, authority).unwrap(), key)
+    (parameters.signed_by(&key, ca).unwrap(), key)
 }
 
 #[tokio::test]
 async fn mutual_tls_accepts_only_the_configured_ca() {
-    let own = authority();
-    let foreign = authority();
+    let own = new_ca();
+    let foreign = new_ca();
     let port = tls_proxy(&own).await;
     let reach = |trusted: &rcgen::CertifiedIssuer<'static, rcgen::KeyPair>, client: Option<_>| {
         let (certificate, key): (String, String) = match client {

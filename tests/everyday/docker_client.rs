@@ -64,11 +64,11 @@ pub fn contexts(pool: &Pool) {
         assert_eq!(project.hoist(&["context", "export"]).lines().count(), 3);
     }
     for host in project.hosts() {
-        let said = docker(
+        let printed = docker(
             &project,
             &["--context", &name(&host.name), "info", "--format", "{{.Name}}"],
         );
-        assert_eq!(said.succeeds().stdout.trim(), host.name);
+        assert_eq!(printed.succeeds().stdout.trim(), host.name);
     }
     project.hoist(&["context", "rm"]);
     assert_eq!(

@@ -28,8 +28,10 @@ fn deployed(pool: &Pool, example: &str) -> (PoolProject, String) {
     for image in project.hoist(&["config", "--images"]).lines() {
         project.cleanup.image(image);
     }
-    let said = project.stderr_of(0, &["up"]);
-    let (_, addresses) = said.split_once(" answers on http://").expect("`up` prints an address");
+    let printed = project.stderr_of(0, &["up"]);
+    let (_, addresses) = printed
+        .split_once(" answers on http://")
+        .expect("`up` prints an address");
     let address = addresses.split([',', '\n']).next().unwrap().to_owned();
     (project, address)
 }

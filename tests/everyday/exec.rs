@@ -97,7 +97,7 @@ fn processes_get_streams_terminals_and_options() {
     streams_work(&project);
     assert_eq!(project.local_containers("web").len(), 2);
 
-    // These bytes look like the header of a frame.
+    // These bytes resemble the header of a frame.
     Terminal::start(project.command(&["exec", "web", "printf", r"\1\0\0\0\0\0\0\2ab"]))
         .shows("\x01\0\0\0\0\0\0\x02ab")
         .exits(0);

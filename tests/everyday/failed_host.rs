@@ -15,28 +15,28 @@ pub fn on_pool(pool: &Pool) {
     let hosts = project.hosts();
     let rule = "INPUT -p tcp --dport 2376 -j REJECT --reject-with tcp-reset";
     inside(&hosts[0].id, &format!("iptables -I {rule}"));
-    let goes_on = |words: &[&str]| {
+    let continues = |words: &[&str]| {
         let result = project.run(words);
         assert!(result.code != Some(0) && result.error().contains("lab-1"), "{result}");
         result.stdout
     };
     let running = || hosts[1..].iter().flat_map(|host| host.running("web")).count();
 
-    assert_eq!(goes_on(&["logs", "--no-log-prefix"]), "hello\nhello\n");
+    assert_eq!(continues(&["logs", "--no-log-prefix"]), "hello\nhello\n");
     for command in ["ps", "top", "images"] {
-        let table = goes_on(&[command]);
+        let table = continues(&[command]);
         assert!(table.contains("lab-2") && table.contains("lab-3"), "{table}");
     }
-    goes_on(&["cp", "note", "web:/"]);
+    continues(&["cp", "note", "web:/"]);
     for host in ["lab-2", "lab-3"] {
         assert_eq!(
             project.hoist(&["exec", "--host", host, "web", "cat", "/note"]),
             "copied"
         );
     }
-    goes_on(&["stop"]);
+    continues(&["stop"]);
     assert_eq!(running(), 0);
-    goes_on(&["start"]);
+    continues(&["start"]);
     assert_eq!(running(), 2);
     inside(&hosts[0].id, &format!("iptables -D {rule}"));
 }

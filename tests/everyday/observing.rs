@@ -11,7 +11,7 @@ use crate::pool::Pool;
 const SLEEPS: &str = "image: busybox, init: true, command: sleep 600";
 
 #[track_caller]
-fn said(project: &Project, command: &str) -> String {
+fn printed(project: &Project, command: &str) -> String {
     project.hoist(&command.split(' ').collect::<Vec<_>>())
 }
 
@@ -23,19 +23,19 @@ fn lists_describe_the_containers_of_one_engine() {
     );
     let project = crate::project("lists", &format!("{web}  job: {{{SLEEPS}}}\n"));
     let name = &project.name;
-    let said = |command: &str| said(&project, command);
-    said("up -d");
+    let printed = |command: &str| printed(&project, command);
+    printed("up -d");
     docker(&["stop", &format!("{name}-job-1")]);
     let id = docker(&["inspect", "--format", "{{.Id}}", &format!("{name}-web-1")]);
     let address = docker(&["port", &id, "80"]);
 
-    let table = said("ps");
+    let table = printed("ps");
     let headings: Vec<&str> = table.split_whitespace().take(7).collect();
     assert_eq!(headings.join(" "), "NAME IMAGE COMMAND SERVICE CREATED STATUS PORTS");
     assert!(table.ends_with(&format!("90-91/tcp, {address}->80/tcp\n")), "{table}");
-    assert_eq!(said("ps -q"), format!("{id}\n"));
-    assert_eq!(said("ps --no-trunc --format {{.ID}}"), format!("{id}\n"));
-    assert_eq!(said("ps --services --filter status=exited"), "job\n");
+    assert_eq!(printed("ps -q"), format!("{id}\n"));
+    assert_eq!(printed("ps --no-trunc --format {{.ID}}"), format!("{id}\n"));
+    assert_eq!(printed("ps --services --filter status=exited"), "job\n");
     assert_eq!(listed(&project, "ps", "ps -a")[0]["ExitCode"], 143);
     assert_eq!(
         project.hoist(&[
@@ -48,7 +48,7 @@ fn lists_describe_the_containers_of_one_engine() {
     project.run(&["ps", "--format", "{{.Colour}}"]).fails(2, &["Colour"]);
     project.run(&["ps", "wbe"]).fails(1, &["no such service: wbe"]);
 
-    assert_eq!(said("port web 80").trim(), address);
+    assert_eq!(printed("port web 80").trim(), address);
     project
         .run(&["port", "--protocol", "udp", "web", "80"])
         .fails(1, &["no port 80/udp"]);
@@ -61,20 +61,20 @@ fn lists_describe_the_containers_of_one_engine() {
     let usage = listed(&project, "stats", "stats --no-stream -a");
     assert_eq!([&usage[0]["PIDs"], &usage[1]["PIDs"]], ["0", "2"]);
     assert_eq!(listed(&project, "images", "images")[1]["Repository"], "busybox");
-    assert_eq!(said("images -q").lines().count(), 1);
+    assert_eq!(printed("images -q").lines().count(), 1);
     assert_eq!(
         listed(&project, "volumes", "volumes web")[0]["Name"],
         format!("{name}_data")
     );
-    assert_eq!(said("volumes -q job"), "");
+    assert_eq!(printed("volumes -q job"), "");
     let projects = listed(&project, "ls", &format!("ls -a --filter name=^{name}$"));
     assert_eq!(projects[0]["Status"], "exited(1), running(1)");
 
     project.compose(&web);
-    assert_eq!(said("ps -a --services"), "job\nweb\n");
-    assert_eq!(said("ps -a --services --orphans=false"), "web\n");
+    assert_eq!(printed("ps -a --services"), "job\nweb\n");
+    assert_eq!(printed("ps -a --services --orphans=false"), "web\n");
     std::fs::remove_file(project.path("compose.yaml")).unwrap();
-    assert_eq!(said(&format!("-p {name} ps --services web")), "web\n");
+    assert_eq!(printed(&format!("-p {name} ps --services web")), "web\n");
     let volumes = listed(&project, "volumes-ls", &format!("-p {name} volumes ls"));
     assert_eq!((volumes.len(), &volumes[0]["services"][0]), (1, &"web".into()));
 }
@@ -85,7 +85,7 @@ fn events_continue_after_a_lost_connection() {
         "events",
         &format!("services:\n  web: {{{SLEEPS}, network_mode: none}}\n"),
     );
-    said(&project, "up -d");
+    printed(&project, "up -d");
     let proxy = SocketProxy::start(Path::new(ENGINE_SOCKET));
     project.set("DOCKER_HOST", &format!("unix://{}", proxy.socket().display()));
     let mut events = Running::reading_stdout(&mut project.command(&["events", "--json", "--since", "10m"]));
@@ -116,7 +116,7 @@ pub fn on_pool(pool: &Pool) {
     // Replicas stay where they are when a constraint is removed.
     project.compose(&compose(""));
     listed(&project, "plan", "plan");
-    said(&project, "up blue");
+    printed(&project, "up blue");
     assert_eq!(
         listed(&project, "rebalance", "rebalance --dry-run blue")[0]["from"],
         "lab-1"
@@ -135,14 +135,17 @@ pub fn on_pool(pool: &Pool) {
         let found = rows(schema, &format!("{command} --host lab-2 web"));
         assert!(found.iter().all(|row| row["Host"] == "lab-2"), "{found:?}");
     }
-    assert!(said(&project, "ps").contains(" HOST "));
+    assert!(printed(&project, "ps").contains(" HOST "));
     project.run(&["top", "--host", "lab-9"]).fails(1, &["no host `lab-9`"]);
     assert_eq!(
         rows("volumes", "volumes store")[0]["Host"],
         rows("ps", "ps store")[0]["Host"]
     );
     let address = rows("hosts-ls", "hosts ls")[1]["address"].as_str().unwrap().to_owned();
-    assert_eq!(said(&project, "port --host lab-2 web 80"), format!("{address}:18431\n"));
+    assert_eq!(
+        printed(&project, "port --host lab-2 web 80"),
+        format!("{address}:18431\n")
+    );
     rows("history", "history");
     rows("audit", "audit");
     rows("pki-status", "pki status");
@@ -151,7 +154,7 @@ pub fn on_pool(pool: &Pool) {
         [&projects[0]["Pool"], &projects[0]["Status"]],
         [project.pool(), "running(6)"]
     );
-    let events = valid("events", &said(&project, "events --json --since 10m --until 0s web"));
+    let events = valid("events", &printed(&project, "events --json --since 10m --until 0s web"));
     assert_eq!(events.iter().filter(|event| event["action"] == "start").count(), 3);
 
     // A replica without a host has no container.
@@ -165,7 +168,7 @@ pub fn on_pool(pool: &Pool) {
         &blue,
     ]);
     wait_for("a pending replica", Duration::from_secs(60), || {
-        let table = said(&project, "ps --status created");
+        let table = printed(&project, "ps --status created");
         if table.contains("Pending: no suitable node") {
             Ok(())
         } else {

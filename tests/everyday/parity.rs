@@ -56,8 +56,11 @@ fn has(command: &Command, flag: &Flag) -> bool {
 fn refusal(project: &Project, command: &str, option: Option<&str>) -> Option<&'static str> {
     let reason = refusals::find(command, option)?.reason;
     let words: Vec<&str> = [command].into_iter().chain(option).collect();
-    let said = project.stderr_of(2, &words);
-    assert!(said.contains(reason) && said.contains(&words.join(" ")), "{said}");
+    let printed = project.stderr_of(2, &words);
+    assert!(
+        printed.contains(reason) && printed.contains(&words.join(" ")),
+        "{printed}"
+    );
     Some(reason)
 }
 

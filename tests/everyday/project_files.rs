@@ -38,8 +38,8 @@ pub fn on_pool(pool: &Pool) {
     for (file, text) in [
         ("site/index", "1"),
         ("site/old/page", "1"),
-        ("site/draft", "1"),
-        (".hoistignore", "site/draft"),
+        ("site/notes", "1"),
+        (".hoistignore", "site/notes"),
         ("app.conf", "1"),
         ("data/seed", "1"),
         ("data/sub/seed", "1"),
@@ -75,7 +75,7 @@ pub fn on_pool(pool: &Pool) {
     project.hoist(&["up"]);
     in_both(
         r#"test $(cat /site/index /app.conf /data/seed /former/rows) = 111kept
-        test $(stat -c %a /site/index) = 750; test -L /site/link; test ! -e /site/draft
+        test $(stat -c %a /site/index) = 750; test -L /site/link; test ! -e /site/notes
         test $A$B = "a'b'"
         test $(cat /file /variable /etc/text /run/secrets/file /run/secrets/renamed) = abcab
         test $(stat -c %u:%g:%a /etc/text) = 7:8:440; test $(stat -c %u:%a /run/secrets/renamed) = 7:400"#,

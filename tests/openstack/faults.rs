@@ -49,7 +49,7 @@ fn api_faults_create_no_duplicate_resources() {
         6,
         "{existing:#}"
     );
-    // After a lost response, Hoist looks for the resource and does not request it again. It repeats
+    // After a lost response, Hoist lists the resource and does not request it again. It repeats
     // requests that were rejected temporarily.
     let asked = calls.of_hoist();
     let times = |call: &str| asked.iter().filter(|asked| asked.starts_with(call)).count();

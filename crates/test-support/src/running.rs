@@ -67,7 +67,7 @@ impl Running {
         std::thread::spawn(move || {
             for line in lines {
                 let (at, text) = (Instant::now(), text(&line.unwrap()));
-                // The test may have dropped the receiver. The program must be able to go on.
+                // The test may have dropped the receiver. The program must be able to continue.
                 let _unread = sender.send(Line { at, text });
             }
         });

@@ -116,7 +116,7 @@ fn rolling_upgrade_loses_no_request() {
     finish_without_failed_requests(&project, &["caller"]);
 }
 
-/// Upgrades back and forth with several batch sizes. Returns the service that runs at the end, and
+/// Upgrades in both directions with several batch sizes. Returns the service that runs at the end, and
 /// the one that it replaced.
 fn upgrades_follow_expected_steps(project: &Project) -> (&'static str, &'static str) {
     // Replicas of the old service, replicas of the new service, batch size, and expected steps. The

@@ -65,7 +65,7 @@ pub fn send(socket: &Path, method: &str, path: &str, body: &str) -> (u16, Value)
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    // A temporary engine keeps its data beside its socket.
+    // A temporary engine keeps its data next to its socket.
     let own_folder = format!("{}/data", socket.parent().unwrap().display());
     let mut answer = serde_json::from_str(&body.replace(&own_folder, "/var/lib/docker")).unwrap_or_default();
     sort(&mut answer);

@@ -41,7 +41,7 @@ fn anonymous_volumes_stay_until_they_are_renewed() {
 }
 
 #[test]
-fn unused_resources_are_created_on_request_and_foreign_networks_refused() {
+fn unused_resources_are_optional_and_foreign_networks_refused() {
     let compose = "{services: {web: {RUNS, network_mode: none}}, networks: {spare: {}}, volumes: {extra: {}}}";
     let project = project("up-resources", compose);
     let [network, volume] = ["spare", "extra"].map(|key| format!("{}_{key}", project.name));

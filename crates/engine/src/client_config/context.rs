@@ -134,12 +134,12 @@ fn endpoint(host: &str, identity: impl FnOnce() -> Result<Option<ClientIdentity>
             "`{host}` is not supported yet; add the host to `x-hosts` with `ssh`"
         ));
     }
-    let Some(authority) = host.strip_prefix("tcp://").or_else(|| host.strip_prefix("https://")) else {
+    let Some(host_and_port) = host.strip_prefix("tcp://").or_else(|| host.strip_prefix("https://")) else {
         return Err(format!("`{host}` does not start with `unix://`, `tcp://` or `ssh://`"));
     };
     match identity()? {
         Some(identity) => {
-            let (address, port) = split_authority(authority, TLS_PORT)?;
+            let (address, port) = split_address(host_and_port, TLS_PORT)?;
             Ok(Endpoint::Tls {
                 address,
                 port,
@@ -147,16 +147,16 @@ fn endpoint(host: &str, identity: impl FnOnce() -> Result<Option<ClientIdentity>
             })
         }
         None => {
-            let (address, port) = split_authority(authority, PLAIN_PORT)?;
+            let (address, port) = split_address(host_and_port, PLAIN_PORT)?;
             Ok(Endpoint::Tcp { address, port })
         }
     }
 }
 
 /// Splits `host`, `host:port`, `[v6]` or `[v6]:port`, each with an optional slash at the end.
-fn split_authority(authority: &str, default_port: u16) -> Result<(String, u16), String> {
-    let bare = authority.trim_end_matches('/');
-    let wrong = || format!("`{authority}` is not a valid address with a port");
+fn split_address(host_and_port: &str, default_port: u16) -> Result<(String, u16), String> {
+    let bare = host_and_port.trim_end_matches('/');
+    let wrong = || format!("`{host_and_port}` is not a valid address with a port");
     let (address, port) = match bare.strip_prefix('[') {
         Some(rest) => {
             let (address, after) = rest.split_once(']').ok_or_else(wrong)?;

@@ -84,7 +84,7 @@ impl CertificateStore {
         };
         let is_kept = |operator: &Enrolment| match current {
             Some(_) => !revoke.contains(operator),
-            // The machine with the lost key is an operator, and whoever finds the key can add more
+            // The machine with the lost key is an operator, and anyone with the key can add more
             // operators.
             None => operator.key == trust.key,
         };
