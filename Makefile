@@ -92,7 +92,7 @@ docs: ## update the files that are generated from the code
 parity-table: setup ## compare the options with those of docker compose and update docs/compose-parity.md
 	HOIST_WRITE_DOCS=1 cargo test --locked --test everyday parity::
 
-lint: ## check format, wording, clippy, shell scripts and dependencies
+lint: ## check format, words, clippy, doc comments, shell scripts and dependencies
 	@setup/packages fuzz
 	@setup/lint
 
