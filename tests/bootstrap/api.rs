@@ -14,7 +14,7 @@ use super::test_pool::{TestPool, tls};
 #[tokio::test(flavor = "multi_thread")]
 async fn api_rejects_clients_without_pool_certificate() {
     let pool = TestPool::new("refuse");
-    let hosts = pool.create_hosts(&[("lab-1", "debian:12")]).await;
+    let hosts = pool.create_hosts(&[("lab-1", "hoist-test-host")]).await;
     let settings = pool.settings();
     let ready = pool.bootstrap(&hosts[0], &settings).await.unwrap();
     let Endpoint::Tls {
@@ -125,7 +125,7 @@ async fn existing_daemon_json_settings_are_kept() {
 #[tokio::test(flavor = "multi_thread")]
 async fn api_is_reachable_over_ssh() {
     let pool = TestPool::new("ssh");
-    let hosts = pool.create_hosts(&[("lab-1", "debian:13")]).await;
+    let hosts = pool.create_hosts(&[("lab-1", "hoist-test-host:13")]).await;
     let mut settings = pool.settings();
     settings.api = Api::Ssh;
     let ready = pool.bootstrap(&hosts[0], &settings).await.unwrap();
@@ -157,7 +157,7 @@ async fn api_is_reachable_over_ssh() {
 #[tokio::test(flavor = "multi_thread")]
 async fn insecure_api_prints_notice_and_can_be_closed() {
     let pool = TestPool::new("open");
-    let hosts = pool.create_hosts(&[("lab-1", "debian:12")]).await;
+    let hosts = pool.create_hosts(&[("lab-1", "hoist-test-host")]).await;
     let host = &hosts[0];
     let mut open = pool.settings();
     open.api = Api::InsecureTcp;

@@ -110,7 +110,7 @@ async fn three_bare_hosts_join_one_cluster() {
 async fn interrupted_join_is_completed_in_same_cluster() {
     let pool = TestPool::new("rejoin");
     let hosts = pool
-        .create_hosts(&[("lab-1", "debian:12"), ("lab-2", "debian:13")])
+        .create_hosts(&[("lab-1", "hoist-test-host"), ("lab-2", "hoist-test-host:13")])
         .await;
     let settings = pool.settings();
     let ready = pool.bootstrap_all(&hosts, &settings).await;

@@ -189,7 +189,7 @@ async fn unreachable_host_fails_after_ssh_timeout() {
 #[tokio::test(flavor = "multi_thread")]
 async fn blocked_api_port_is_reported_without_engine_restart() {
     let pool = TestPool::new("blocked");
-    let hosts = pool.create_hosts(&[("lab-1", "debian:12")]).await;
+    let hosts = pool.create_hosts(&[("lab-1", "hoist-test-host")]).await;
     let host = &hosts[0];
     let settings = pool.settings();
     pool.bootstrap(host, &settings).await.unwrap();

@@ -29,7 +29,7 @@ async fn bootstrap_with_events(
 #[tokio::test(flavor = "multi_thread")]
 async fn host_is_ready_only_after_test_container_ran() {
     let pool = TestPool::new("first");
-    let hosts = pool.create_hosts(&[("lab-1", "debian:12")]).await;
+    let hosts = pool.create_hosts(&[("lab-1", "hoist-test-host")]).await;
     let (host, settings) = (&hosts[0], pool.settings());
     let starts = |events: &[BootstrapProgress]| {
         let starting = |progress: &&BootstrapProgress| **progress == BootstrapProgress::StartingFirstContainer;

@@ -13,10 +13,10 @@ fn compose(registry: &str, more: &str) -> String {
         "
 x-hosts:
   old:
-    local: {{image: 'debian:12'}}
+    local: {{image: hoist-test-host}}
     labels: {{release: bookworm}}
   new:
-    local: {{image: 'debian:13'}}
+    local: {{image: 'hoist-test-host:13'}}
     labels: {{release: trixie}}
 x-pool:
   docker: {{daemon: {{insecure-registries: ['{registry}']}}}}

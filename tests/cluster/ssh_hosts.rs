@@ -40,9 +40,9 @@ fn machines_listed_by_address_work_over_tls_and_ssh() {
     let cleanup = Cleanup::default();
     cleanup.pool(&other_pool);
     let mut project = empty_project("ssh");
-    // The machines are bare and in another pool, so Hoist finds them only through the Compose file.
+    // The machines are in another pool, so Hoist finds them only through the Compose file.
     let provider = bare_hosts::provider(&project.path("machines"));
-    let names = [("metal-1", "debian:12"), ("metal-2", "debian:12")];
+    let names = [("metal-1", "hoist-test-host"), ("metal-2", "hoist-test-host")];
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let mut machines = runtime.block_on(bare_hosts::create(&provider, &other_pool, &names));
     project.compose(&compose(&machines, "tls"));
