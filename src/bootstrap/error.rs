@@ -132,7 +132,8 @@ impl BootstrapError {
                 address, seconds: None, ..
             } => format!("make sure that `ssh {address}` works on this machine; run `hoist up` again to continue"),
             BootstrapError::NoSsh { address, .. } => format!(
-                "check that the machine runs and that `ssh {address}` works from here; run `hoist up` again to continue"
+                "check that the machine is running and that `ssh {address}` works from here; run `hoist up` again to \
+                 continue"
             ),
             BootstrapError::LoginRefused { .. } => {
                 "set the host's `user` and `identity_file`, or load the key into the SSH agent".to_string()
@@ -182,19 +183,20 @@ impl BootstrapError {
                  needs port 22 only"
             ),
             BootstrapError::ApiOpen { .. } => {
-                "remove what opens the API, such as an `ExecStart` option or a proxy; Hoist has closed the port"
+                "remove the configuration that exposes the API, such as an `ExecStart` option or a proxy; Hoist has \
+                 closed the port"
                     .to_string()
             }
             BootstrapError::Engine { .. } => return None,
             BootstrapError::OtherName { .. } => {
-                "list the machine once, in its former group and without another `number`; to rename it, remove it from \
-                 the pool first: services with local volumes are pinned to the name of their host"
+                "list the machine only once, with its original group and `number`. To rename it, first remove it from \
+                 the pool, because services with local volumes are pinned to the host name"
                     .to_string()
             }
-            BootstrapError::NameTaken { .. } => "remove `number` from its entry, or set a free one".to_string(),
+            BootstrapError::NameTaken { .. } => "remove `number` of this machine, or set an unused number".to_string(),
             BootstrapError::MustRejoin { alternative, .. } => format!(
-                "{}run `hoist hosts up --rejoin` to make it leave the cluster and join again: its replicas restart and \
-                 the labels of `hoist hosts label` are lost; its name and its named volumes stay",
+                "{}run `hoist hosts up --rejoin` to add the host to the cluster again. This restarts its replicas and \
+                 removes labels set with `hoist hosts label`. The host keeps its name and its named volumes",
                 alternative
                     .as_ref()
                     .map(|first| format!("{first}; otherwise "))

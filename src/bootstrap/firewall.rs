@@ -32,7 +32,7 @@ const ROLLBACK_SECONDS: &str = "45";
 pub struct Rules {
     /// `None`: incoming traffic is not filtered.
     pub sources: Option<Sources>,
-    /// Whether containers are kept from the metadata service of the cloud.
+    /// Whether the firewall blocks containers from reaching the cloud's metadata service.
     pub blocks_metadata: bool,
 }
 
@@ -148,7 +148,7 @@ pub async fn apply(
     };
     Err(unprotected(
         &format!("the new firewall rules lock this machine out, and {outcome}"),
-        &format!("add the address of this machine to `x-pool.allow`; the host sees it as {client}"),
+        &format!("add the address of this machine to `x-pool.allow`; the host sees this machine as {client}"),
     ))
 }
 

@@ -21,7 +21,7 @@ use hoist_engine::EngineError;
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
     /// There is no Compose file in this folder or above it.
-    #[error("no Compose file in {} or a folder above it", directory.display())]
+    #[error("no Compose file in {} or its parent folders", directory.display())]
     NoFile { directory: PathBuf },
     /// A file cannot be read.
     #[error("cannot read {}", path.display())]
@@ -156,7 +156,7 @@ impl CliError {
 
     fn hint(&self) -> Option<String> {
         Some(match self {
-            CliError::NoFile { .. } => "create a `compose.yaml`, or use `-f` to set another file".into(),
+            CliError::NoFile { .. } => "create a `compose.yaml`, or use `-f` to specify another file".into(),
             CliError::Usage { hint, .. } => return hint.clone(),
             CliError::Engine(error) => return error.hint(),
             CliError::Bootstrap(error) => return error.hint(),
@@ -295,11 +295,9 @@ fn hint_of(error: &DeployError) -> Option<String> {
         }
         DeployError::Interrupted { .. } => "run the same command again to continue".into(),
         DeployError::Locked { .. } => {
-            "use `--wait-lock` to wait for the other command, or run `hoist unlock` if it no longer runs".into()
+            "use `--wait-lock` to wait for the other command, or run `hoist unlock` if that command has exited".into()
         }
-        DeployError::LockLost { .. } => {
-            "run the same command again to continue when no other command is running".into()
-        }
+        DeployError::LockLost { .. } => "run the same command again after other commands have finished".into(),
         DeployError::Content {
             kind: "config" | "secret" | "certificate",
             ..

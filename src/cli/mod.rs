@@ -70,7 +70,7 @@ Examples:
   hoist plan                        show what `up` would change
   hoist -f shop.yaml -p test up     use another file and project name
   hoist ps                          list replicas and their hosts
-  hoist exec web sh                 open a shell in a replica, on whichever host it runs
+  hoist exec web sh                 open a shell in a replica on any host
   hoist down                        remove services, keep data and hosts
   hoist down --volumes --hosts      remove everything";
 

@@ -213,13 +213,13 @@ pub enum DeployError {
     PoolInUse { pool: String, projects: Vec<String> },
     /// The pool's hosts are to be removed, but they run services of the project that the Compose
     /// file does not define.
-    #[error("services of project `{project}` that are not in the file still run on the hosts: {}", services.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "))]
+    #[error("project `{project}` still has running services that are not in the file: {}", services.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "))]
     ServicesLeft { project: String, services: Vec<String> },
     /// Hosts that are to be removed hold data or may hold data. Each has a reason.
     #[error("{}", hosts.iter().map(|(host, blocker)| format!("host `{host}`: {blocker}")).collect::<Vec<_>>().join("; "))]
     HostsHoldData { hosts: Vec<(String, String)> },
     /// The Compose file defines no hosts, so there is no pool.
-    #[error("project `{project}` has no `x-hosts`, and so no pool of hosts")]
+    #[error("project `{project}` has no pool of hosts because it does not define `x-hosts`")]
     NoGroups { project: String },
     /// The command names all hosts of the pool.
     #[error("`hoist hosts rm` cannot remove all hosts of pool `{pool}`")]
@@ -292,17 +292,17 @@ pub enum HostFailureCause {
         /// The cluster's own message.
         reason: String,
     },
-    /// Its engine may not stop now, or is not back yet.
-    #[error("host `{host}` is not updated: {reason}")]
+    /// The host's engine must not stop now, or has not come back after its restart.
+    #[error("host `{host}` was not updated: {reason}")]
     NotUpdated { host: String, reason: String },
     /// The hosts were updated, but something does not run or answer as before.
-    #[error("the cluster did not return to its former state after the update of {}: {reason}", hosts.join(", "))]
+    #[error("services did not recover after the update of {}: {reason}", hosts.join(", "))]
     NotRecovered { hosts: Vec<String>, reason: String },
     /// The host is not replaced because it holds data.
-    #[error("host `{host}` is not replaced: {blocker}")]
+    #[error("host `{host}` was not replaced: {blocker}")]
     HoldsData { host: String, blocker: String },
     /// No other host can keep the cluster running in the meantime.
-    #[error("host `{host}` is not replaced: it is the only host of the pool")]
+    #[error("host `{host}` was not replaced: it is the only host of the pool")]
     OnlyHost { host: String },
     /// The operator interrupted.
     #[error("interrupted")]
@@ -322,7 +322,7 @@ impl HostFailureCause {
                 "lower `deploy.replicas` of `{service}`, relax its `deploy.placement` or `deploy.resources`, or add a host first"
             ),
             HostFailureCause::NotUpdated { .. } | HostFailureCause::NotRecovered { .. } => {
-                "check `hoist ps` and `hoist hosts ls`; no further host is updated".into()
+                "check `hoist ps` and `hoist hosts ls`; Hoist has stopped updating hosts".into()
             }
             HostFailureCause::HoldsData { host, .. } => {
                 format!(

@@ -30,8 +30,8 @@ use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPolicy, observe, retry};
 
-/// Covers a leader election (up to 20 s) and the few seconds until the new leader marks a silent
-/// host as down.
+/// Retries while a host does not answer. The limit covers a leader election (up to 20 s) and the
+/// few seconds until the new leader marks the host as down.
 const SILENT_HOST: RetryPolicy = RetryPolicy {
     first: Duration::from_secs(1),
     longest: Duration::from_secs(2),

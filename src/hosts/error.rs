@@ -49,7 +49,7 @@ pub enum HostError {
     Program { program: String, reason: String },
     /// Resources on the local engine resemble those of the pool, but the operator has no record of
     /// them.
-    #[error("pool `{pool}`: this machine has no record of {}, despite the pool's labels", resources.join(", "))]
+    #[error("pool `{pool}`: this machine has no record of {}, although the pool labels match", resources.join(", "))]
     Unrecorded { pool: String, resources: Vec<String> },
     /// The requested `ssh` host is not in the file.
     #[error("host `{host}` is not in the file")]
@@ -75,15 +75,16 @@ impl HostError {
         match self {
             HostError::Cloud(error) => error.hint(),
             HostError::Unrecorded { .. } => Some(
-                "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist --adopt pki migrate` for \
-                 a pool of an older version; otherwise remove them with `docker`"
+                "if an operator of the pool created these resources, run `hoist --adopt hosts trust`, or `hoist \
+                 --adopt pki migrate` for a pool of an older version; otherwise remove them with `docker`"
                     .into(),
             ),
             HostError::NoLocalEngine(_) => {
                 Some("start Docker on this machine, or use `ssh:` instead of `local:` for the group".into())
             }
             HostError::BaseImage { image, .. } => Some(format!(
-                "load it with `docker load` or `docker import - {image}`, or set another one: `local: {{image: …}}`"
+                "load it with `docker load` or `docker import - {image}`, or choose another image with `local: \
+                 {{image: …}}`"
             )),
             HostError::StoppedAtBoot { .. } => Some(
                 "check the log lines above; on a machine with many local hosts, raise `fs.inotify.max_user_instances`"

@@ -46,7 +46,8 @@ impl Dependencies {
         self.0.get(service).into_iter().flatten()
     }
 
-    /// Returns the direct and indirect dependencies of a service, along the entries that `counts`.
+    /// Returns the direct and indirect dependencies of a service. Follows only the dependencies for
+    /// which `counts` returns true.
     pub fn reachable(&self, service: &str, counts: fn(&Dependency) -> bool) -> BTreeSet<String> {
         let (mut found, mut open) = (BTreeSet::new(), vec![service]);
         while let Some(next) = open.pop() {

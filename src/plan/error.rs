@@ -62,7 +62,7 @@ pub enum PlanError {
         volumes: Vec<(String, String)>,
     },
     /// The placement constraints exclude the host that has the volume.
-    #[error("service `{service}`: its volume `{volume}` is on `{host}`, which its placement excludes ({rule})")]
+    #[error("service `{service}`: its volume `{volume}` is on `{host}`, but the service cannot run there ({rule})")]
     VolumeElsewhere {
         service: String,
         volume: String,
@@ -165,7 +165,8 @@ impl PlanError {
     pub fn hint(&self) -> String {
         match self {
             PlanError::NoHost { .. } => "change `deploy.placement.constraints`, add matching labels to hosts (`labels` in `x-hosts`, or `hoist hosts label`), or activate drained hosts with `hoist hosts activate`".into(),
-            PlanError::NoHostToRun { .. } => "choose a host with the volumes of the service, and ports that are free there".into(),
+            PlanError::NoHostToRun { .. } => "choose a host that has the service's volumes, and publish only ports \
+                that are free on that host".into(),
             PlanError::HostsFull { .. } => "lower `deploy.replicas` or the reservations, raise `max_replicas_per_node`, or add hosts".into(),
             PlanError::Constraint { .. } => "use a constraint such as `node.labels.tier == web`".into(),
             PlanError::TooFewHostsForPort { .. } => {
@@ -177,7 +178,8 @@ impl PlanError {
             PlanError::GlobalScaled { .. } => {
                 "add or remove hosts, or change `deploy.mode` to `replicated` and run `hoist up`".into()
             }
-            PlanError::NoEsp { .. } => "use a kernel with the module `esp4`, or accept unencrypted traffic: set `x-pool.encrypt: false` and no `encrypted` in `driver_opts`".into(),
+            PlanError::NoEsp { .. } => "use a kernel with the module `esp4`, or allow unencrypted traffic: set \
+                `x-pool.encrypt: false` and remove `encrypted` from `driver_opts`".into(),
             PlanError::VolumesApart { .. } => "run `hoist volumes move VOLUME HOST` to move all of them to one host".into(),
             PlanError::VolumeElsewhere { volume, .. } => {
                 format!("change the constraint, or run `hoist volumes move {volume} HOST` to move the data to a host that meets it")
@@ -191,9 +193,10 @@ impl PlanError {
             PlanError::Ingress(error) => error.hint(),
             PlanError::Preflight(error) => error.hint(),
             PlanError::PathMissing { .. } => {
-                "create it there, or set `bind.create_host_path: true` to create an empty folder".into()
+                "create the path on these hosts, or set `bind.create_host_path: true` to create an empty folder".into()
             }
-            PlanError::PartnerMissing { partner, .. } => format!("remove `--no-deps`, or name `{partner}` too"),
+            PlanError::PartnerMissing { partner, .. } => format!("remove `--no-deps`, or add `{partner}` to the \
+                command"),
             PlanError::ForeignNetwork { .. } => "set `external: true` to use it, or choose another `name`".into(),
             PlanError::ExternalMissing { .. } => "create it first, or remove `external: true`".into(),
         }

@@ -16,7 +16,7 @@ pub struct OneOff {
     pub use_aliases: bool,
     /// Whether its engine removes it when it ends.
     pub remove: bool,
-    /// Whether its input ends with that of the command.
+    /// Whether the container's stdin closes when that of the command does.
     pub attached: bool,
 }
 

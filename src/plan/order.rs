@@ -87,8 +87,8 @@ fn visit<'a>(
     Ok(())
 }
 
-/// Returns these services and all that `next` leads to, each after those that it leads to. Ignores
-/// unknown names and cycles.
+/// Returns the named services and all that are reachable through `next`. Each service comes after
+/// those that `next` returns for it. Ignores unknown names and cycles.
 pub fn reachable<'a>(
     project: &'a Project,
     names: &[&str],

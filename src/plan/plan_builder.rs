@@ -35,14 +35,14 @@ pub(super) struct PlanBuilder<'a> {
     pub plan: Plan,
     /// Network key to the step that creates it.
     pub networks: HashMap<String, usize>,
-    /// Image name to the step that builds or provides it.
+    /// The step that builds or provides each image, by image name.
     pub images: HashMap<ImageName, usize>,
     /// Steps that create configs, secrets and volumes.
     pub objects: Vec<usize>,
     /// Service name to the steps that start it.
     pub services: HashMap<String, Vec<usize>>,
     pub pins: Pins,
-    /// Names of the services that run as containers, to the hosts of their replicas.
+    /// The hosts of the replicas of each service that runs as containers, by service name.
     pub container_hosts: BTreeMap<String, Vec<String>>,
     /// Ingress claim of each planned service, by name. `None`: the service has no route.
     pub claims: BTreeMap<String, Option<Claim>>,
@@ -56,9 +56,9 @@ pub(super) struct PlanBuilder<'a> {
     pub definitions: BTreeMap<String, String>,
     /// The step that updates the ingress.
     pub ingress: Option<usize>,
-    /// Name of each removed orphan service to the steps that remove it.
+    /// The steps that remove each orphan service, by service name.
     pub orphans: BTreeMap<String, Vec<usize>>,
-    /// Service name to the steps that free a port, volume or name that it needs to start.
+    /// The steps that free a port, volume or name that a service needs to start, by service name.
     pub freeing_steps: BTreeMap<String, Vec<usize>>,
     /// Chooses hosts for containers. `None` without a cluster.
     pub placer: Option<super::placement::Placer<'a>>,
@@ -169,8 +169,8 @@ impl PlanBuilder<'_> {
         Some(format!("restarts with `{with}`"))
     }
 
-    /// Returns whether `depends_on.*.restart` keeps the containers of a service, as in Docker
-    /// Compose. Rolling updates and rollbacks need new ones.
+    /// Returns whether `depends_on.*.restart` restarts the existing containers, as in Docker
+    /// Compose, instead of replacing them. Rolling updates and rollbacks need new containers.
     fn restarts_in_place(&self, service: &Service) -> bool {
         self.situation.observed.cluster.is_none()
             && service.deploy.update.is_none()

@@ -151,7 +151,8 @@ impl EngineError {
             EngineError::Context { .. } => "run `docker context ls` to list the contexts of this machine".into(),
             EngineError::NoQuorum { .. } => "start more of the cluster's managers: more than half of them must answer".into(),
             EngineError::Image { .. } => {
-                "check the name, log in to its registry with `docker login`, or build it on this machine: Hoist copies local images to the hosts".into()
+                "check the name of the image, log in to the registry with `docker login`, or build the image on this \
+                 machine (Hoist copies local images to the hosts)".into()
             }
             EngineError::Build { .. } => "fix the Dockerfile and run the same command again".into(),
             EngineError::BuildContext { .. } => "check `build.context` of the service".into(),

@@ -35,8 +35,8 @@ const STEP_LIMIT: Duration = Duration::from_secs(120);
 /// an engine that returns to its cluster, the longer `RETURN_LIMIT` applies.
 const JOIN_LIMIT: Duration = Duration::from_secs(40);
 const RETURN_LIMIT: Duration = Duration::from_secs(100);
-/// Time limit for an engine that fails after its promotion. It searches for managers at an address
-/// without one, and cannot learn another address.
+/// Time limit for an engine that fails after its promotion. Such an engine keeps contacting an
+/// address that has no manager, and cannot learn another address.
 const PROMOTION_LIMIT: Duration = Duration::from_secs(10);
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 const JOIN_ATTEMPTS: usize = 5;
@@ -289,8 +289,8 @@ impl MembershipChange<'_> {
                         .map_err(StepStartError::Final)?;
                 }
                 let Some(node) = &identity.node else { return Ok(()) };
-                // The host knows the tokens. After an interruption, the next run finds its node and
-                // repeats this.
+                // Rotate the join tokens first, because the removed host knows them. After an
+                // interruption, the next run still finds the node and repeats this.
                 manager()?.rotate_join_tokens().await?;
                 match manager()?.remove_node(node, true).await {
                     Err(error) if !error.is_not_found() => Err(error.into()),

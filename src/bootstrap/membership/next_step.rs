@@ -233,7 +233,7 @@ fn next_role(members: &[Member], managers: usize) -> Option<MembershipStep> {
     let (first, _) = able.min_by_key(|(_, member)| (member.leads(), member.reachable(), !member.leaves))?;
     let step = demote(members, first);
     match silent_manager(members) {
-        // Without the silent manager, the others have a majority of their own.
+        // Demote the unreachable manager first. The majority then no longer depends on it.
         Some(silent) if matches!(step, MembershipStep::Refuse(MembershipBlocker::MajorityNeeds(_))) => {
             Some(demote(members, silent))
         }
@@ -252,8 +252,8 @@ fn next_promotion(members: &[Member]) -> Option<MembershipStep> {
     }
     let voters = members.iter().filter(|member| member.votes()).count();
     let reachable = members.iter().filter(|member| member.reachable()).count();
-    // A single manager depends on its second one as soon as that joins. This is safe, because the
-    // cluster adds a member only once it answers.
+    // Once a second manager joins, the majority needs both. This is safe, because the cluster adds
+    // a member only once it answers.
     (voters == 1 || reachable >= majority(voters + 1)).then_some(MembershipStep::Promote(able))
 }
 

@@ -57,7 +57,7 @@ pub enum NoRecovery {
     #[error("host `{host}` has no copy of the cluster's state")]
     NoState { host: String, others: Vec<String> },
     /// One of these hosts may have the state, which a new cluster would abandon.
-    #[error("no host that answers has the cluster's state, but {} may have it", hosts.iter().map(|host| format!("`{host}`")).collect::<Vec<_>>().join(", "))]
+    #[error("no reachable host has the cluster's state, but {} may have it", hosts.iter().map(|host| format!("`{host}`")).collect::<Vec<_>>().join(", "))]
     StateUnreachable { hosts: Vec<String> },
 }
 
@@ -71,7 +71,7 @@ impl NoRecovery {
                 )
             }
             NoRecovery::NoState { others, .. } if others.is_empty() => {
-                "start the other hosts: no host that answers has a copy".to_owned()
+                "start the other hosts: no reachable host has a copy".to_owned()
             }
             NoRecovery::NoState { others, .. } => format!("use a host that has it: {}", others.join(", ")),
             NoRecovery::StateUnreachable { .. } => {

@@ -18,7 +18,7 @@ pub(super) const PLAIN: &str = "ca-key.pem";
 const ENCRYPTED: &str = "ca-key.json";
 /// Holds a key until the trust record names its CA, so that no interruption loses either key.
 const NEXT: &str = "ca-key.next";
-/// For PBKDF2-HMAC-SHA256, from OWASP's Password Storage Cheat Sheet.
+/// The number of iterations for PBKDF2-HMAC-SHA256, from OWASP's Password Storage Cheat Sheet.
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).unwrap();
 const SALT: usize = 16;
 

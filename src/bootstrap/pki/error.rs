@@ -9,26 +9,26 @@ use crate::bootstrap::BootstrapError;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum TrustError {
     /// The hosts belong to a pool of this name that this machine does not know.
-    #[error("it exists on its hosts, but this machine is not enrolled")]
+    #[error("the pool already exists on the hosts, but this machine is not enrolled")]
     NotEnrolled,
-    #[error("the CA of generation {generation} has not signed the key of this machine")]
+    #[error("the CA (generation {generation}) has not signed the key of this machine")]
     NotApproved { generation: u64 },
-    #[error("operator `{name}` was revoked: the pool now has the CA of generation {generation}")]
+    #[error("operator `{name}` was revoked, and the pool has a new CA (generation {generation})")]
     Revoked { name: String, generation: u64 },
-    #[error("this machine has the CA of generation {own}, but host `{host}` has another CA of generation {other}")]
+    #[error("the CA of host `{host}` (generation {other}) differs from the CA of this machine (generation {own})")]
     OtherCa { host: String, own: u64, other: u64 },
     #[error("the certificate of this machine has expired, and no host has returned a new one")]
     NotRenewed,
     #[error("its CA expired on {}", date(*expired))]
     CaExpired { expired: i64 },
-    #[error("this machine does not have the key of the CA of generation {generation}")]
+    #[error("this machine does not have the key of the CA (generation {generation})")]
     NoCaKey { generation: u64 },
     #[error("the key of its CA is encrypted: {reason}")]
     CaKeyLocked { reason: String },
-    #[error("a former version of Hoist created it, and it is not migrated yet")]
+    #[error("the pool was created by an older version of Hoist and is not migrated yet")]
     NotMigrated,
     /// `adoptable` indicates whether `--adopt` would take the host over.
-    #[error("host `{host}` {owner}; Hoist has not changed it")]
+    #[error("host `{host}` {owner}; Hoist has not changed the host")]
     ForeignHost {
         host: String,
         owner: String,
@@ -69,15 +69,15 @@ impl TrustError {
     pub fn hint(&self) -> &'static str {
         match self {
             TrustError::NotEnrolled => {
-                "if the pool is yours, run `hoist hosts trust`; if its hosts should be new, find out who wrote their \
-                 /etc/hoist"
+                "if the pool is yours, run `hoist hosts trust`; if you expected new hosts, find out who created \
+                 /etc/hoist on them"
             }
             TrustError::NotApproved { .. } | TrustError::Revoked { .. } => {
                 "run `hoist hosts trust`, and ask the holder of the CA key to approve the request"
             }
             TrustError::OtherCa { .. } => {
-                "if an operator has replaced the CA, run `hoist hosts trust --adopt` and compare the fingerprint with \
-                 theirs; otherwise treat the host as compromised"
+                "if an operator has replaced the CA, run `hoist hosts trust --adopt` and verify the fingerprint with \
+                 that operator; otherwise treat the host as compromised"
             }
             TrustError::NotRenewed => {
                 "check that `hoist hosts ssh` works and that the clock is right; then ask the holder of the CA key to \
@@ -95,12 +95,12 @@ impl TrustError {
                 "check its address in `x-hosts`; if the host is yours, use `--adopt` to take it over"
             }
             TrustError::ForeignHost { .. } => {
-                "check its address in `x-hosts`, or remove it from its pool first; if another operator has created \
-                 this pool again, run `hoist hosts trust --adopt`"
+                "check its address in `x-hosts`, or remove it from its pool first; if another operator has recreated \
+                 this pool, run `hoist hosts trust --adopt`"
             }
             TrustError::Tls { .. } => {
-                "check the clocks and `hoist pki status`; `hoist up` renews expired certificates, and \
-                 `hoist pki rotate --host HOST` replaces any other"
+                "check the clocks and `hoist pki status`; `hoist up` renews expired certificates, and `hoist pki \
+                 rotate --host HOST` replaces the certificate of a host"
             }
             TrustError::Refused { hint, .. } => hint,
             TrustError::Unusable { .. } => {

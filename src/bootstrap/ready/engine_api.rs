@@ -17,7 +17,7 @@ use crate::bootstrap::templates::CLOSE_API;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, applied_settings};
 use hoist_engine::{Endpoint, RetryPolicy, retry, tls};
 
-/// For a newly opened port that does not answer yet.
+/// Retries for a newly opened port that does not answer yet.
 const NEW_PORT: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(300),
     longest: Duration::from_millis(300),

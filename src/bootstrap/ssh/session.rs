@@ -31,7 +31,7 @@ use hoist_engine::{RetryPolicy, retry};
 /// Maximum number of parallel sessions. By default, sshd allows ten per connection (`MaxSessions`);
 /// forwarded channels do not count.
 const SESSIONS: usize = 8;
-/// Attempts to connect. Their number is limited only by the caller's timeout.
+/// Retries of the connection. Only the caller's timeout limits their number.
 const ATTEMPTS: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(300),
     longest: Duration::from_secs(3),
@@ -332,7 +332,8 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
     Err(classify(&ssh_log.join("\n"), known_hosts.is_some()))
 }
 
-/// Shows the fingerprint if `ssh` has accepted an unknown key. It does so even if the login fails.
+/// Shows the fingerprint if `ssh` has accepted an unknown host key. `ssh` accepts the key even if
+/// the login then fails.
 fn report_accepted_key(host: &Host, log: &str) {
     if let HostKey::AcceptNew(warn) = &host.login.host_key
         && (log.contains("Permanently added") || log.contains("Failed to add the host"))

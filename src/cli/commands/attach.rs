@@ -13,13 +13,13 @@ use crate::ui::output::Output;
 
 /// Connect this terminal to the main process of a running replica.
 ///
-/// Input needs `stdin_open` in the service, and the keys that detach need `tty` too.
+/// Input requires `stdin_open` in the service. The detach key sequence also requires `tty`.
 #[derive(Debug, Args)]
 pub struct AttachArguments {
     /// Service
     #[arg(value_name = "SERVICE")]
     service: String,
-    /// Detach after these keys [default: ctrl-p,ctrl-q]
+    /// Set the key sequence that detaches from the container [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     detach_keys: Option<String>,
     /// Show only the output

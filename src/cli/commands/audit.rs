@@ -12,8 +12,8 @@ use crate::ui::output::Output;
 
 /// List who changed the pool and its projects, and verify the records.
 ///
-/// Each changing command writes one record when it starts and one with its result. The cluster
-/// keeps the last 1,000. Fails if a record was changed or removed.
+/// Each command that makes changes writes one record when it starts and one with its result. The
+/// cluster keeps the last 1,000 records. Fails if a record was changed or removed.
 #[derive(Debug, Args)]
 pub struct AuditArguments {
     /// Output format; can also be a Go template

@@ -11,8 +11,8 @@ use crate::ui::output::Output;
 
 /// Stop an in-service upgrade.
 ///
-/// The current batch is completed, and no other one starts. Use `hoist resume` to continue or
-/// `hoist rollback` to restore the former version. For services that run as containers, press
+/// The current batch finishes, and no further batch starts. Use `hoist resume` to continue or
+/// `hoist rollback` to restore the previous version. For services that run as containers, press
 /// Ctrl-C in the running `hoist up` instead.
 #[derive(Debug, Args)]
 pub struct CancelArguments {

@@ -20,7 +20,7 @@ pub struct CommitArguments {
     /// Set the author of the image
     #[arg(short, long, value_name = "TEXT")]
     author: Option<String>,
-    /// Change the image with a line of a Dockerfile, such as `ENV MODE=test`
+    /// Apply a Dockerfile instruction to the image, such as `ENV MODE=test`
     #[arg(short, long, value_name = "INSTRUCTION")]
     change: Vec<String>,
     /// Add a comment to the history of the image

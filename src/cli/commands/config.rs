@@ -19,7 +19,7 @@ mod lists;
 
 /// Print the merged Compose files in canonical form.
 ///
-/// Resolves variables and expands short forms. The output equals that of `docker compose config`.
+/// Resolves variables and expands short forms. The output matches `docker compose config`.
 #[derive(Debug, Args)]
 pub struct ConfigArguments {
     /// Limit to these services and their dependencies

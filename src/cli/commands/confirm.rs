@@ -9,11 +9,11 @@ use crate::cli::{in_service, project};
 use crate::plan::operations::in_service::Decision;
 use crate::ui::output::Output;
 
-/// Confirm in-service upgrades and delete the former version.
+/// Confirm in-service upgrades and delete the previous version.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist up --upgrade web && hoist confirm web")]
 pub struct ConfirmArguments {
-    /// Limit to these services [default: all with an upgrade to confirm]
+    /// Limit to these services [default: all services with an unconfirmed upgrade]
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
     #[command(flatten)]

@@ -22,7 +22,7 @@ pub struct ContextArguments {
 
 #[derive(Debug, Subcommand)]
 enum ContextCommand {
-    /// Write a Docker context for each host and print their names; remove those of former hosts
+    /// Write a Docker context for each host, print the names, and remove obsolete contexts
     Export,
     /// Remove the Docker contexts of the pool
     Rm,

@@ -23,10 +23,11 @@ pub struct CpArguments {
     /// Existing folder, or the path of the copy
     #[arg(value_name = "DESTINATION")]
     destination: String,
-    /// Also use containers of `hoist run`
+    /// Include one-off containers created by `hoist run`
     #[arg(long)]
     all: bool,
-    /// Set file owners: the container's user in a container, the original owners on this machine
+    /// Set file ownership: files copied to a container belong to its user; files copied from a
+    /// container keep their owners
     #[arg(short, long)]
     archive: bool,
     /// Copy the target if the source is a symbolic link

@@ -14,7 +14,8 @@ use crate::ui::output::Output;
 
 /// Create containers and services without starting them.
 ///
-/// Also creates their hosts, images, networks and volumes. `hoist start` or `hoist up` starts them.
+/// Also creates their hosts, images, networks and volumes. Start the services with `hoist start` or
+/// `hoist up`.
 #[derive(Debug, Args)]
 pub struct CreateArguments {
     /// Limit to these services and their dependencies

@@ -11,22 +11,22 @@ use crate::deploy::commands::debug::create;
 use crate::ui::output::Output;
 use hoist_engine::models;
 
-/// Run a container with tools next to a replica, even if its image has no shell.
+/// Run a debug container next to a replica, even if the replica has no shell.
 ///
-/// The container shares the processes and the network of the replica, whose files are in
-/// `/proc/1/root`. It is removed when its command ends.
+/// The debug container shares the processes and the network of the replica. The replica's files are
+/// in `/proc/1/root`. The debug container is removed when its command exits.
 #[derive(Debug, Args)]
 pub struct DebugArguments {
     /// Service
     #[arg(value_name = "SERVICE")]
     service: String,
-    /// Command and its arguments [default: that of the image]
+    /// Command and its arguments [default: the image's command]
     #[arg(value_name = "COMMAND", trailing_var_arg = true)]
     words: Vec<String>,
-    /// Take the tools from this image
+    /// Use this image for the debug container
     #[arg(long, value_name = "IMAGE", default_value = "busybox")]
     image: String,
-    /// Give the tools all capabilities and devices
+    /// Give the debug container all capabilities and access to all devices
     #[arg(long)]
     privileged: bool,
     #[command(flatten)]

@@ -11,9 +11,9 @@ use crate::ui::output::Output;
 
 /// Compare two revisions, or a revision with the Compose files.
 ///
-/// `-` marks values of the older side, `+` those of the newer one. Names in brackets are not
-/// attributes of the file: `(exact image)`, `(replicas)`, and `(content)`, the name of a config or
-/// secret in the cluster.
+/// `-` marks old values, and `+` marks new values. Names in brackets are not attributes of the
+/// file: `(exact image)`, `(replicas)`, and `(content)`, the name of a config or secret in the
+/// cluster.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -28,8 +28,8 @@ pub struct DownArguments {
     /// Remove named and anonymous volumes with their data
     #[arg(short, long)]
     volumes: bool,
-    /// Also remove containers of `run`, and services that are not in the Compose files, but not
-    /// their volumes [env: COMPOSE_REMOVE_ORPHANS]
+    /// Also remove services that are not in the Compose files, and one-off containers; their
+    /// volumes are kept [env: COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
     /// Also remove the hosts of the pool
@@ -38,11 +38,10 @@ pub struct DownArguments {
     /// Remove hosts even if other projects run on them
     #[arg(long, requires = "hosts")]
     force: bool,
-    /// Remove images from the hosts: those of services without `image` (local), or those of all
-    /// services
+    /// Remove images from the hosts: `local` for services without `image`, `all` for all services
     #[arg(long, value_name = "WHICH", value_parser = ["local", "all"])]
     rmi: Option<String>,
-    /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
+    /// Seconds to wait for a replica to stop before killing it [default: `stop_grace_period`]
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
     #[command(flatten)]

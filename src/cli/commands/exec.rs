@@ -13,9 +13,9 @@ use crate::ui::output::Output;
 use crate::ui::terminal;
 use hoist_engine::models;
 
-/// Run a command in a running replica, on whichever host it is.
+/// Run a command in a running replica on any host.
 ///
-/// Ends with the exit code of the command. Options must come before the service.
+/// Exits with the exit code of the command. Options must come before the service.
 #[derive(Debug, Args)]
 pub struct ExecArguments {
     /// Service, followed by the command and its arguments

@@ -13,11 +13,11 @@ use crate::deploy;
 use crate::ui::history as shown;
 use crate::ui::output::Output;
 
-/// List the changes of a project with time, user, command and result.
+/// List the changes to a project with time, user, command and result.
 ///
 /// Each `up`, `scale`, `upgrade` or `rollback` that changes something creates a revision. Failed
-/// and interrupted commands have no number, and `rollback --to` cannot restore them. The last 10 of
-/// each are kept until `down`.
+/// and interrupted commands have no number, and `rollback --to` cannot restore them. The last 10
+/// revisions and the last 10 failed or interrupted commands are kept until `down`.
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct HistoryArguments {
@@ -36,13 +36,13 @@ enum HistoryCommand {
     Prune(PruneArguments),
 }
 
-/// Remove old revisions, failed changes, and former contents of configs and secrets.
+/// Remove old revisions, failed changes, and old versions of configs and secrets.
 ///
 /// Run it after you have replaced a secret. `rollback --to` cannot restore a removed revision.
-/// Revisions, configs and secrets that running services need stay.
+/// Revisions, configs and secrets are kept if running services need them.
 #[derive(Debug, Args)]
 struct PruneArguments {
-    /// Keep this number of the latest revisions
+    /// Number of recent revisions to keep
     #[arg(long, default_value = "1", value_name = "NUMBER")]
     keep: NonZeroUsize,
     /// Show what would be removed without removing it

@@ -37,9 +37,9 @@ enum HostsCommand {
     /// Log in to a host over SSH, or run a command there
     #[command(after_help = SSH_EXAMPLES)]
     Ssh(SshArguments),
-    /// Enrol this machine as an operator of the pool, or approve another one
+    /// Enrol this machine as an operator of the pool, or approve another machine
     Trust(crate::cli::commands::pki::TrustArguments),
-    /// Move replicas away from hosts and keep new ones off
+    /// Move replicas off hosts and stop scheduling new replicas there
     Drain(change::DrainArguments),
     /// Allow replicas on drained hosts again
     Activate(change::ActivateArguments),
@@ -48,7 +48,7 @@ enum HostsCommand {
     Label(change::LabelArguments),
     /// Drain and remove hosts, one after another
     Rm(change::HostsRmArguments),
-    /// Remove all hosts of the Compose files, with their network and keys
+    /// Remove all hosts defined in the Compose files, with their network and keys
     Down(change::HostsDownArguments),
 }
 

@@ -13,8 +13,8 @@ use hoist_import::{ImportRequest, InputKind};
 
 /// Convert a Heat template or a Rancher stack to a Compose file.
 ///
-/// Properties without an equivalent become comments in the output, and warnings. For a Rancher
-/// stack, Hoist finds the second file next to the first.
+/// Properties without an equivalent cause warnings and become comments in the output. For a Rancher
+/// stack, Hoist finds the second file in the folder of the first.
 #[derive(Debug, Args)]
 pub struct ImportArguments {
     /// Heat template with its environment files, or `docker-compose.yml` and `rancher-compose.yml`

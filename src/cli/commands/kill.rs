@@ -10,7 +10,8 @@ use crate::ui::output::Output;
 
 /// Send a signal to the containers of services.
 ///
-/// Runs no `pre_stop` hook. Swarm replaces a replica that ends, according to its restart policy.
+/// Does not run `pre_stop` hooks. Swarm replaces a replica that exits, according to its restart
+/// policy.
 #[derive(Debug, Args)]
 pub struct KillArguments {
     #[command(flatten)]

@@ -22,7 +22,7 @@ pub struct LogsArguments {
     /// Limit to the replica with this number
     #[arg(long, value_name = "NUMBER", requires = "services")]
     index: Option<u64>,
-    /// Follow log output until no replica runs
+    /// Follow log output until all replicas have stopped
     #[arg(short, long)]
     follow: bool,
     /// Number of lines to show from the end of the logs of each replica, or `all`

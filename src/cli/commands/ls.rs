@@ -21,7 +21,7 @@ pub struct LsArguments {
     /// Include stopped projects and containers
     #[arg(short, long)]
     all: bool,
-    /// Limit to names that contain a text; `^` and `$` match the start and the end
+    /// Limit to names that contain this text; `^` and `$` match the start and the end
     #[arg(long, value_name = "name=TEXT", value_parser = parse_filter)]
     filter: Vec<String>,
     /// Print only names

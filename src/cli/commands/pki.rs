@@ -39,11 +39,11 @@ enum PkiCommand {
         /// Replace the CA too; with `--adopt`, even if its key is lost
         #[arg(long, conflicts_with = "hosts")]
         ca: bool,
-        /// Limit to this host; repeat it for several
+        /// Limit to this host; can be repeated
         #[arg(long = "host", value_name = "HOST")]
         hosts: Vec<String>,
     },
-    /// Make all engines refuse operators; replaces the CA, one host at a time
+    /// Revoke the access of operators by replacing the CA, one host at a time
     Revoke {
         /// Names or fingerprints, as in `hoist pki status`
         #[arg(required = true, value_name = "OPERATOR")]
@@ -52,9 +52,9 @@ enum PkiCommand {
     /// Encrypt the CA key on this machine
     #[command(after_help = PROTECT_EXAMPLES)]
     Protect(ProtectArguments),
-    /// Remove the CA key from the hosts of a pool that a former version of Hoist created
+    /// Remove the CA key from the hosts of a pool created by an older version of Hoist
     Migrate {
-        /// Carry out the steps after showing them
+        /// Run the steps after showing them
         #[arg(short, long)]
         yes: bool,
     },

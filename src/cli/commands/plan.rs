@@ -22,10 +22,10 @@ pub struct PlanArguments {
     /// Limit to these services and their dependencies
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Plan an `up --build`
+    /// Show what `up --build` would change
     #[arg(long)]
     build: bool,
-    /// Plan an `up --replace-hosts`
+    /// Show what `up --replace-hosts` would change
     #[arg(long)]
     replace_hosts: bool,
     /// Output format

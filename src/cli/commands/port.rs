@@ -18,13 +18,13 @@ pub struct PortArguments {
     /// Port in the container
     #[arg(value_name = "PRIVATE_PORT")]
     port: u16,
-    /// Number of the replica [default: the first that runs]
+    /// Number of the replica [default: the first running replica]
     #[arg(long, value_name = "NUMBER")]
     index: Option<u64>,
     /// Protocol of the port
     #[arg(long, default_value = "tcp", value_parser = ["tcp", "udp", "sctp"], ignore_case = true)]
     protocol: String,
-    /// Limit to this host; repeat it for several
+    /// Limit to this host; can be repeated
     #[arg(long = "host", value_name = "HOST")]
     hosts: Vec<String>,
 }

@@ -26,7 +26,7 @@ const STATES: [&str; 8] = [
 pub struct PsArguments {
     #[command(flatten)]
     scope: ScopeOptions,
-    /// Include stopped replicas and the containers of `run`
+    /// Include stopped replicas and one-off containers created by `run`
     #[arg(short, long)]
     all: bool,
     /// Print only container ids
@@ -35,7 +35,7 @@ pub struct PsArguments {
     /// Print only service names
     #[arg(long = "services")]
     only_services: bool,
-    /// Limit to this state; repeat it for several
+    /// Limit to this state; can be repeated
     #[arg(long, value_name = "STATE", value_parser = STATES)]
     status: Vec<String>,
     /// Limit to a state, like `--status`
@@ -45,7 +45,7 @@ pub struct PsArguments {
     #[arg(long, action = ArgAction::Set, num_args = 0..=1, require_equals = true, value_name = "BOOL")]
     #[arg(default_value_t = true, default_missing_value = "true")]
     orphans: bool,
-    /// Print whole commands, ids and mounts
+    /// Do not truncate commands, ids and mounts
     #[arg(long)]
     no_trunc: bool,
     /// Output format; can also be a Go template

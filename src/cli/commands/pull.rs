@@ -10,7 +10,7 @@ use crate::deploy::commands::service_images;
 use crate::ui::output::Output;
 use hoist_compose::model::PullPolicy;
 
-/// Pull the images of services on the hosts that may run them.
+/// Pull the images of services on all eligible hosts.
 ///
 /// Running replicas do not change.
 #[derive(Debug, Args)]
@@ -33,7 +33,7 @@ pub struct PullArguments {
     /// Override `pull_policy`
     #[arg(long, value_name = "POLICY", value_parser = ["missing", "always"])]
     policy: Option<String>,
-    /// Limit to this host; repeat it for several
+    /// Limit to this host; can be repeated
     #[arg(long = "host", value_name = "NAME")]
     hosts: Vec<String>,
 }

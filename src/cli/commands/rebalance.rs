@@ -11,10 +11,10 @@ use crate::deploy;
 use crate::ui::output::Output;
 use crate::ui::tables;
 
-/// Spread replicas evenly over the hosts with the fewest moves.
+/// Spread replicas evenly over the hosts, moving as few as possible.
 ///
-/// Swarm does not move replicas back when a host returns. This command moves them one at a time:
-/// each is healthy on its new host before it stops on the old one. Replicas with local volumes do
+/// Swarm does not move replicas back when a host returns. This command moves them one at a time,
+/// and stops each old replica only after its replacement is healthy. Replicas with local volumes do
 /// not move.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist rebalance --dry-run")]

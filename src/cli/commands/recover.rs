@@ -11,16 +11,17 @@ use crate::ui::recovery;
 
 /// Restore a cluster that has permanently lost its manager quorum.
 ///
-/// Shows the steps; `--yes` carries them out. One remaining manager becomes the only one and keeps
-/// its services, configs, secrets and history. Then the other hosts rejoin, and missing services
-/// start. If you can start the lost managers, do that instead: the cluster then recovers by itself.
+/// Shows the recovery steps; `--yes` runs them. One remaining manager becomes the only manager and
+/// keeps its services, configs, secrets and history. Then the other hosts rejoin, and missing
+/// services start. If you can start the lost managers, do that instead: the cluster then recovers
+/// by itself.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist recover --yes")]
 pub struct RecoverArguments {
     /// Host with the state to keep [default: the host with the newest state]
     #[arg(value_name = "HOST")]
     host: Option<String>,
-    /// Carry out the steps
+    /// Run the recovery steps
     #[arg(short, long)]
     yes: bool,
 }

@@ -11,18 +11,18 @@ use crate::cli::settings::Settings;
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
 
-/// Restart services without applying changes of the Compose files.
+/// Restart services without applying changes from the Compose files.
 ///
-/// On a pool, replicas restart in the batches of `deploy.update_config`, each healthy before the
-/// next.
+/// On a pool, replicas restart in batches, as set in `deploy.update_config`. Each batch must be
+/// healthy before the next one restarts.
 #[derive(Debug, Args)]
 pub struct RestartArguments {
     #[command(flatten)]
     replicas: ReplicaArguments,
-    /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
+    /// Seconds to wait for a replica to stop before killing it [default: `stop_grace_period`]
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
-    /// Leave out services that depend on the named ones with `restart: true`
+    /// Do not restart dependent services that set `restart: true` in `depends_on`
     #[arg(long)]
     no_deps: bool,
     #[command(flatten)]

@@ -12,7 +12,7 @@ use crate::ui::output::Output;
 /// Continue an in-service upgrade that failed or was cancelled.
 #[derive(Debug, Args)]
 pub struct ResumeArguments {
-    /// Limit to these services [default: all with a stopped upgrade]
+    /// Limit to these services [default: all services with a stopped upgrade]
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
     #[command(flatten)]

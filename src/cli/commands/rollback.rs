@@ -11,11 +11,11 @@ use crate::plan::operations::in_service::Decision;
 use crate::ui::output::Output;
 use crate::ui::plan as shown;
 
-/// Roll back in-service upgrades, or restore the project as of a revision.
+/// Roll back in-service upgrades, or restore a revision of the project.
 ///
-/// A service gets its former image, environment and number of replicas. Replicas are replaced
-/// according to `deploy.rollback_config`. If one does not start, the rollback stops; run the same
-/// command to try again.
+/// A service gets its previous image, environment and number of replicas. Replicas are replaced
+/// according to `deploy.rollback_config`. If a replica does not start, the rollback stops; run the
+/// same command to try again.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -23,10 +23,10 @@ Examples:
   hoist rollback --to 4                          restore revision 4 of `hoist history`
   hoist rollback --to 4 --dry-run                show what that would change")]
 pub struct RollbackArguments {
-    /// Limit to these services [default: all with an upgrade to confirm]
+    /// Limit to these services [default: all services with an unconfirmed upgrade]
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Restore all services as of this revision and remove newer ones; hosts do not change
+    /// Restore the services of this revision and remove services added later; hosts do not change
     #[arg(long, value_name = "REVISION", conflicts_with = "services")]
     to: Option<u64>,
     /// Show the changes without making them

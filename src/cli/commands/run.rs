@@ -20,37 +20,37 @@ use crate::ui::output::Output;
 
 /// Run a command in a new container of a service.
 ///
-/// Starts the dependencies of the service first. On a pool, the container runs on a host that fits
-/// the service and has its volumes. Ends with the exit code of the command. Options must come
-/// before the service.
+/// Starts the dependencies of the service first. On a pool, the container runs on a host that meets
+/// the service's placement rules and has its volumes. Exits with the exit code of the command.
+/// Options must come before the service.
 #[derive(Debug, Args)]
 pub struct RunArguments {
-    /// Service, followed by a command and its arguments [default command: that of the service]
+    /// Service, followed by a command and its arguments [default: the service's command]
     #[arg(value_name = "SERVICE", required = true, trailing_var_arg = true)]
     words: Vec<String>,
     /// Start the container, print its id and return
     #[arg(short, long)]
     detach: bool,
-    /// Remove the container and its anonymous volumes when it ends
+    /// Remove the container and its anonymous volumes when it exits
     #[arg(long)]
     rm: bool,
     /// Name the container
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Choose only this host; can be repeated
+    /// Run the container on this host; repeat the option to allow several hosts
     #[arg(long = "host", value_name = "HOST")]
     hosts: Vec<String>,
     /// Do not start or change dependencies
     #[arg(long)]
     no_deps: bool,
-    /// Answer to the name and the aliases of the service on its networks
+    /// Use the service's name and network aliases for the container
     #[arg(long)]
     use_aliases: bool,
     #[command(flatten)]
     overrides: Overrides,
     #[command(flatten)]
     images: ImageArguments,
-    /// Show no progress
+    /// Hide progress output
     #[arg(short, long)]
     quiet: bool,
     #[command(flatten)]

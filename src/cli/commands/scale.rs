@@ -15,9 +15,9 @@ use crate::ui::output::Output;
 
 /// Set the number of replicas of services.
 ///
-/// On a pool or with `--wait`, waits until they run and changes nothing else, even if the Compose
-/// files changed. Otherwise works like `up -d --scale` for these services. If a file sets
-/// `deploy.replicas`, the next `up` restores that number.
+/// On a pool or with `--wait`, waits until the replicas are running and changes nothing else, even
+/// if the Compose files changed. Otherwise works like `up -d --scale` for these services. If a file
+/// sets `deploy.replicas`, the next `up` restores that number.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist scale web=3 worker=5")]
 pub struct ScaleArguments {

@@ -11,8 +11,8 @@ use crate::ui::output::Output;
 
 /// Start stopped services and their dependencies.
 ///
-/// Creates nothing, and applies no change of the Compose files. A Swarm service gets the number of
-/// replicas that it had before `hoist stop`.
+/// Does not create resources or apply changes made to the Compose files. A Swarm service gets the
+/// number of replicas that it had before `hoist stop`.
 #[derive(Debug, Args)]
 pub struct StartArguments {
     #[command(flatten)]

@@ -28,7 +28,7 @@ pub struct StatsArguments {
     /// Measure once and exit
     #[arg(long)]
     no_stream: bool,
-    /// Print whole ids
+    /// Do not truncate ids
     #[arg(long)]
     no_trunc: bool,
     /// Output format; can also be a Go template

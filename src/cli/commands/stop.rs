@@ -19,7 +19,7 @@ use crate::ui::output::Output;
 pub struct StopArguments {
     #[command(flatten)]
     replicas: ReplicaArguments,
-    /// Seconds until a replica that does not stop is killed [default: its `stop_grace_period`]
+    /// Seconds to wait for a replica to stop before killing it [default: `stop_grace_period`]
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
     #[command(flatten)]

@@ -10,11 +10,11 @@ use crate::ui::output::Output;
 
 /// Remove the project's lock and print its holder.
 ///
-/// Needed only if a command was killed on another machine, and even that lock expires after a
-/// minute. A command that still runs stops before its next step.
+/// Use it only if a command was killed on another machine; such a lock also expires by itself after
+/// a minute. If the holder is still running, it stops before its next step.
 ///
-/// Also removes locks, revisions and other objects in the cluster that have no valid MAC of the
-/// pool.
+/// Also removes locks, revisions and other objects in the cluster that have no valid message
+/// authentication code (MAC) for the pool.
 #[derive(Debug, Args)]
 pub struct UnlockArguments {}
 

@@ -9,7 +9,7 @@ use crate::cli::settings::Settings;
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
 
-/// Let the processes of paused services continue.
+/// Resume the processes of paused services.
 #[derive(Debug, Args)]
 pub struct UnpauseArguments {
     #[command(flatten)]

@@ -25,8 +25,8 @@ use hoist_compose::Project;
 ///
 /// Installs Docker on the hosts over SSH, builds and copies images, and changes only what differs.
 /// On a pool or with `--wait`, returns when all services are healthy, and prints their addresses.
-/// On one engine, shows the output of the containers unless `-d` is given. After an interruption,
-/// run the same command again to complete it.
+/// On one engine, shows the output of the containers unless `-d` is given. If the command is
+/// interrupted, run it again to continue.
 #[derive(Debug, Args)]
 pub struct UpArguments {
     /// Limit to these services and their dependencies
@@ -43,14 +43,14 @@ pub struct UpArguments {
     /// Create containers and services without starting them, like `hoist create`
     #[arg(long, conflicts_with_all = ["upgrade", "force_upgrade"])]
     no_start: bool,
-    /// Seconds until a stopping container is killed [default: `stop_grace_period`]
+    /// Seconds to wait for a container to stop before killing it [default: `stop_grace_period`]
     #[arg(short, long, value_name = "SECONDS")]
     timeout: Option<u64>,
     /// Replace anonymous volumes with empty ones; their data is lost
     #[arg(short = 'V', long, conflicts_with = "no_recreate")]
     renew_anon_volumes: bool,
-    /// Update services in place and keep the former version until `hoist confirm` or
-    /// `hoist rollback`
+    /// Update services in place and keep the previous version until `hoist confirm` or `hoist
+    /// rollback`
     #[arg(long, conflicts_with = "no_recreate")]
     upgrade: bool,
     /// Like `--upgrade`, and replace replicas even without changes
@@ -70,7 +70,7 @@ pub struct UpArguments {
     /// Roll back in-service upgrades, like `hoist rollback`; changes nothing else
     #[arg(long, conflicts_with_all = ["upgrade", "force_upgrade"])]
     rollback: bool,
-    /// Replace hosts whose image or other creation settings changed, one at a time, drained first
+    /// Drain and replace hosts whose image or other creation settings changed, one at a time
     #[arg(long)]
     replace_hosts: bool,
     /// Restart engines with changed settings all at once instead of one host at a time

@@ -19,27 +19,27 @@ use hoist_compose::units;
 
 /// Replace one service with another in healthy batches.
 ///
-/// OLD runs, NEW is in the Compose files. Hoist starts a batch of NEW, waits until it is healthy,
-/// and then stops surplus replicas of OLD. Run the same command to continue an interrupted upgrade,
-/// or `hoist upgrade NEW OLD` to go back. If a batch fails, `deploy.update_config.failure_action`
-/// of NEW applies.
+/// OLD is a running service, and NEW is a service in the Compose files. Hoist starts a batch of
+/// NEW, waits until it is healthy, and then stops surplus replicas of OLD. Run the same command to
+/// continue an interrupted upgrade, or `hoist upgrade NEW OLD` to revert it. If a batch fails,
+/// `deploy.update_config.failure_action` of NEW applies.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist upgrade shop-1 shop-2 --scale 5 --cleanup")]
 pub struct UpgradeArguments {
     /// Running service
     old: String,
-    /// Service of the Compose files that replaces it
+    /// Service in the Compose files that replaces OLD
     new: String,
     /// Replicas of NEW to start at the same time
     #[arg(long, value_name = "N", default_value_t = BATCH)]
     batch_size: NonZeroU64,
-    /// Final number of replicas of NEW [default: its `deploy.replicas`, or the number of OLD]
+    /// Final number of replicas of NEW [default: its `deploy.replicas`, or as many as OLD has]
     #[arg(long, value_name = "N")]
     scale: Option<NonZeroU64>,
     /// Pause after each batch, such as 500ms or 1m
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
     interval: Duration,
-    /// Let NEW answer to the names of OLD, too
+    /// Add the names of OLD as network aliases of NEW
     #[arg(long, value_name = "BOOLEAN", default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     update_links: bool,
     /// Accepted for compatibility; `upgrade` always waits
@@ -54,7 +54,7 @@ pub struct UpgradeArguments {
     /// Time to wait until a batch is healthy, such as 90s or 10m
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
     timeout: Duration,
-    /// Show the steps without carrying them out
+    /// Show the steps without running them
     #[arg(long)]
     dry_run: bool,
     /// Output format of `--dry-run`; can also be a Go template

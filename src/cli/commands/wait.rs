@@ -12,15 +12,15 @@ use crate::deploy::commands::down::DownOptions;
 use crate::deploy::commands::lifecycle;
 use crate::ui::output::Output;
 
-/// Wait until the running containers of services have ended.
+/// Wait until the running containers of services exit.
 ///
-/// Exits with the code of the container that ends last.
+/// Exits with the code of the container that exits last.
 #[derive(Debug, Args)]
 pub struct WaitArguments {
     /// Services to wait for
     #[arg(required = true, value_name = "SERVICE")]
     services: Vec<String>,
-    /// Limit to the replicas on this host; repeat it for several
+    /// Limit to the replicas on this host; can be repeated
     #[arg(long = "host", value_name = "NAME")]
     hosts: Vec<String>,
     /// Remove all services and networks of the project afterwards

@@ -14,7 +14,7 @@ use crate::ui::progress::ProgressMode;
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Global options")]
 pub struct GlobalArguments {
-    /// Compose file; repeat it to merge several; `-` reads standard input
+    /// Compose file; repeat the option to merge several files; `-` reads standard input
     #[arg(short, long = "file", value_name = "FILE")]
     pub files: Vec<PathBuf>,
     /// Project name [default: `name:` in the file, or the folder's name]

@@ -13,11 +13,11 @@ pub struct ImageArguments {
     /// Build images even if they exist
     #[arg(long)]
     build: bool,
-    /// Build no image, not even a missing one
+    /// Do not build images, even if they are missing
     #[arg(long, conflicts_with = "build")]
     no_build: bool,
-    /// Override `pull_policy` (`policy` keeps it); without a value, pull registry images again for
-    /// new replicas
+    /// Override `pull_policy` (`policy` uses the file's setting); without a value, pull registry
+    /// images again for new replicas
     #[arg(long, value_enum, value_name = "POLICY", num_args = 0..=1, require_equals = true)]
     pull: Option<Option<Pull>>,
     /// Hide the progress of pulls

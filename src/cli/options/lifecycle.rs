@@ -15,7 +15,7 @@ pub struct ReplicaArguments {
     /// Limit to these services
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Limit to the replicas on this host; repeat it for several
+    /// Limit to the replicas on this host; can be repeated
     #[arg(long = "host", value_name = "NAME")]
     hosts: Vec<String>,
 }

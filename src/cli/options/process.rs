@@ -20,10 +20,10 @@ pub struct ProcessOptions {
     /// Pass the standard input to the process
     #[arg(short, long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = ArgAction::Set)]
     pub interactive: bool,
-    /// Give the process no terminal [default: true if input or output is redirected]
+    /// Do not allocate a terminal [default: true if input or output is redirected]
     #[arg(short = 'T', long, visible_alias = "no-TTY", value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     no_tty: Option<bool>,
-    /// Give the process a terminal even if the output is redirected
+    /// Allocate a terminal even if the output is redirected
     #[arg(short, long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", conflicts_with = "no_tty")]
     tty: Option<bool>,
     /// Run the process as this user

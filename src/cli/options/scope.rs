@@ -17,7 +17,7 @@ pub struct ScopeOptions {
     /// Limit to these services
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
-    /// Limit to this host; repeat it for several
+    /// Limit to this host; can be repeated
     #[arg(long = "host", value_name = "HOST")]
     hosts: Vec<String>,
 }
@@ -41,10 +41,10 @@ impl ScopeOptions {
 /// The time span to show.
 #[derive(Debug, Args)]
 pub struct Period {
-    /// Start at this time, such as 2026-03-01T08:00:00Z, or this long ago, such as 10m
+    /// Start at a timestamp, such as 2026-03-01T08:00:00Z, or a relative time, such as 10m
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub since: Option<Timestamp>,
-    /// End at this time, or this long ago
+    /// End at a timestamp or a relative time
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     pub until: Option<Timestamp>,
 }

@@ -39,14 +39,15 @@ impl HostAccess {
             return Ok(running.clone());
         }
         unless_failed(silent)?;
-        // A replica of a Swarm service leaves a container behind with each restart.
+        // Each restart of a Swarm replica leaves a stopped container behind, so choose the newest
+        // one.
         let latest = replicas
             .into_iter()
             .min_by_key(|Replica { container, .. }| (container.is_one_off(), container.number(), -container.created));
         latest.ok_or_else(|| self.selection.not_running())
     }
 
-    /// Returns the containers that run or can start again, which ended tasks of Swarm cannot.
+    /// Returns the containers that run or can start again. Excludes those of ended Swarm tasks.
     pub async fn all(&self) -> Result<SelectedContainers, DeployError> {
         let mut found = self.selection.find(&self.pool).await?;
         found

@@ -62,7 +62,7 @@ pub struct Runs {
     awaited: BTreeSet<String>,
     pool: Pool,
     events: Events,
-    /// Earlier lines belong to runs before this command.
+    /// Log lines before this time belong to earlier runs of the containers.
     since: Timestamp,
     changes: SelectAll<BoxStream<'static, Result<ContainerEvent, EngineError>>>,
     known: HashMap<String, TrackedReplica>,
@@ -268,7 +268,7 @@ impl Runs {
         let open = self.logs.iter().position(|(other, _)| other == id);
         if let Some((_, mut log)) = open.and_then(|index| self.logs.remove(index)) {
             while let Ok(Some(line)) = timeout(LAST_LINES, log.next()).await {
-                // If the log was opened late, it continues with the next run.
+                // A log that was opened late may already contain lines of the container's next run.
                 let is_later = at.is_some() && line.as_ref().is_ok_and(|line| line.timestamp > at);
                 if is_later && self.started_after(id, at).await {
                     break;

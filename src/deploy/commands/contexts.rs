@@ -16,7 +16,7 @@ use hoist_engine::context_store::DockerContext;
 /// The pool has no hosts, or this machine may not use it.
 pub async fn contexts(project: &Project, operator: &Operator) -> Result<Vec<DockerContext>, DeployError> {
     let name = &project.pool.name;
-    // People need `docker` most when the cluster has no leader, so it is not required.
+    // Do not require a leader: operators need `docker` most when the cluster has none.
     let survey = pool::survey(project, operator).await?;
     if survey.existing.is_empty() {
         return Err(DeployError::NoHosts { pool: name.clone() });

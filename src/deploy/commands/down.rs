@@ -194,7 +194,8 @@ async fn prepare(
     })
 }
 
-/// Fails if a named service is not in the file. Without a file, labels count too.
+/// Fails if a named service is not in the file. Without a file, the labels of existing services and
+/// containers provide the names.
 fn check_named(project: &Project, observed: &Observation, what: &plan::DownPlanOptions) -> Result<(), DeployError> {
     let mut known: indexmap::IndexSet<&String> = project.services.keys().collect();
     if what.whole {

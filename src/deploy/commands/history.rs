@@ -202,7 +202,7 @@ async fn former(
     let mut former = revisions::load(project, revision)?;
     former.disabled.extend(revision.services_of_other_files(&revisions));
     if let Some(manager) = &pool.engines.manager {
-        // Someone may have replaced a config of the revision.
+        // Verify the configs of the revision, because someone may have replaced one.
         let verified = manager
             .configs(&[&format!("{}={}", labels::PROJECT, project.name)])
             .await?;

@@ -98,8 +98,8 @@ async fn carry_out(
     if decision == Decision::RollBack && !chosen.is_empty() {
         let session = DeploymentSession::new(project, operator, pool, None, Contents::default())?;
         let words = format!("rollback {}", chosen.join(" "));
-        // Nothing came from the Compose file. Each service matches the revision that it was rolled
-        // back to.
+        // A rollback applies nothing from the Compose file. Each service takes its definition from
+        // the revision that it was rolled back to.
         let observed = session.observe().await?;
         session.keep_revision(&words, &observed, &|_| false).await;
         for service in &chosen {

@@ -120,7 +120,8 @@ pub async fn restart(selection: &Selection, operator: &Operator, options: &Resta
     .await
 }
 
-/// Waits until the dependencies that `counts` selects meet their conditions.
+/// Waits until dependencies meet their `depends_on` conditions. Waits only for those for which
+/// `counts` returns true.
 async fn await_dependencies(
     targets: &Targets,
     service: &str,

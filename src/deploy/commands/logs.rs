@@ -33,13 +33,13 @@ use hoist_engine::logs::{LogLine, LogOptions, log_name};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, labels};
 
-/// Interval between two lists of the containers. A line also waits this long for older ones.
+/// Interval at which the containers are listed. A line also waits this long for older lines.
 const INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_ON_ONE_ENGINE: Duration = Duration::from_millis(200);
 /// Interval between two checks whether a line has waited long enough.
 const TICK: Duration = Duration::from_millis(20);
-/// The interval for a while after a log has ended. A container that restarts may be replaced soon,
-/// and its log is deleted with it.
+/// The shorter interval that applies briefly after a log has ended. A restarting container may be
+/// replaced soon, and its log is deleted with it.
 const SHORT_INTERVAL: Duration = Duration::from_millis(150);
 const RESTARTING: Duration = Duration::from_secs(3);
 /// How long to wait if nothing runs: a single replica may be restarting.
@@ -196,7 +196,7 @@ impl<'a> Logs<'a> {
                 event = self.streams.next(), if !self.streams.is_empty() => (event, None),
                 () = tokio::time::sleep(TICK), if holds_lines => (None, None),
             };
-            // A much longer tick means that this process did not run.
+            // Limit the counted time: a much longer tick means that this process was suspended.
             let longest = if holds_lines { 2 * TICK } else { Duration::MAX };
             self.merge.waited(began.elapsed().min(longest));
             if let Some((id, event)) = event {
@@ -232,7 +232,7 @@ impl<'a> Logs<'a> {
     /// Processes a new list of the containers and schedules the next one.
     fn update(&mut self, mut found: FoundReplicas, pool: Option<Pool>) {
         if let Some(pool) = pool {
-            // Logs whose connection ends with the old pool continue over the new one.
+            // Logs that lose their connection with the old pool are reopened through the new one.
             self.pool = Arc::new(pool);
         }
         let is_silent = found.silent.len() == found.asked;
@@ -242,7 +242,7 @@ impl<'a> Logs<'a> {
         }
         self.warn_of_silent(&mut found);
         self.merge.listed(found.began);
-        // A task that its host no longer lists never returns.
+        // Forget tasks that their host no longer lists: they never run again.
         let listed: BTreeSet<&String> = found.replicas.iter().map(|replica| &replica.container.id).collect();
         self.sources.retain(|id, source| {
             let host = &source.container.host;
@@ -427,8 +427,8 @@ impl<'a> Logs<'a> {
                 let gone = error.is_not_found() || error.is_conflict();
                 let unreadable = error.is_not_implemented();
                 source.is_closed = source.is_closed || gone || unreadable;
-                // When following, the log continues once the engine answers. Its silence is
-                // reported for the host.
+                // When following, the log continues once the engine answers again. `warn_of_silent`
+                // reports the unreachable host.
                 let continues = self.options.follow && error.is_unreachable();
                 if continues {
                     source.run = Run::Running;
@@ -459,8 +459,8 @@ impl<'a> Logs<'a> {
         }
     }
 
-    /// Warns about hosts that do not answer, once per outage. They are failures if no further
-    /// attempt follows.
+    /// Warns about unreachable hosts, once per outage. Without `--follow`, there is no retry, so
+    /// they are errors.
     fn warn_of_silent(&mut self, found: &mut FoundReplicas) {
         if !self.options.follow {
             self.failures.extend(found.silent.drain(..).map(|(_, error)| error));

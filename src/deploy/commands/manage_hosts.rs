@@ -231,7 +231,7 @@ fn not_free(project: &Project, node: &ObservedNode, key: &str) -> Option<String>
     let group = project.hosts.get(node.labels.get(labels::GROUP)?)?;
     group.labels.contains_key(key).then(|| {
         format!(
-            "is set in the file, and the next `hoist up` would restore it: change it in `x-hosts.{}.labels`",
+            "is set in the file, so the next `hoist up` would undo this change; edit `x-hosts.{}.labels`",
             group.name
         )
     })

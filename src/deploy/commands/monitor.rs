@@ -56,7 +56,7 @@ impl Sampler {
         let (observed, _) = observe::observe_reachable(&pool.engines, &selection.project.name).await?;
         let all = ps::replicas(&observed, &pool.hosts, &MeshPorts::new());
         let mut shown: Vec<&ReplicaStatus> = all.iter().filter(|row| !row.container.is_one_off()).collect();
-        // The tasks of one replica follow each other, the newest first.
+        // The tasks of one replica are adjacent in the list, the newest first.
         shown.dedup_by(|older, newer| older.name == newer.name && !older.is_current);
         shown.retain(|row| selection.has_service(&row.service) && selection.has_host(&row.container.host));
         let answers = join_all(shown.iter().map(|row| measure(&row.container, pool, &observed))).await;

@@ -145,7 +145,7 @@ async fn change(
         }
         return Err(error);
     }
-    // After the first marker, the move can only continue and not go back.
+    // Once the first copy is marked as complete, the move cannot be rolled back.
     running.mark_all().await?;
     running.start(&planned.to).await?;
     running.clean_up().await?;

@@ -49,8 +49,8 @@ impl OneOffContainer {
         Ok(())
     }
 
-    /// Deletes the secrets of a container that its engine removes, because no later command would
-    /// find them. A running container keeps the files that it has mounted.
+    /// Deletes the secrets of a container that is removed automatically at its exit, because no
+    /// later command would find them. A running container keeps the files that it has mounted.
     pub async fn release_secrets(&self) {
         let mounts = self
             .details

@@ -27,7 +27,7 @@ use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, Observed
 use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, Progress, labels};
 
-/// If the cluster has found no host for a replica after this time, it will not find one.
+/// Time after which a replica that Swarm has not scheduled counts as unschedulable.
 const PENDING_LIMIT: Duration = Duration::from_secs(10);
 /// Number of new replicas that may fail before the move gives up.
 const FAILURES: usize = 3;

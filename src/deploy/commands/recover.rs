@@ -86,8 +86,8 @@ async fn assess(
                 let stored = stored.map(named);
                 HostClusterState { host, answer, stored }
             }
-            // This host may have the state, like any host that does not answer. It does not block
-            // the use of a host that certainly has it.
+            // Treat the host as unreachable: it may have the cluster state. Recovery can still use
+            // another host that is known to have it.
             Err(error) => HostClusterState {
                 host,
                 answer: Some(QuorumAnswer::Silent(cause_chain(&error))),

@@ -15,8 +15,8 @@ use hoist_engine::{Engine, EngineError, labels, observe};
 #[derive(Debug, Clone)]
 pub struct Selection {
     pub project: Arc<Project>,
-    /// Include services that only labels name. With `-p` and without `-f`, `project` may have no
-    /// services at all.
+    /// Include services that are not in the file and are known only from labels. With `-p` and
+    /// without `-f`, `project` may have no services at all.
     pub by_labels: bool,
     /// Empty means all services.
     pub services: Vec<String>,
@@ -104,7 +104,7 @@ impl Selection {
         if !silent.is_empty() && silent.len() == engines.hosts.len() {
             return Err(DeployError::Silent { silent });
         }
-        // Without an SSH connection, a host has no engine that could fail.
+        // A host whose SSH connection failed has no engine to query, so add its error here.
         let hosts = pool.hosts.iter().filter(|host| self.has_host(&host.name));
         silent.extend(hosts.filter_map(|host| engine_of(&engines, &host.name).err()));
         self.check_services(pool, &containers).await?;

@@ -226,7 +226,7 @@ async fn services(
 ) -> Result<usize, DeployError> {
     let plan = session.checked_plan(&observed, intent).await?;
     let brought = execute::execute(&plan, &session.deployment()).await;
-    // Services that Hoist did not wait for need not answer yet.
+    // Probe addresses only if Hoist waited for the services. Otherwise they may still be starting.
     let detaches = observed.cluster.is_none() && intent.has(|options| options.detach);
     let waited = !detaches && !intent.has(|options| options.no_start);
     if waited && let Err(DeployError::Steps { .. }) = brought {

@@ -224,7 +224,8 @@ impl WatchedService {
             .any(|rule| rule.definition.action == action && rule.tree.changed_since(since))
     }
 
-    /// Returns the paths of the next events; none if it is time to check for new replicas.
+    /// Returns the paths of the next file events. Returns an empty set when it is time to check for
+    /// new replicas.
     async fn next_paths(&mut self) -> BTreeSet<PathBuf> {
         let Ok(Some(first)) = timeout(POLL, self.events.recv()).await else {
             return BTreeSet::new();
@@ -330,8 +331,8 @@ impl WatchedService {
         Ok(())
     }
 
-    /// Brings all replicas up to date. Returns whether one got files that need a restart. The image
-    /// of a Swarm service has these already.
+    /// Syncs files to all replicas. Returns whether one received files that require a restart. For
+    /// a Swarm service, those files are already in its image.
     async fn sync(&mut self, context: &WatchContext<'_>) -> bool {
         if !self.rules.iter().any(|rule| rule.has_files_for(None)) && !self.is_due(WatchAction::SyncExec, 0) {
             return false;

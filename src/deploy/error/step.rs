@@ -96,14 +96,14 @@ pub enum StepError {
     #[error("service `{service}`: its upgrade was cancelled")]
     Cancelled { service: String },
     /// The version before an upgrade is no longer stored or cannot be read.
-    #[error("service `{service}`: the version before its upgrade {}", if unreadable.is_some() { "cannot be read" } else { "is no longer stored" })]
+    #[error("service `{service}`: its previous version {}", if unreadable.is_some() { "cannot be read" } else { "is no longer stored" })]
     PreviousVersionLost {
         service: String,
         #[source]
         unreadable: Option<serde_json::Error>,
     },
     /// A host does not remove the network that a new one replaces.
-    #[error("network `{network}` cannot be created again: {host} still has the former one")]
+    #[error("network `{network}` cannot be recreated: {host} still has the former one")]
     NetworkKept { network: String, host: String },
     /// The cluster accepted a network, but cannot set it up.
     #[error("network `{network}`: the cluster does not assign its subnets")]
@@ -210,42 +210,74 @@ impl StepError {
     /// Returns a hint about how to solve the problem.
     pub fn hint(&self) -> Option<String> {
         Some(match self {
-            StepError::Engine(EngineError::Build { .. }) => "see the last lines of the build above, fix the cause, and run `hoist up --build` again".into(),
+            StepError::Engine(EngineError::Build { .. }) => {
+                "see the last lines of the build above, fix the cause, and run `hoist up --build` again".into()
+            }
             StepError::Engine(error) => return error.hint(),
-            StepError::ServiceFailed { service, .. } => format!("see `hoist logs {service}`, fix the service, and run `hoist up` again to continue"),
-            StepError::NotCompleted { service, .. } => format!("see `hoist logs {service}`, fix the service, and run `hoist up` to run it again"),
-            StepError::DependencyFailed { service, .. } => format!("see `hoist logs {service}`, its `healthcheck`, and the `condition` in `depends_on`"),
-            StepError::PortTaken { .. } => "stop the program that uses the port, or publish another port under `ports`".into(),
-            StepError::Unhealthy { service, .. } => format!("see `hoist logs {service}` and the `healthcheck` of the service"),
-            StepError::NoAddress { .. } => "run fewer replicas, or give the network a larger `subnet` in `ipam.config`".into(),
-            StepError::NoHost { .. } => "check `hoist hosts ls`, and `deploy.placement` and `deploy.resources` of the service".into(),
+            StepError::ServiceFailed { service, .. } => {
+                format!("see `hoist logs {service}`, fix the service, and run `hoist up` again to continue")
+            }
+            StepError::NotCompleted { service, .. } => {
+                format!("see `hoist logs {service}`, fix the service, and run `hoist up` to run it again")
+            }
+            StepError::DependencyFailed { service, .. } => {
+                format!("see `hoist logs {service}`, its `healthcheck`, and the `condition` in `depends_on`")
+            }
+            StepError::PortTaken { .. } => {
+                "stop the program that uses the port, or publish another port under `ports`".into()
+            }
+            StepError::Unhealthy { service, .. } => {
+                format!("see `hoist logs {service}` and the `healthcheck` of the service")
+            }
+            StepError::NoAddress { .. } => {
+                "run fewer replicas, or give the network a larger `subnet` in `ipam.config`".into()
+            }
+            StepError::NoHost { .. } => {
+                "check `hoist hosts ls`, and `deploy.placement` and `deploy.resources` of the service".into()
+            }
             StepError::ImageMissing { image, .. } if ImageName::parse(image).is_id() => {
-                "load the image on this machine with `docker load`, or run `hoist history` to choose another revision".into()
+                "load the image on this machine with `docker load`, or run `hoist history` to choose another revision"
+                    .into()
             }
             StepError::ImageMissing { .. } => {
-                "check the name, log in to its registry with `docker login`, or build it on this machine: Hoist copies local images to the hosts".into()
+                "check the name of the image, log in to the registry with `docker login`, or build the image on this \
+                 machine (Hoist copies local images to the hosts)"
+                    .into()
             }
             StepError::TimedOut { .. } => "check `hoist ps`, or use `--wait-timeout` to wait longer".into(),
             StepError::UpdateStopped {
-                service, next_commands: true, ..
-            } => format!("run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version"),
+                service,
+                next_commands: true,
+                ..
+            } => format!(
+                "run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version"
+            ),
             StepError::UpdateStopped { .. } | StepError::RolledBack { .. } => {
                 "fix the service and run `hoist up` again".into()
             }
             StepError::NetworkKept { network, host } => {
-                format!("run `docker network inspect {network}` on {host}, and remove what uses it or restart the engine")
+                format!(
+                    "run `docker network inspect {network}` on {host}, then remove the containers that use the \
+                    network, or restart the engine"
+                )
             }
             StepError::NetworkNotAllocated { .. } => {
-                "check `ipam` of the network: its subnets must be free, and some engines take only IPv4 subnets".into()
+                "check `ipam` of the network: its subnets must be free, and some engines accept only IPv4".into()
             }
             StepError::Cancelled { service } => {
-                format!("run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version")
+                format!(
+                    "run `hoist resume {service}` to continue the upgrade, or `hoist rollback {service}` to restore the previous version"
+                )
             }
             StepError::PreviousVersionLost { service, .. } => {
-                format!("run `hoist confirm {service}` to keep the current version, or `hoist history` to list the revisions that you can restore")
+                format!(
+                    "run `hoist confirm {service}` to keep the current version, or `hoist history` to list the revisions that you can restore"
+                )
             }
             StepError::FileConflict { host, on_host, .. } => {
-                format!("to keep the host's version, list the file or its folder in `.hoistignore`; to replace it, delete `{on_host}` on {host}")
+                format!(
+                    "to keep the host's version, list the file or its folder in `.hoistignore`; to replace it, delete `{on_host}` on {host}"
+                )
             }
             StepError::Ingress(error) => error.hint(),
             StepError::Interrupted => return None,

@@ -317,7 +317,8 @@ fn order(project: &Project, host: &Host) -> (usize, u32) {
     (group, crate::hosts::groups::host_number(host).unwrap_or(u32::MAX))
 }
 
-/// Waits until a host's engine may stop. An engine that stopped earlier has to be back first.
+/// Waits until a host's engine may stop. Any engine that stopped earlier must be running again
+/// first.
 ///
 /// `nodes` is the initial state of the cluster, for use while no manager answers.
 ///

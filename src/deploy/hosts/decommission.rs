@@ -23,7 +23,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 pub enum ProviderRemoval {
     /// The machine and all its resources.
     Host,
-    /// Only the machine, because the host gets a new one.
+    /// Remove only the machine, because a new one replaces it under the same host name.
     Machine,
 }
 

@@ -37,7 +37,7 @@ use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 
 const INTERVAL: Duration = Duration::from_millis(200);
-/// If the cluster has found no host for a replica after this time, it will not find one.
+/// Time after which a replica that Swarm has not scheduled counts as unschedulable.
 const PENDING_LIMIT: Duration = Duration::from_secs(10);
 /// Number of new replicas that may fail before the drain gives up.
 const FAILURES: usize = 3;
@@ -120,8 +120,9 @@ pub async fn drain(
         }
     };
     if interrupted {
-        // When the number is set back, Swarm removes replicas from the fullest hosts, running or
-        // not. Wait for the new replicas, because otherwise fewer than before might run.
+        // When the service is scaled back down, Swarm removes replicas from the hosts that have the
+        // most, whether they run or not. Wait for the new replicas first, or fewer than before
+        // might run.
         let come = moves
             .iter()
             .map(|one| wait_elsewhere(manager, &node.id, one, one.running, operator));
@@ -149,8 +150,8 @@ pub async fn drain(
     };
     let drains = manager.change_node(&node.id, &close).await;
     let changed = drains.map_err(draining_it)?;
-    // The cluster now replaces the stopped replicas. When the number is set back, it removes
-    // replicas from the fullest hosts, running or not, so all must run first.
+    // Swarm now replaces the stopped replicas. Wait until all run: scaling back down removes
+    // replicas from the hosts that have the most, whether they run or not.
     let all_run = ahead
         .iter()
         .map(|one| wait_elsewhere(manager, &node.id, one, one.running + one.here, operator));
@@ -427,7 +428,7 @@ async fn wait_for_all_replicas(
     }
 }
 
-/// Returns the cluster's reason why it finds no host for one of the tasks.
+/// Returns the scheduling error of a pending task, such as `no suitable node`.
 fn placement_error(tasks: &[ObservedTask]) -> Option<&str> {
     let wanted = tasks.iter().filter(|task| task.desired_state <= TaskState::Running);
     let mut pending = wanted.filter(|task| task.state == TaskState::Pending);

@@ -20,7 +20,7 @@ use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, Engines};
 
-/// The start of the label of a host that filters incoming traffic.
+/// The prefix of the firewall label on hosts that filter incoming traffic.
 const FILTER: &str = "filter:";
 
 /// The desired rules of all hosts.
@@ -165,7 +165,8 @@ async fn update_host(
     node: &ObservedNode,
 ) -> Result<bool, DeployError> {
     let differs = desired.differs(host.provider, node);
-    // Unchanged filters are loaded again, which drops admitted hosts that did not join.
+    // Reload filter rules even if they are unchanged. This revokes the temporary access of hosts
+    // that failed to join.
     if !differs && !filters(node) {
         return Ok(false);
     }

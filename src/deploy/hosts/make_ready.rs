@@ -70,7 +70,7 @@ pub async fn make_ready_from(
         let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
         let changes = survey.host_changes(options.replace);
         if !changes.replace.is_empty() || changes.create.iter().any(|request| is_new(&request.name)) {
-            // A new machine is of no use without a certificate.
+            // A new machine needs a certificate, so check first that this operator can sign one.
             (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
         }
     }
@@ -160,8 +160,8 @@ pub(in crate::deploy) async fn change_hosts(
     if pool.failed.is_empty() {
         machines::remember(project, operator, &pool.hosts);
         if !(changes.remove.is_empty() && changes.replace.is_empty()) {
-            // Remove the resources that only the former machines used. Providers compare with their
-            // last list.
+            // Remove the resources that only the removed machines used. List the hosts again first,
+            // because providers compare with their last list.
             survey.providers.list().await.map_err(DeployError::Provider)?;
             resources::update(project, operator, &survey.providers, &HostChanges::default()).await?;
         }

@@ -103,9 +103,9 @@ impl PoolSurvey {
         survey_with(project, operator, &self.providers).await
     }
 
-    /// Asks the hosts over SSH how their settings differ, if none of their engines answers. After a
-    /// change of `docker.api` or `docker.port`, the engines do not listen there yet. Returns
-    /// whether a host is in a cluster.
+    /// If no engine answers, queries the hosts over SSH for differences in their settings. This
+    /// happens after a change of `docker.api` or `docker.port`: the engines do not listen on the
+    /// new endpoint yet. Returns whether any host is in a cluster.
     pub(in crate::deploy) async fn compare_over_ssh(&mut self, project: &Project, operator: &Operator) -> bool {
         if self.quorum.answers.values().any(QuorumAnswer::is_member) {
             return true;

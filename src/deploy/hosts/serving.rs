@@ -169,7 +169,7 @@ pub(in crate::deploy) async fn restore(
         let Some(id) = images::image_of(&service).filter(|image| image.is_id() && may_run_on(&service, node)) else {
             continue;
         };
-        // A copy by id has no name, so try the name first.
+        // An image that is copied by id loses its name, so try to copy it by name first.
         let name = service
             .labels
             .get(labels::STACK_IMAGE)

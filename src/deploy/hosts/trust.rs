@@ -105,7 +105,7 @@ pub(super) fn check(
 ) -> Result<(), TrustError> {
     let pool = store.pool();
     let is_own = |node: &&ObservedNode| node.labels.get(labels::POOL).is_some_and(|name| name == pool);
-    // Without TLS, the engines of another pool answer too.
+    // Without TLS, the engines of another pool also answer, so check who owns the host.
     if let Some((host, _)) = quorum.leading()
         && let Some(report) = reports.iter().find(|report| report.host == host)
         && !nodes(quorum).iter().any(|node| is_own(&node))

@@ -218,7 +218,7 @@ async fn one_turn(
             Err(error) => failed.push(fail(hosts[0], error)),
         }
     }
-    // The label stays until now, so that a run after an interruption waits for these hosts too.
+    // Remove the label only now, so that the run after an interruption also waits for these hosts.
     if !failed
         .iter()
         .any(|failure| matches!(failure.error, HostFailureCause::Interrupted))

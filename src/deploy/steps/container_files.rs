@@ -101,7 +101,8 @@ pub(in crate::deploy) async fn remove_with_secrets(
 ) -> Result<(), EngineError> {
     let found = engine.inspect_container(container).await?;
     let mounts = found.host_config.and_then(|host| host.mounts).unwrap_or_default();
-    // Otherwise, if two versions are removed at the same time, neither would remove the secrets.
+    // Lock the folder. If two versions of a replica were removed at the same time, each would leave
+    // the secrets for the other.
     let _lock = match mounts.iter().find_map(secret_folder::of_mount) {
         Some((_, name)) => Some(deployment.secret_folders.lock(name).await),
         None => None,
@@ -135,7 +136,7 @@ async fn write_secrets(
     name: &str,
     secrets: &[(ObjectKind, FileReference)],
 ) -> Result<Vec<models::Mount>, EngineError> {
-    // The folder keeps out the users of the host, whatever the modes of the files are.
+    // Mode 0700 on the folder denies access to the host's users, regardless of the file modes.
     let mut files = vec![empty(format!("{name}/"), 0o700)];
     let mut mounts = Vec::new();
     for (index, (kind, reference)) in secrets.iter().enumerate() {

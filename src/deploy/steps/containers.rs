@@ -156,7 +156,7 @@ pub(in crate::deploy) async fn set_aside(
     Ok(())
 }
 
-/// Puts a container that was set aside back into service.
+/// Restores a container that was kept for a rollback.
 pub(in crate::deploy) async fn restore(
     deployment: &Deployment,
     service: &str,
@@ -174,8 +174,8 @@ pub(in crate::deploy) async fn restore(
     start_and_wait(deployment, engine, service, &kept.id, Readiness::Running).await
 }
 
-/// Returns whether the container has this name and no earlier unconfirmed upgrade has set one
-/// aside. A rollback restores the oldest one.
+/// Returns whether to keep this container for a rollback: it has the replica's name, and no earlier
+/// unconfirmed upgrade has kept one. A rollback restores the oldest version.
 async fn is_first_kept(deployment: &Deployment, engine: &Engine, id: &str, name: &str) -> Result<bool, StepError> {
     let project = format!("{}={}", labels::PROJECT, deployment.project.name);
     let found = engine.containers(&[&project]).await?;

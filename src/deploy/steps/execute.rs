@@ -144,8 +144,8 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
     Ok(plan.changes())
 }
 
-/// Returns the service of the step `before` if that of `action` depends on it with
-/// `required: false`.
+/// Returns the service of the step `before` if it is an optional dependency (`required: false`) of
+/// the service of `action`.
 fn optional_dependency<'a>(deployment: &Deployment, action: &Action, before: &'a Action) -> Option<&'a str> {
     if is_removal(action) || is_removal(before) {
         return None;

@@ -80,7 +80,7 @@ pub(in crate::deploy) async fn post_start_one_off(
         let Err(failure) = run(deployment, engine, id, &hook_command(hook)).await else {
             continue;
         };
-        // The engine reports the end of a container later than that of its hook.
+        // The engine reports a container's exit later than the exit of its hook, so wait briefly.
         let ending = engine.wait_exit(id, hoist_engine::containers::ExitCondition::NotRunning);
         let has_ended = tokio::time::timeout(std::time::Duration::from_secs(2), ending)
             .await

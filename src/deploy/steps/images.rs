@@ -45,7 +45,8 @@ pub(in crate::deploy) async fn build(
             && let Some(other) = project.services.get(name.as_str())
         {
             *context = NamedContext::Image(other.image_name(&project.name));
-            // The builder pulls all base images or none, and this one is in no registry.
+            // Disable pulling: the builder would pull all base images, and this one is in no
+            // registry.
             build.pull = false;
         }
     }

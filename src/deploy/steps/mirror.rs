@@ -175,7 +175,7 @@ impl MirrorUpdate<'_> {
         }
         if manifest.linked.contains(self.name) {
             if self.folder.state(&copy).await?.is_none() {
-                // The file makes the engine create the folders above the link.
+                // Write an empty file first, so that the engine creates the link's parent folders.
                 self.folder.write(&[empty(copy.display().to_string(), 0o600)]).await?;
                 self.folder.link(&copy, &original).await?;
             }
@@ -198,7 +198,7 @@ impl MirrorUpdate<'_> {
         }
         manifest.pending.extend(changes.clone());
         manifest.write(self.folder).await?;
-        // The content of a folder comes before the folder.
+        // In reverse order, the content of a folder is handled before the folder itself.
         for (name, new) in changes.iter().rev() {
             self.deployment.check_interrupt()?;
             let copy = below(TREE, name);
@@ -245,7 +245,8 @@ impl MirrorUpdate<'_> {
                 Some(found) if found.kind == FileKind::Folder => {
                     folders.insert(name.to_owned());
                 }
-                // This includes a link instead of a folder, which would redirect the files.
+                // A symbolic link in place of a folder is a conflict too: it would redirect the
+                // files.
                 Some(found) if !is_replaceable(&found, name, manifest, changes) => return Err(self.conflict(name)),
                 _ => {}
             }

@@ -155,8 +155,8 @@ async fn new_definition(
             .insert(labels::UPGRADED.to_owned(), kept);
         upgrade.pace(spec.update_config.get_or_insert_default());
     }
-    // A higher counter makes the cluster replace all replicas. Without a value, it would change to
-    // 0, which has the same effect.
+    // Incrementing `ForceUpdate` makes Swarm replace all replicas. An omitted value would reset it
+    // to 0, which replaces them too.
     let template = current.spec.task_template.as_ref();
     let counter = template.and_then(|template| template.force_update);
     if let Some(template) = spec.task_template.as_mut() {

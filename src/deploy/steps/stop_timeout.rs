@@ -11,7 +11,7 @@ use crate::deploy::deployment::Deployment;
 use crate::deploy::wait::condition::{INTERVAL, is_alive};
 use hoist_engine::observation::{ObservedContainer, TaskState};
 
-/// Runs `work`. Meanwhile kills each of these replicas that has been stopping for `timeout`.
+/// Runs `work`. Meanwhile, kills each of these replicas that has not stopped within `timeout`.
 pub(in crate::deploy) async fn during<T>(
     deployment: &Deployment,
     replicas: Vec<&ObservedContainer>,

@@ -61,7 +61,8 @@ impl StallTimer {
         waiting.any(|task| now - *self.unallocated.entry(task.id.clone()).or_insert(now) > ALLOCATION)
     }
 
-    /// Returns, once, one of the `ended` tasks whose successor has waited too long for its start.
+    /// Returns one of the `ended` tasks whose successor has waited too long to start. Returns each
+    /// task only once.
     pub(super) fn delayed<'a>(
         &mut self,
         tasks: &[ObservedTask],

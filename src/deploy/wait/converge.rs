@@ -35,7 +35,7 @@ struct TaskSummary {
     running: u64,
     /// Tasks from before the change that still run or may still start.
     old: usize,
-    /// Those of the old tasks that run and are not about to stop.
+    /// The old tasks that run and are not about to stop.
     kept: u64,
     /// New tasks that have ended, except those of completed replicas.
     ended: Vec<ObservedTask>,
@@ -244,7 +244,7 @@ pub(in crate::deploy) async fn converge(
     }
 }
 
-/// Fails if a replica cannot start for a reason that remains.
+/// Fails if a permanent problem prevents a replica from starting.
 async fn check_blocked(
     deployment: &Deployment,
     planned: &ServicePlan,

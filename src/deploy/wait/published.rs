@@ -20,7 +20,7 @@ pub(in crate::deploy) fn port_conflict(words: &str) -> Option<&str> {
     ]
     .iter()
     .any(|sign| words.to_lowercase().contains(sign));
-    // The text before contains only ids of containers and endpoints.
+    // Skip the preceding text, which contains only ids of containers and endpoints.
     let telling = ["listen tcp", "listen udp", "Bind for "]
         .iter()
         .find_map(|start| words.find(start));

@@ -127,8 +127,10 @@ impl CloudError {
             CloudError::Login { .. } => {
                 "check the user or application credential, the project and its domain in `clouds.yaml` or the `OS_*` variables".into()
             }
-            CloudError::NotListening { .. } => "check that the cloud runs, and check `auth_url` and `interface` in its settings".into(),
-            CloudError::Fixed { .. } => "restore the former value; to move the project, deploy it with another `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts`".into(),
+            CloudError::NotListening { .. } => "check that the cloud is running, and check `auth_url` and `interface` \
+                in its settings".into(),
+            CloudError::Fixed { .. } => "restore the previous value; to move the project, deploy it with another \
+                `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts`".into(),
             CloudError::Quota { .. } => MORE_QUOTA.into(),
             CloudError::NoAnswer { .. } | CloudError::Interrupted { .. } => "run the same command again to continue; existing resources are reused".into(),
             CloudError::Refused { message, .. } | CloudError::ServerFault { fault: message, .. }

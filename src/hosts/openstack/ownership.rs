@@ -126,10 +126,9 @@ impl Ownership {
             let servers: Vec<String> = unknown.iter().map(described).collect();
             return Err(CloudError::Configuration {
                 message: format!("pool `{pool}`: this machine has no record of {}", servers.join(", ")),
-                hint:
-                    "if an operator of the pool created them, run `hoist --adopt hosts trust`, or `hoist --adopt pki migrate` \
-                       for a pool of an older version; otherwise delete them"
-                        .into(),
+                hint: "if an operator of the pool created these resources, run `hoist --adopt hosts trust`, or `hoist \
+                     --adopt pki migrate` for a pool of an older version; otherwise delete them"
+                    .into(),
             });
         }
         for server in unknown {

@@ -222,7 +222,8 @@ impl Attributes {
         assigned.map(|(path, _)| path)
     }
 
-    /// Marks attributes whose value did not come from the engine, because the file set it before.
+    /// Marks the attributes that an earlier version of the file set. Their values are not defaults
+    /// of the engine.
     pub(super) fn mark_set(&mut self, was_set: impl Fn(&str) -> bool) {
         for (path, attribute) in &mut self.0 {
             attribute.assigned &= !was_set(path);

@@ -182,7 +182,7 @@ const FILE: &[FieldRule] = &[
 ];
 
 /// Settings that can differ although the container was created from the same definition: those that
-/// `docker update` changes, and containers that no longer exist.
+/// `docker update` changes, and references to containers that no longer exist.
 const CHANGEABLE: [&str; 18] = [
     "blkio_config.weight",
     "cpu_period",
@@ -226,7 +226,7 @@ pub(in crate::plan) fn differences(
     let definition = found.definition.as_deref()?;
     let read = |mut object: Value| {
         spelling::normalise(&mut object);
-        // The name of a container resolves with and without an alias.
+        // Ignore an alias that equals the container's name: that name resolves anyway.
         for network in object["Networks"].as_array_mut().into_iter().flatten() {
             if let Some(Value::Array(aliases)) = network.pointer_mut("/Endpoint/Aliases") {
                 aliases.retain(|alias| *alias != found.name && *alias != planned.name);
@@ -280,8 +280,8 @@ pub(in crate::plan) fn differences(
     Some(old.differences_to(&new, &is_in_file))
 }
 
-/// Returns the attributes of a container for which its engine would otherwise choose a value. The
-/// engine does not report who chose it.
+/// Returns the attributes that the file sets and for which the engine would otherwise choose a
+/// value. The engine does not report whether a value is its own default.
 pub(in crate::plan) fn set_by_file(
     project: &Project,
     body: &models::ContainerCreateBody,

@@ -22,7 +22,7 @@ pub(super) const MOUNT: &[FieldRule] = &[
     flag("BindOptions.ReadOnlyForceRecursive", "bind.recursive", "readonly"),
     value("VolumeOptions.NoCopy", "volume.nocopy"),
     value("VolumeOptions.Subpath", "volume.subpath"),
-    // Only a new volume gets them. Volumes are compared themselves: `volume`.
+    // These apply only when a volume is created. The module `volume` compares volumes.
     ignored("VolumeOptions.Labels"),
     ignored("VolumeOptions.DriverConfig"),
     value("TmpfsOptions.SizeBytes", "tmpfs.size").unit(FieldUnit::Bytes),

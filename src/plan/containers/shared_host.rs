@@ -72,7 +72,8 @@ pub(in crate::plan) fn gets_new_container(builder: &PlanBuilder<'_>, service: &s
     builder.replaced.contains(service) || builder.plan.steps.iter().any(|step| is_first(&step.action))
 }
 
-/// Returns a service, followed by all that share something with it, also through others.
+/// Returns the service, followed by all services that share a network, namespace or volumes with
+/// it, directly or indirectly.
 fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
     let mut group = vec![service];
     let mut next = 0;

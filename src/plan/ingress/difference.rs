@@ -139,7 +139,8 @@ pub(in crate::plan) fn connect_routers_first(builder: &mut PlanBuilder<'_>) {
     let network = network_of(&builder.project.name);
     let after = builder.networks.get(&network).copied().into_iter().collect();
     let index = builder.push(Action::SettleIngress { ingress }, after, "joins the project's network");
-    // All services wait, because their changes can update nodes: see `System::connector`.
+    // All services wait for this step, because their changes can update nodes: see
+    // `System::connector`.
     builder.objects.push(index);
 }
 

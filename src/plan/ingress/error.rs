@@ -66,9 +66,11 @@ impl IngressError {
     pub fn hint(&self) -> String {
         match self {
             IngressError::Clash { .. } => {
-                "change `host`, `path` or `listen` of one of them, or use `--remove-orphans` if one is no longer in the file".into()
+                "change `host`, `path` or `listen` of one service, or use `--remove-orphans` if one of the services is \
+                 no longer in the file"
+                    .into()
             }
-            IngressError::Mixed { .. } => "change `listen` of one of them".into(),
+            IngressError::Mixed { .. } => "change `listen` of one of the services".into(),
             IngressError::PortPublished { .. } => {
                 "change the published port under `ports`, or `listen` under `x-ingress`".into()
             }
@@ -76,7 +78,9 @@ impl IngressError {
                 "publish the port with `ports`, or add hosts: `x-hosts: {lab: {count: 1, local: {}}}`".into()
             }
             IngressError::Containers { .. } => "publish the port with `ports` instead".into(),
-            IngressError::Invalid { .. } => "correct `x-ingress` of the service and run `hoist up`, or remove the service".into(),
+            IngressError::Invalid { .. } => {
+                "correct `x-ingress` of the service and run `hoist up`, or remove the service".into()
+            }
             IngressError::ReservedNetwork { .. } => "use a network with another name".into(),
             IngressError::Unreadable { .. } => {
                 "use the version of Hoist that created the service, or recreate the service with this version".into()

@@ -12,8 +12,8 @@ use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, 
 use super::NAME;
 use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 
-/// The healthcheck script of the ingress containers. For its text, the same applies as for that of
-/// `listener.cfg.j2`.
+/// The healthcheck script of the ingress containers. Avoid changing its text: Swarm would replace
+/// the listeners of existing pools, which briefly closes their ports.
 pub(super) const READY: &str = include_str!("../../../provision/ingress/ready.sh");
 
 const TEMPLATES: [(&str, &str); 4] = [

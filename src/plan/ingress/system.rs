@@ -48,8 +48,8 @@ pub struct SystemConfig {
 }
 
 impl System {
-    /// Returns the routers with the only subnet from which they accept connections: that of the
-    /// listeners, which the cluster assigns.
+    /// Returns the routers' service, configured to accept connections only from `subnet`. That is
+    /// the subnet of the listeners, which the cluster assigns.
     pub fn routers_behind(&self, subnet: &str) -> ServicePlan {
         let mut routers = self.routers.clone();
         let template = routers.spec.task_template.get_or_insert_default();

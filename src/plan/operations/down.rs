@@ -33,7 +33,7 @@ pub struct DownPlanOptions {
 }
 
 impl DownPlanOptions {
-    /// Returns whether the command names this service, or none.
+    /// Returns whether a service is selected. If the command names no service, all are selected.
     pub fn is_chosen(&self, service: &str) -> bool {
         self.services.is_empty() || self.services.iter().any(|chosen| chosen == service)
     }
@@ -65,7 +65,7 @@ impl DownPlanOptions {
         own.get(labels::PROJECT) == Some(&project.name) && (all || named.contains(name))
     }
 
-    /// Returns whether no other services than the selected ones use a resource.
+    /// Returns whether only the selected services use a resource.
     fn is_exclusive(&self, project: &Project, uses: impl Fn(&Service) -> bool) -> bool {
         let mut users = project.services.values().filter(|service| uses(service));
         self.services.is_empty() || users.all(|service| self.is_chosen(&service.name))

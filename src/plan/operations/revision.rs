@@ -84,8 +84,8 @@ pub struct Applied {
     pub project: String,
     /// By service name in the Compose file.
     pub services: BTreeMap<String, AppliedService>,
-    /// Config keys to the names of the Swarm configs with their contents. `secrets` has the same
-    /// for secrets.
+    /// The names of the Swarm configs with the contents, by config key. `secrets` has the same for
+    /// secrets.
     pub configs: BTreeMap<String, String>,
     pub secrets: BTreeMap<String, String>,
 }
@@ -128,7 +128,7 @@ pub struct AppliedService {
     pub hash: Option<String>,
 }
 
-/// Keys of configs or secrets to the names of the Swarm objects with their contents.
+/// The names of the Swarm configs or secrets with the contents, by their key in the file.
 pub type ObjectNames = BTreeMap<String, String>;
 
 /// Keyed digests of the contents of configs and secrets, by key.

@@ -67,7 +67,8 @@ pub fn replaced_by(project: &Project, observed: &Observation, intent: &Intent, s
         let name = labels.get(labels::SERVICE)?;
         let service = project.services.get(name)?;
         let asked = intent.replicas(name).or(service.deploy.replicas);
-        // Containers with the highest numbers are removed first, and their labels with them.
+        // Scaling down removes the containers with the highest numbers, so check that this
+        // container and its labels stay.
         let number = labels
             .get(labels::CONTAINER_NUMBER)
             .and_then(|number| number.parse().ok());
@@ -88,7 +89,7 @@ pub fn replaced_by(project: &Project, observed: &Observation, intent: &Intent, s
 pub enum UpgradeError {
     #[error("`{service}` cannot replace itself")]
     Same { service: String },
-    #[error("`{service}` does not run: there is nothing to upgrade")]
+    #[error("`{service}` is not running: there is nothing to upgrade")]
     NotRunning { service: String, running: Vec<String> },
     #[error("`{service}` runs once on every host: a rolling upgrade requires `deploy.mode: replicated`")]
     Global { service: String },

@@ -77,7 +77,7 @@ pub enum VolumeMoveError {
     NoSuchHost { host: String, known: Vec<String> },
     #[error("volume `{volume}` is not on any host yet")]
     Nowhere { volume: String },
-    #[error("volume `{volume}` does not belong to a host: its driver or options define where its data is")]
+    #[error("volume `{volume}` is not a local volume: its driver or options determine where its data is stored")]
     NotLocal { volume: String },
     #[error("volume `{volume}` is on several hosts: {}", hosts.join(", "))]
     Several { volume: String, hosts: Vec<String> },
@@ -112,21 +112,35 @@ impl VolumeMoveError {
     pub fn hint(&self) -> Option<String> {
         Some(match self {
             VolumeMoveError::OneEngine { .. } => "add hosts under `x-hosts`".into(),
-            VolumeMoveError::NoSuchVolume { known, .. } if known.is_empty() => "the project has no named volumes".into(),
-            VolumeMoveError::NoSuchVolume { known, .. } => format!("use one of the project's volumes: {}", known.join(", ")),
-            VolumeMoveError::NoSuchHost { known, .. } => format!("use one of the cluster's hosts: {}", known.join(", ")),
-            VolumeMoveError::Nowhere { .. } => "run `hoist up` to create it where its service runs".into(),
+            VolumeMoveError::NoSuchVolume { known, .. } if known.is_empty() => {
+                "the project has no named volumes".into()
+            }
+            VolumeMoveError::NoSuchVolume { known, .. } => {
+                format!("use one of the project's volumes: {}", known.join(", "))
+            }
+            VolumeMoveError::NoSuchHost { known, .. } => {
+                format!("use one of the cluster's hosts: {}", known.join(", "))
+            }
+            VolumeMoveError::Nowhere { .. } => "run `hoist up` to create it on the host of its service".into(),
             VolumeMoveError::Several { .. } | VolumeMoveError::Taken { .. } => {
-                "check the data in these volumes, and delete those that you do not need with `docker volume rm` on their hosts".into()
+                "check the data in these volumes, then run `docker volume rm` on the hosts whose copy you do not \
+                 need"
+                    .into()
             }
             VolumeMoveError::HostUnfit { .. } => "run `hoist hosts ls` to see the state of the hosts".into(),
             VolumeMoveError::Unconfirmed { service } => {
                 format!("run `hoist confirm {service}` or `hoist rollback {service}` first")
             }
-            VolumeMoveError::JobRunning { .. } => "move the volume once the job has completed (`hoist ps --all`)".into(),
-            VolumeMoveError::Excluded { .. } => "change `deploy.placement.constraints`, or add a matching label to the host".into(),
+            VolumeMoveError::JobRunning { .. } => {
+                "move the volume once the job has completed (`hoist ps --all`)".into()
+            }
+            VolumeMoveError::Excluded { .. } => {
+                "change `deploy.placement.constraints`, or add a matching label to the host".into()
+            }
             VolumeMoveError::InUse { .. } => "remove that container first".into(),
-            VolumeMoveError::Differs { .. } => "make sure that nothing else writes to the volume, and run the same command again".into(),
+            VolumeMoveError::Differs { .. } => {
+                "make sure that nothing else writes to the volume, and run the same command again".into()
+            }
             VolumeMoveError::NotLocal { .. } | VolumeMoveError::EveryHost { .. } => return None,
         })
     }
@@ -246,8 +260,8 @@ pub fn volume_move(
     })
 }
 
-/// Returns a key with each name that it has on the engines. There are several if each replica has a
-/// volume of its own.
+/// Returns pairs of a volume's key and its name on the engines. There are several names if each
+/// replica has its own volume.
 fn names<'a>(project: &'a Project, observed: &'a Observation, key: &'a str) -> BTreeSet<(&'a str, &'a String)> {
     let found = volumes::instances(project, key, observed);
     match found.is_empty() {

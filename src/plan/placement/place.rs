@@ -239,7 +239,7 @@ impl<'a> Placer<'a> {
     ) -> Result<Vec<String>, PlacementFailure> {
         let mut own: HashMap<usize, u64> = HashMap::new();
         let mut placed: BTreeMap<u64, usize> = BTreeMap::new();
-        // Replicas that may stay on their host, if the spread decides about that.
+        // Number of existing replicas on each host. They stay only where the spread remains even.
         let mut current_counts: HashMap<usize, u64> = HashMap::new();
         for (number, host) in demand.present.range(..=count) {
             if stay == Retention::WhereEven {
@@ -306,7 +306,7 @@ impl<'a> Placer<'a> {
         Ok(placed.into_values().map(|index| self.name(index)).collect())
     }
 
-    /// Leaves replicas on their current hosts, as far as these are among the chosen ones.
+    /// Keeps each replica on its current host if that host is among the chosen ones.
     fn leave(
         &self,
         demand: &PlacementRequest<'_>,

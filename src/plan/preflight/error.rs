@@ -62,10 +62,10 @@ pub enum PreflightError {
     #[error("network `{key}`: `enable_ipv4: false` is not possible in a cluster")]
     ClusterNeedsIpv4 { key: String },
     /// The cluster drops the attribute.
-    #[error("network `{key}`: a cluster ignores `aux_addresses`, and may assign them to replicas")]
+    #[error("network `{key}`: a cluster ignores `aux_addresses`, and may assign these addresses to replicas")]
     AuxiliaryAddresses { key: String },
     /// The addresses that the cluster assigns replace all others.
-    #[error("service `{service}` cannot have `link_local_ips` in `{key}`, which is a network of the cluster")]
+    #[error("service `{service}` cannot have `link_local_ips` in `{key}`, which is a cluster-wide network")]
     LinkLocalAddresses { service: String, key: String },
     /// The network exists, but not where the service needs it.
     #[error("service `{service}` cannot use the network `{name}`, which exists only on {}", hosts.join(", "))]
@@ -203,7 +203,7 @@ impl PreflightError {
                     true => " exclude these hosts with `deploy.placement.constraints`,",
                     false => "",
                 };
-                format!("install a newer Docker there,{avoid} or remove `{attribute}`")
+                format!("upgrade Docker there,{avoid} or remove `{attribute}`")
             }
             PreflightError::VolumeMissing { name, .. } => {
                 format!(
@@ -219,33 +219,49 @@ impl PreflightError {
             PreflightError::NetworkName { .. } => "set another `name` for the network".into(),
             PreflightError::HostnameTooLong { .. } => "use a shorter name".into(),
             PreflightError::NetworkDriver { .. } => "remove `driver` to use an overlay network".into(),
-            PreflightError::AuxiliaryAddresses { .. } => "remove them, and set an `ip_range` without them".into(),
-            PreflightError::LinkLocalAddresses { .. } => "remove them, or use `ipv4_address`".into(),
+            PreflightError::AuxiliaryAddresses { .. } => "remove `aux_addresses`, and set an `ip_range` that excludes \
+                these addresses"
+                .into(),
+            PreflightError::LinkLocalAddresses { .. } => "remove `link_local_ips`, or use `ipv4_address`".into(),
             PreflightError::ClusterNeedsIpv4 { .. } => "remove `enable_ipv4`".into(),
             PreflightError::LocalNetwork { name, .. } => {
-                format!("remove it there with `docker network rm {name}`, or use a network with another `name`")
+                format!(
+                    "remove the network on that host with `docker network rm {name}`, or use a network with \
+                    another `name`"
+                )
             }
             PreflightError::Placeholder { .. } => {
-                "write the value itself: only Swarm services replace placeholders".into()
+                "use a literal value: only Swarm services replace placeholders".into()
             }
             PreflightError::PortPublished { .. } => "publish another port, or remove the other service".into(),
             PreflightError::SharedWithIngress { .. } => {
                 "publish the service with `ports`, or connect both services with a network or a named volume".into()
             }
             PreflightError::PartnerElsewhere { .. } => {
-                "run both on one host: change their constraints or replicas, or use `hoist volumes move`".into()
+                "run both services on one host: change their constraints or replicas, or use `hoist volumes \
+                 move`"
+                    .into()
             }
             PreflightError::NamedReplicas { .. } => "remove `container_name`".into(),
             PreflightError::RangeChanged { has, .. } => {
-                format!("set it to {has} and give single networks a `subnet` in `ipam.config`, or deploy to a new pool")
+                format!(
+                    "set it to {has} and give individual networks a `subnet` in `ipam.config`, or deploy to a new \
+                    pool"
+                )
             }
-            PreflightError::SubnetOverlaps { .. } => "choose another `subnet`, or remove it to get a free one".into(),
+            PreflightError::SubnetOverlaps { .. } => {
+                "choose another `subnet`, or remove `subnet` to have one assigned \
+                automatically"
+                    .into()
+            }
             PreflightError::SubnetTooSmall { .. } => {
                 "run fewer replicas, or give the network a larger `subnet` and `ip_range` in `ipam.config`".into()
             }
             PreflightError::PortInUse { .. } => "stop the program that uses the port, or publish another port".into(),
             PreflightError::Platform { .. } => {
-                "use an image for the hosts' platform, or exclude them with a constraint on `node.platform.arch`".into()
+                "use an image for the hosts' platform, or exclude these hosts with a constraint on \
+                 `node.platform.arch`"
+                    .into()
             }
             PreflightError::DiskSpace { .. } => "free disk space there, for example with `docker image prune`".into(),
         }

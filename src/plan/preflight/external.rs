@@ -79,7 +79,7 @@ fn missing_volumes(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Prefligh
         // The planner found no host, and has reported the reason.
         _ => Vec::new(),
     };
-    // A host that `plan` only assumes has no id, and no volumes either.
+    // A host that is only planned has no id and no volumes.
     let is_assumed = |host: &str| ObservedNode::of_host(nodes, host).is_some_and(|node| node.id.is_empty());
     let is_known = |host: &str| observed.images.contains_key(host) || is_assumed(host);
     let missing = |name: &str| {

@@ -174,7 +174,7 @@ fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -
     let platforms = &reports.images.get(&wanted.image)?.platforms;
     let nodes = &observed.cluster.as_ref()?.nodes;
     let mismatched = reports.of(&wanted.hosts).filter_map(|(host, report)| {
-        // The architecture of a host that `plan` only assumes is unknown.
+        // The architecture of a host that is only planned is unknown.
         let node = ObservedNode::of_host(nodes, host).filter(|node| !node.id.is_empty())?;
         let own = architectures(&node.architecture)?.iter();
         let own: Vec<String> = own.map(|name| format!("{}/{name}", node.operating_system)).collect();

@@ -45,7 +45,7 @@ pub struct RequiredPort {
     /// Whether the routing mesh publishes the port.
     pub routing_mesh: bool,
     pub hosts: Vec<String>,
-    /// Number of hosts that the service can do without.
+    /// Number of hosts that may fail this requirement while the service still fits.
     pub spare_hosts: usize,
 }
 
@@ -66,14 +66,14 @@ pub struct RequiredImage {
     /// Whether the image is copied from the operator's engine. Otherwise the hosts pull it.
     pub copied: bool,
     pub hosts: Vec<String>,
-    /// Number of hosts that the service can do without.
+    /// Number of hosts that may fail this requirement while the service still fits.
     pub spare_hosts: usize,
 }
 
 /// Returns the ports and images. `subnets` adds the subnets.
 pub(super) fn of(builder: &PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Requirements {
     let mut required = Requirements::default();
-    // A move plans after it has stopped services, so it is too late to refuse.
+    // A volume move plans only after it has stopped services, when it is too late to refuse.
     if matches!(builder.intent, Intent::Move { .. }) {
         return required;
     }

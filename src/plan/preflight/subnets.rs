@@ -118,7 +118,7 @@ fn overlaps(
         let wanted = subnet(pool)?;
         let path = format!("networks.{key}.ipam.config.{index}.subnet");
         require(&path, wanted);
-        // Overlay networks can divide one subnet among them.
+        // Overlay networks can share a subnet if each has an `ip_range`.
         let divides = |other: &IpamConfig| ip_range(pool).is_some() && ip_range(other).is_some();
         let mut concerned = others
             .iter()

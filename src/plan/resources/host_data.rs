@@ -45,7 +45,7 @@ impl HostData {
                     ProviderKind::Local | ProviderKind::Openstack => format!("removing it deletes {what}"),
                 })
             }
-            HostData::Unknown(reason) => Some(format!("it may have data: its volumes cannot be listed ({reason})")),
+            HostData::Unknown(reason) => Some(format!("its volumes cannot be listed ({reason}), so it may have data")),
         }
     }
 }

@@ -42,7 +42,8 @@ pub(in crate::plan) fn remove_networks(
         let Some(found) = observed.networks.iter().find(is_own) else {
             continue;
         };
-        // The default for encryption alone never stops services.
+        // Never recreate a network only for the default encryption, because that would stop its
+        // services.
         let scope = match scope {
             NetworkScope::Cluster { .. } if project.pool.encrypt.is_none() => NetworkScope::Cluster {
                 encrypt: encryption::is_encrypted(&found.definition),
@@ -198,7 +199,8 @@ pub(in crate::plan) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &
             };
             let removed = builder.push(action, removed, differences);
             if has_placeholders(volume) {
-                // Only Swarm knows the values. It creates the volume when the replica starts.
+                // Only Swarm can expand the placeholders. It creates the volume when the replica
+                // starts.
                 builder.objects.push(removed);
                 continue;
             }

@@ -1,10 +1,13 @@
 //! Determines the state of a Swarm service's replicas from their tasks: running, completed, or
 //! ended and not restarted.
 //!
-//! When a task has ended for good, Swarm changes its desired state and creates the next task, if
-//! any, at the same moment. So a replica runs while one of its tasks has the desired state
-//! `running` or an earlier one. During a start-first update there are two, and the newer one may
-//! fail. Without such a task, the newest one shows the result, whatever the restart policy is.
+//! When a task ends, Swarm changes its desired state and, if it restarts the replica, creates the
+//! next task at the same moment. A replica is therefore active while Swarm wants one of its tasks
+//! to run: the task's desired state is `running`, or a state that precedes it, such as `ready`.
+//! During a start-first update, a replica has two such tasks, and the newer one may fail.
+//!
+//! If a replica has no such task, its newest task shows how it ended, regardless of the restart
+//! policy.
 
 use std::collections::BTreeMap;
 

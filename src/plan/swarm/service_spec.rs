@@ -34,7 +34,7 @@ pub(in crate::plan) struct ServiceInputs {
     pub apart: Option<String>,
     /// Desired replicas: from the file, or else the current number.
     pub replicas: u64,
-    /// Config keys to the names of the Swarm configs that hold the current content. `secrets` has
+    /// The names of the Swarm configs that hold the current content, by config key. `secrets` has
     /// the same for secrets.
     pub configs: HashMap<String, String>,
     pub secrets: HashMap<String, String>,

@@ -106,8 +106,8 @@ impl CertificateStore {
         current: Option<&CertificateAuthority>,
     ) -> Result<CertificateAuthority, TrustError> {
         let key = PublicKey::of(&self.key_pair()?);
-        // During a rotation, the key is already new, and only that key has a certificate of the
-        // oldest CA.
+        // Keep this machine's key during a rotation: it is already new, and a further key would
+        // have no certificate of the oldest CA.
         let replaces_key = !record.is_rotating_ca();
         if let Some((ca, own)) = current.zip(record.operators.iter_mut().find(|own| own.key == key)) {
             if replaces_key {

@@ -12,13 +12,13 @@ use hoist_compose::Project;
 
 #[derive(Debug, Args)]
 pub struct HostsUpArguments {
-    /// Replace hosts whose image or other creation settings changed, one at a time, drained first
+    /// Drain and replace hosts whose image or other creation settings changed, one at a time
     #[arg(long)]
     replace_hosts: bool,
     /// Restart engines with changed settings all at once instead of one host at a time
     #[arg(long)]
     all_at_once: bool,
-    /// Make hosts leave the cluster and join it again if they cannot return to it; restarts their
+    /// Make hosts that cannot reconnect leave the cluster and join it again; restarts their
     /// replicas
     #[arg(long)]
     rejoin: bool,
@@ -61,7 +61,7 @@ pub struct HostsRmArguments {
     /// Names of the hosts, as in `hoist hosts ls`
     #[arg(required = true, value_name = "HOST")]
     names: Vec<String>,
-    /// Remove hosts even if named volumes are lost with them
+    /// Remove hosts even if their named volumes would be lost
     #[arg(long)]
     force: bool,
     /// Seconds to wait until a host is empty [default: 600]

@@ -22,16 +22,16 @@ pub struct Overrides {
     /// Read variables for the command from this file
     #[arg(long, value_name = "FILE")]
     env_from_file: Vec<PathBuf>,
-    /// Replace the entrypoint; an empty text removes it
+    /// Replace the entrypoint; an empty string removes it
     #[arg(long, value_name = "COMMAND")]
     entrypoint: Option<String>,
     /// Set a label of the container
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = parse_label)]
     label: Vec<(String, String)>,
-    /// Grant a capability, such as NET_ADMIN
+    /// Add a Linux capability, such as NET_ADMIN
     #[arg(long, value_name = "CAPABILITY")]
     cap_add: Vec<String>,
-    /// Withhold a capability
+    /// Drop a Linux capability
     #[arg(long, value_name = "CAPABILITY")]
     cap_drop: Vec<String>,
     /// Publish a port on the container's host

@@ -46,7 +46,7 @@ pub fn bootstraps() -> Vec<Sample> {
         Unprotected {
             host: "web-2".into(),
             reason: "the new firewall rules lock this machine out, and were rolled back".into(),
-            hint: "add the address of this machine to `x-pool.allow`; the host sees it as 203.0.113.9".into()
+            hint: "add the address of this machine to `x-pool.allow`; the host sees this machine as 203.0.113.9".into()
         },
         Unsupported {
             host: "web-2".into(),
@@ -155,7 +155,7 @@ pub fn identities() -> Vec<Sample> {
             reasons: vec!["the certificate of lab-2 expired on 2026-05-04".into()]
         },
         Refused {
-            reason: "no other machine is operator `bob`".into(),
+            reason: "no operator `bob` is enrolled on another machine".into(),
             hint: "run `hoist pki status` to list the operators"
         },
         Unusable {

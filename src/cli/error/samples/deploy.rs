@@ -186,7 +186,7 @@ pub fn deployments() -> Vec<Sample> {
                 ("lab-1", "removing it deletes volume `shop_data`"),
                 (
                     "lab-2",
-                    "it may have data: its volumes cannot be listed (no answer within 10 s)"
+                    "its volumes cannot be listed (no answer within 10 s), so it may have data"
                 )
             ])
         },
@@ -204,7 +204,7 @@ pub fn deployments() -> Vec<Sample> {
         } | LabelReserved {
             host: "lab-1".into(),
             key: "disk".into(),
-            reason: "is set in the file, and the next `hoist up` would restore it: change it in `x-hosts.lab.labels`"
+            reason: "is set in the file, so the next `hoist up` would undo this change; edit `x-hosts.lab.labels`"
                 .into(),
         },
         Silent {
@@ -282,7 +282,7 @@ pub fn host_changes() -> Vec<Sample> {
         },
         NotRecovered {
             hosts: lines(["lab-1", "lab-2"]),
-            reason: "service shop_web: 1 of 2 replicas run (after 600 s)".into()
+            reason: "service shop_web has 1 of 2 replicas running (after 600 s)".into()
         },
         HoldsData {
             host: "lab-2".into(),

@@ -22,7 +22,7 @@ pub fn plans() -> Vec<Sample> {
         NoHostToRun {
             service: "db".into(),
             reasons: pairs([
-                ("lab-1", "`--host` does not name it"),
+                ("lab-1", "not selected by `--host`"),
                 ("lab-2", "volume `data` is on another host")
             ])
         },

@@ -14,8 +14,8 @@ pub enum PathState {
 /// The file or folder to copy.
 pub struct CopySource {
     pub(super) path: PathBuf,
-    /// Its name in an existing folder; empty if only its content is copied. It comes from the
-    /// command line, never from a container.
+    /// The name of the copy if the destination is an existing folder; empty if only the content of
+    /// the source is copied. It comes from the command line, never from a container.
     pub(super) name: PathBuf,
     is_folder: bool,
 }

@@ -22,7 +22,8 @@ pub struct CopyTarget {
     pub top: PathBuf,
     /// The path that replaces this name.
     pub root: PathBuf,
-    /// False if `root` is the destination of the command, whose next run would follow a link there.
+    /// Whether `root` may be created as a symbolic link. False if `root` is the destination of the
+    /// command, because the next `cp` would follow that link.
     pub may_be_link: bool,
     /// Whether files get the owners of the archive.
     pub owners: bool,
@@ -168,7 +169,8 @@ impl DownloadReader {
 impl Read for DownloadReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.current.is_empty() {
-            // A complete archive marks its own end, so nothing reads further.
+            // A tar archive has an end marker, so a read past the last chunk means that the archive
+            // is truncated.
             self.current = self.receiver.blocking_recv().ok_or(ErrorKind::UnexpectedEof)?;
         }
         let part = self.current.split_to(buffer.len().min(self.current.len()));

@@ -15,7 +15,8 @@ use hoist_compose::Project;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPolicy, labels, retry};
 
-/// A host removes the containers of a Swarm service shortly after their end.
+/// Retries of the removal. A host removes the containers of a Swarm service shortly after they
+/// stop.
 const CONTAINERS_REMOVED: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(200),
     longest: Duration::from_secs(1),

@@ -168,8 +168,8 @@ async fn update(
         return Ok(());
     }
     let planned = ServicePlan {
-        // Without a new version, the restart policy may keep ended replicas of a global service
-        // down.
+        // Force an update. Otherwise the restart policy may prevent ended replicas of a global
+        // service from starting again.
         force: *state != ReplicasState::Stopped || found.replicas.is_none(),
         ..resumed(targets, service, found)
     };

@@ -118,8 +118,8 @@ impl Targets {
                 }
             }
         }
-        // On one engine the labels are newer than any revision, if Docker Compose changed the
-        // project.
+        // Use the last revision only in a cluster. On a single engine, Docker Compose may have
+        // changed the project since, so the labels are more reliable.
         let applied = match project.services.is_empty() && pool.engines.manager.is_some() {
             true => history::last_applied(project, operator, &pool).await,
             false => None,
@@ -176,7 +176,8 @@ impl Targets {
         all
     }
 
-    /// Fails if none of the selected services was created, or a named one was not.
+    /// Fails if none of the selected services exists, or if a service that the command names does
+    /// not exist.
     pub fn check_created(&self, services: &BTreeSet<String>) -> Result<(), DeployError> {
         let existing = self.existing();
         let is_missing = |name: &&String| {
@@ -238,7 +239,7 @@ impl Targets {
         })
     }
 
-    /// Returns those of [`Self::on_hosts`] that Swarm does not manage.
+    /// Returns the containers of [`Self::on_hosts`] that Swarm does not manage.
     pub fn containers<'a>(&'a self, service: &'a str) -> impl Iterator<Item = &'a Replica> {
         self.on_hosts(service).filter(|replica| !replica.container.is_task())
     }

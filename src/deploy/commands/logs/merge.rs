@@ -18,8 +18,8 @@ use hoist_engine::logs::LogLine;
 const CAPACITY: usize = 128 * 1024;
 /// Bytes that a line needs in addition to its text.
 const OVERHEAD: usize = 256;
-/// After the backlog, no followed line waits longer, even if a host does not answer or its clock is
-/// wrong.
+/// The longest delay of a line when following, once the existing lines are printed. It applies even
+/// if a host does not answer or its clock is wrong.
 const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// The free space of a queue.
@@ -64,7 +64,8 @@ struct LineQueue {
     space: Space,
     /// When the log counts as silent. `None` if it has ended.
     awaited_until: Option<Duration>,
-    /// The time of the last line from before following began, until that line arrives.
+    /// The timestamp of the last line that existed when following began. Cleared when that line
+    /// arrives.
     backlog_end: Option<Timestamp>,
     /// A line has waited too long, so the whole queue is passed on.
     is_overdue: bool,
@@ -101,7 +102,8 @@ impl Merge {
         queue.space.clone()
     }
 
-    /// Expects a followed log to have lines up to this time already. `None` if it is empty.
+    /// Records the timestamp of the last existing line of a followed log. `end` is `None` if the
+    /// log is empty.
     pub fn expect_backlog(&mut self, id: &str, end: Option<Timestamp>) {
         if let (Some(queue), Some(delay)) = (self.queues.get_mut(id), self.delay) {
             queue.backlog_end = end;
@@ -148,7 +150,7 @@ impl Merge {
         }
     }
 
-    /// Notes that all containers of a list that began at this time are open.
+    /// Records that the logs of all containers that existed at `began` are open.
     pub fn listed(&mut self, began: Instant) {
         self.listed = began;
     }

@@ -95,7 +95,7 @@ pub async fn approve(project: &Project, operator: &Operator, fingerprint: &str) 
         updated.map_err(of_pool(&project.pool.name))?;
         logins.publish(store, operator).await?;
         if survey.engines.manager.is_none() {
-            // A machine that has approved itself can leave its audit record only now.
+            // A machine that has approved its own request could not write its audit record earlier.
             lock.take_if_led(&survey.again(project, operator).await?).await?;
         }
         Ok(request.name.clone())

@@ -145,7 +145,7 @@ fn operators(project: &Project, trust: &Trust, names: &[String]) -> Result<Vec<E
         |one: &Enrolment, name: &String| one.key != trust.key && (one.name == *name || one.fingerprint() == *name);
     let is_known = |name: &String| operators.iter().chain(revoked).any(|one| is_named(one, name));
     if let Some(name) = names.iter().find(|name| !is_known(name)) {
-        let reason = format!("no other machine is operator `{name}`");
+        let reason = format!("no operator `{name}` is enrolled on another machine");
         return Err(refused(project, reason, "run `hoist pki status` to list the operators"));
     }
     let named = operators
@@ -177,7 +177,8 @@ pub(super) async fn update_hosts(
     logins: HostSessions,
     lock: &Lock,
 ) -> Result<usize, DeployError> {
-    // Other operators find their new certificates before the first engine asks for them.
+    // Publish the new client certificates first, so that other operators can fetch them before an
+    // engine requires them.
     logins.publish(&before.certificate_store, operator).await?;
     drop(logins);
     let survey = before.again(project, operator).await?;

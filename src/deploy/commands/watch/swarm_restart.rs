@@ -17,7 +17,8 @@ use hoist_engine::file_system::Commit;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, EngineError, ImageName, models};
 
-/// Hosts try to pull every image of a task. This address refuses that at once.
+/// A repository at an address that refuses connections. Hosts try to pull the image of every task,
+/// and this makes the pull fail at once.
 const REPOSITORY: &str = "localhost:1/hoist-watch";
 
 /// `base` remembers the image without synced files, so that layers do not pile up.

@@ -175,7 +175,8 @@ fn identify(
                 ..current
             };
         } else {
-            // The stored entry has the key file too. Older versions set no label.
+            // Prefer the cached entry, which also has the SSH key file. Nodes from older versions
+            // have no label to compare it with.
             let agrees = |before: &&KnownMachine| {
                 before.is_at(&machine.address, machine.port) || !node.labels.contains_key(labels::MACHINE)
             };

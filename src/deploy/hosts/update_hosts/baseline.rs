@@ -127,7 +127,7 @@ impl Baseline {
             let wanted = service.replicas.map_or(*before, |replicas| replicas.min(*before));
             if now.running + now.completed < wanted {
                 return Ok(Some(format!(
-                    "service {name}: {} of {wanted} replicas run",
+                    "service {name} has {} of {wanted} replicas running",
                     now.running
                 )));
             }

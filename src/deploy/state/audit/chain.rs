@@ -83,7 +83,7 @@ impl AuditChain {
                 Err(error) => return Err(error),
             }
         }
-        // This includes the removals of writers that were killed at this point.
+        // Also remove the old records that killed writers failed to remove.
         for number in first.max(KEPT + 1)..=record.number {
             match unless_missing(self.manager.remove_config(&name(number - KEPT)).await) {
                 Err(error) if error.is_in_use() => {}
@@ -184,7 +184,8 @@ impl AuditChain {
         if let Some(last) = self.last().await? {
             return Ok(last);
         }
-        // Records may have been removed with the config. A skipped number keeps that visible.
+        // Someone may have removed the last records together with the config that marks the end.
+        // Skip one number, so that the gap shows this.
         let number = records.last().map_or(0, |record| record.number + 1);
         let link = ChainLink {
             number,

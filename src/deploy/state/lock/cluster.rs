@@ -21,7 +21,7 @@ const LEASE: Duration = Duration::from_secs(60);
 const RENEWAL: Duration = Duration::from_secs(10);
 /// Time limit for releasing the lock at the end of a command.
 const LAST_CALL: Duration = Duration::from_secs(5);
-/// Time limit for a manager to contradict the loss of a lock.
+/// How long to wait for any manager to confirm that a seemingly lost lock is still held.
 const CONFIRM_LIMIT: Duration = Duration::from_secs(2);
 
 /// The lock of a project whose pool has a cluster.
@@ -176,7 +176,7 @@ impl ClusterLock {
 pub(super) async fn remove(manager: &Engine, project: &str) -> Result<Unlocked, EngineError> {
     let mut forged = manager.remove_forged(project).await?;
     let mut holder = None;
-    // A config with the name of the lock may have any labels.
+    // Search by name, because a forged config with the lock's name may have any labels.
     for (name, id) in manager.config_ids(&[&name(project)]).await? {
         match manager.versioned_config(&id).await? {
             Some(found) => holder = Some(Holder::of_labels(&found.labels)),

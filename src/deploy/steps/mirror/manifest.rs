@@ -32,8 +32,8 @@ pub(super) struct Manifest {
     pub linked: BTreeSet<PathBuf>,
 }
 
-/// Returns the folder that exists if the host has a source. A file in it names the version, so a
-/// plan can query both without a helper container.
+/// Returns the marker folder, which exists if the host has a copy of the source. The name of a file
+/// in it is the version, so a plan can query both without a helper container.
 pub(super) fn marker(source: &Path) -> String {
     format!("{MARKERS}/{}", digest::of(&source))
 }
@@ -57,9 +57,10 @@ impl Manifest {
 
     pub async fn write(&self, folder: &HostFolder) -> Result<(), EngineError> {
         let mut files = vec![
-            // The folder keeps out the users of the host, whatever the modes of the files are.
+            // Mode 0700 on the folder denies access to the host's users, regardless of the file
+            // modes.
             empty(format!("{PRIVATE}/"), 0o700),
-            // A file replaces the folder with all former markers.
+            // Overwriting the folder with a file deletes all old markers.
             empty(MARKERS.to_owned(), 0o600),
             empty(format!("{MARKERS}/"), 0o700),
             UploadedFile {

@@ -191,8 +191,8 @@ fn comparable(
     {
         options.retain(|option| option != "label=disable");
     }
-    // The networks are compared themselves, and the first one matters only if there are several.
-    // The mode stays when someone disconnects the container from that network.
+    // Networks are compared separately. `NetworkMode` names the first one, which matters only if
+    // there are several. It keeps its value after the container is disconnected from that network.
     let exists = |name: &str| names.networks.iter().any(|network| network.name == name);
     let is_own = |mode: &mut String| (networks.contains_key(mode) || exists(mode)) && !is_predefined(mode);
     let first = host_config.network_mode.take_if(is_own);

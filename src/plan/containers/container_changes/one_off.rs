@@ -51,14 +51,14 @@ pub(in crate::plan) fn plan(
     Ok(())
 }
 
-/// Changes what distinguishes the container from a replica.
+/// Applies the settings in which a one-off container differs from a replica.
 fn mark(planned: &mut ContainerPlan, one_off: &OneOff) {
     let body = &mut planned.body;
     let own = body.labels.get_or_insert_default();
     own.remove(labels::CONTAINER_NUMBER);
     own.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
     own.insert(labels::SLUG.to_owned(), one_off.slug.clone());
-    // The usual digest would let readers of labels test guesses of the values of `--env`.
+    // With the usual digest, anyone who can read labels could brute-force the values of `--env`.
     own.insert(labels::DIGEST.to_owned(), one_off.slug.clone());
     if let Some(folder) = own.get_mut(labels::SECRETS) {
         folder.clone_from(&one_off.slug);
@@ -113,7 +113,7 @@ fn host(
         if !is_named(host) {
             affinity
                 .never
-                .insert(host.to_owned(), "`--host` does not name it".to_owned());
+                .insert(host.to_owned(), "not selected by `--host`".to_owned());
         } else if let Some(name) = undefined.iter().find(|name| !has(name)) {
             affinity
                 .never

@@ -37,7 +37,8 @@ impl Redaction {
                     .as_str()
                     .filter(|text| text.len() >= SHORTEST && is_confidential(name, [value]))
                 {
-                    // As in the project, in a message, and in a list.
+                    // The value has three spellings: in the project, unescaped in a message, and
+                    // JSON-escaped in a list.
                     let quoted = value.to_string();
                     values.extend([
                         text.to_owned(),

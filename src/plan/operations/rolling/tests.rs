@@ -171,7 +171,7 @@ fn impossible_upgrade_is_rejected_with_a_reason() {
     };
     assert!(refused(&upgrade("blue", "everywhere")).contains("once on every host"));
     assert!(refused(&upgrade("blue", "blue")).contains("replace itself"));
-    assert!(refused(&upgrade("busy", "green")).contains("does not run"));
+    assert!(refused(&upgrade("busy", "green")).contains("is not running"));
     let global = ObservedService {
         replicas: None,
         ..running("blue", 0, &[])

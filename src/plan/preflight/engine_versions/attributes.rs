@@ -28,7 +28,7 @@ pub struct NewerAttribute {
     /// The first version for Swarm services.
     pub services: Option<Since>,
     pub consequence: OldEngineEffect,
-    /// What older engines do instead, after "older engines".
+    /// The behaviour of older engines, as the rest of a sentence that begins with "older engines".
     pub otherwise: &'static str,
 }
 

@@ -5,9 +5,10 @@ use std::net::IpAddr;
 use hoist_compose::model::Cidr;
 use hoist_engine::observation::ObservedContainer;
 
-/// These hold ports for containers and services, which the engine reports by name.
+/// Programs that listen on ports for containers and services. The engine reports those owners by
+/// name.
 const ENGINE_PROGRAMS: [&str; 2] = ["dockerd", "docker-proxy"];
-/// Routes with a shorter prefix are default routes: VPNs divide theirs into halves.
+/// A route with a shorter prefix counts as a default route: VPNs split theirs into two `/1` routes.
 const SHORTEST_PREFIX: u8 = 8;
 
 /// The resources in use on a host. Values that it did not report are empty or `None`.
