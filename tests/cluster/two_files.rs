@@ -101,7 +101,7 @@ configs: {{{config}: {{content: of {service}}}}}"
     assert_eq!(all().len(), 7);
 
     let refused = project.run(&["-f", "b.yaml", "down", "-v", "--hosts"]);
-    let other_services = "are not in the file still run on the hosts: `web`";
+    let other_services = "still has running services that are not in the file: `web`";
     assert!(refused.exits(14).stderr.contains(other_services), "{refused}");
     assert_eq!(host.running("mail").len(), 1);
 
