@@ -2,8 +2,8 @@
 //! attribute.
 //!
 //! Both sides are objects of the Engine API. For each kind of object, a table maps each field to an
-//! attribute of the Compose file and to the consequence of a difference: [`service`],
-//! [`container`], [`network`], [`volume`]. A field that is in no table is compared too, under its
+//! attribute of the Compose file and to the consequence of a difference: `service`,
+//! `container`, `network`, `volume`. A field that is in no table is compared too, under its
 //! name in the Engine API, so that no change on an engine goes unnoticed.
 
 mod attributes;

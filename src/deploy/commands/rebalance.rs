@@ -113,11 +113,11 @@ async fn spread(
     Ok(())
 }
 
-/// Returns the moves that [`rebalance`] would make, without changing anything.
+/// Returns the moves that [`rebalance()`] would make, without changing anything.
 ///
 /// # Errors
 ///
-/// The same as [`rebalance`], as far as they occur while querying engines.
+/// The errors of [`rebalance()`] that occur while it queries the engines.
 pub async fn moves(
     project: &Arc<Project>,
     operator: &Operator,

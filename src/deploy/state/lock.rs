@@ -1,7 +1,7 @@
 //! Locks a project, so that only one command changes it at a time.
 //!
 //! In a cluster, the lock is a Swarm config: Raft lets only one command create its name
-//! ([`cluster`]). On a single engine, it is a file that the operating system locks ([`file`]).
+//! (`cluster`). On a single engine, it is a file that the operating system locks (`file`).
 //! [`holder`] describes who holds it. A command that loses its lock stops before its next step, as
 //! after Ctrl-C.
 
