@@ -13,7 +13,7 @@ use crate::project;
 
 const HOSTS: &str = "
 x-hosts:
-  lab: {count: 3, local: {image: 'hoist-test-host:crun'}}
+  lab: {count: 3, local: {image: hoist-test-host}}
 x-web: &web
   build: {dockerfile_inline: \"FROM busybox\\nARG VERSION\\nENV VERSION=$$VERSION\\n\", args: {VERSION: \"${VERSION:-1}\"}}
   # Exits immediately on SIGTERM and drops open requests.

@@ -16,7 +16,7 @@ use hoist_test_support::{Project, pool_resources, run};
 /// enough for busy hosts. Each probe starts a process, and too many of them would overload the
 /// hosts.
 const COMPOSE: &str = "
-x-hosts: {lab: {count: 3, local: {image: 'hoist-test-host:crun'}}}
+x-hosts: {lab: {count: 3, local: {image: hoist-test-host}}}
 x-server: &server
   image: busybox:latest
   command:
