@@ -10,8 +10,8 @@ mod read_back;
 
 use std::time::Duration;
 
-use deploy::{down, plan, up};
-use hoist_simulated_engine::Simulation;
+use deploy::{down, plan, up, up_within};
+use hoist_simulated_engine::{Refusal, Simulation};
 use serde_json::{Value, json};
 
 /// A project with all kinds of objects and both runtimes.
@@ -163,6 +163,22 @@ async fn failed_replica_is_reported() {
         let failure = up(&simulation, web).await.unwrap_err().to_string();
         assert!(failure.contains("exited with code 3"), "{failure}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exited_replica_is_not_up_although_its_task_runs() {
+    let deploy = async |answer| {
+        let simulation = Simulation::cluster(&["lab-1"]).await;
+        simulation.change(|state| state.answer_instead("lab-1", "GET /containers/*/json", usize::MAX, answer));
+        up_within(&simulation, "services: {web: {image: nginx}}", Duration::from_secs(3)).await
+    };
+    let failure = deploy(Ok(json!({"State": {"Running": false}}))).await;
+    let failure = failure.unwrap_err().to_string();
+    assert!(failure.contains("a replica has exited"), "{failure}");
+
+    // Without an answer of the host, the state of the task applies.
+    let message = "busy".to_owned();
+    deploy(Err(Refusal { status: 500, message })).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

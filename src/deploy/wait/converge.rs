@@ -21,7 +21,7 @@ use hoist_engine::observation::{ObservedTask, TaskState};
 /// their hosts confirm that they still run. This catches containers that exit at once, because the
 /// cluster reports an exit later than the host.
 const SETTLE: Duration = Duration::from_millis(150);
-/// The same period if a host does not confirm it.
+/// The same period if a host does not answer.
 const SETTLE_UNSEEN: Duration = Duration::from_millis(400);
 /// Number of failed replicas after which a service that was never up counts as failed.
 const FAILURES: usize = 3;
@@ -150,7 +150,7 @@ pub(in crate::deploy) async fn converge(
             .tasks
             .since(Instant::now().checked_sub(INTERVAL / 2).unwrap_or(started))
             .await?;
-        let now = summarize(&tasks, planned, id, old, &ended_before);
+        let mut now = summarize(&tasks, planned, id, old, &ended_before);
         let desired = match planned.replicas {
             Some(replicas) => replicas,
             None => desired_of_global(&tasks, id, now.completed),
@@ -169,8 +169,16 @@ pub(in crate::deploy) async fn converge(
         let settled = match up_since.map(|since| since.elapsed()) {
             None => false,
             Some(_) if checked || desired == 0 => true,
-            Some(elapsed) if elapsed >= SETTLE_UNSEEN => true,
-            Some(elapsed) => elapsed >= SETTLE && still_run(deployment, &tasks, id).await,
+            Some(elapsed) if elapsed < SETTLE => false,
+            Some(elapsed) => match container_state(deployment, &tasks, id).await {
+                ContainerState::Running => true,
+                ContainerState::Unknown => elapsed >= SETTLE_UNSEEN,
+                // A busy cluster can report the task as running for seconds after that.
+                ContainerState::Exited => {
+                    now.message.get_or_insert_with(|| "a replica has exited".to_owned());
+                    false
+                }
+            },
         };
         // After an automatic rollback, replicas of the previous version count as new ones. So check
         // for a stopped update before reporting success.
@@ -273,11 +281,20 @@ fn ended(tasks: &[ObservedTask]) -> BTreeSet<String> {
     ended.map(|task| task.id.clone()).collect()
 }
 
-/// Returns whether the hosts confirm that the containers of all running replicas still run.
-async fn still_run(deployment: &Deployment, tasks: &[ObservedTask], id: &str) -> bool {
+/// What a host reports about the container of a replica. For several replicas, the greatest value
+/// applies.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum ContainerState {
+    Running,
+    Unknown,
+    Exited,
+}
+
+/// Asks the hosts about the containers of all replicas that the cluster reports as running.
+async fn container_state(deployment: &Deployment, tasks: &[ObservedTask], id: &str) -> ContainerState {
     let nodes = match deployment.manager() {
         Ok(manager) => manager.nodes().await.unwrap_or_default(),
-        Err(_) => return false,
+        Err(_) => return ContainerState::Unknown,
     };
     let running = tasks
         .iter()
@@ -289,7 +306,12 @@ async fn still_run(deployment: &Deployment, tasks: &[ObservedTask], id: &str) ->
         let found = engine.inspect_container(task.container_id.as_deref()?).await.ok()?;
         found.state?.running
     });
-    join_all(asked).await.into_iter().all(|running| running == Some(true))
+    let states = join_all(asked).await.into_iter().map(|running| match running {
+        Some(true) => ContainerState::Running,
+        Some(false) => ContainerState::Exited,
+        None => ContainerState::Unknown,
+    });
+    states.max().unwrap_or(ContainerState::Running)
 }
 
 /// Returns the number of replicas of a global service, which runs once on each matching host. These
