@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::plan::{ContainerPlan, NetworkPlan, Note, ObjectPlan, Readiness, VolumePlan};
+use crate::plan::{
+    Action, ContainerPlan, ContainerReplacement, NetworkPlan, Note, ObjectKind, ObjectPlan, Readiness, ServicePlan,
+    UpdatePace, VolumePlan,
+};
 use hoist_compose::source::Source;
 use hoist_engine::{ImageName, models};
 

@@ -1,0 +1,306 @@
+//! Converts the steps of a plan to lines, which the text and the JSON share.
+
+use super::differences;
+use crate::hosts::ResourceAction;
+use crate::plan::ingress::{IngressChange, IngressPlan};
+use crate::plan::resources::project_files;
+use crate::plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
+use crate::ui::{measure, plural, style};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PlanSection {
+    /// Resources that the hosts share, and other resources of their providers.
+    Shared,
+    Hosts,
+    Images,
+    Resources,
+    Services,
+    Ingress,
+}
+
+impl PlanSection {
+    pub(super) const ALL: [PlanSection; 6] = [
+        PlanSection::Shared,
+        PlanSection::Hosts,
+        PlanSection::Images,
+        PlanSection::Resources,
+        PlanSection::Services,
+        PlanSection::Ingress,
+    ];
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Create,
+    Change,
+    Remove,
+}
+
+impl Effect {
+    pub(super) fn word(self) -> &'static str {
+        match self {
+            Effect::Create => "create",
+            Effect::Change => "change",
+            Effect::Remove => "remove",
+        }
+    }
+
+    pub(super) fn sign(self) -> String {
+        match self {
+            Effect::Create => style::paint(style::GOOD, "+"),
+            Effect::Change => style::paint(style::WARN, "~"),
+            Effect::Remove => style::paint(style::BAD, "-"),
+        }
+    }
+}
+
+/// One line of the plan.
+pub(super) struct PlanLine {
+    pub group: PlanSection,
+    pub effect: Effect,
+    /// The stable name of the action in JSON.
+    pub action: &'static str,
+    /// Such as `network` or `volume`. Printed if a group contains several kinds.
+    pub kind: &'static str,
+    pub name: String,
+    /// The service that the object belongs to, unless the object is the service itself.
+    pub service: Option<String>,
+    pub hosts: Vec<String>,
+    /// Further information that precedes the hosts, such as the number of replicas.
+    pub about: Option<String>,
+    pub reason: Reason,
+}
+
+/// Returns the lines of a plan. All steps for the same image share one line.
+pub(super) fn all_lines(plan: &Plan) -> Vec<PlanLine> {
+    let mut all: Vec<PlanLine> = Vec::new();
+    for line in plan.steps.iter().flat_map(lines) {
+        let is_same =
+            |other: &&mut PlanLine| [line.group, other.group] == [PlanSection::Images; 2] && other.name == line.name;
+        match all.iter_mut().find(is_same) {
+            Some(first) => {
+                first.hosts.extend(line.hosts);
+                first.hosts.sort();
+                first.hosts.dedup();
+            }
+            None => all.push(line),
+        }
+    }
+    all
+}
+
+/// Returns the lines of containers that are replaced.
+fn replaced(service: &str, pace: &UpdatePace, replacements: &[ContainerReplacement]) -> Vec<PlanLine> {
+    let line = |replacement: &ContainerReplacement| PlanLine {
+        group: PlanSection::Services,
+        effect: Effect::Change,
+        action: "replace_container",
+        kind: "container",
+        name: replacement.container.name.clone(),
+        service: Some(service.to_owned()),
+        hosts: vec![replacement.container.host.clone()],
+        about: at_pace(pace, replacements.len()),
+        reason: replacement.reason.clone(),
+    };
+    replacements.iter().map(line).collect()
+}
+
+/// Describes the pace: `2 at once, 10.0 s apart`. `None` if the containers are replaced one by one
+/// without a pause.
+fn at_pace(pace: &UpdatePace, replacements: usize) -> Option<String> {
+    let batch = pace.batch(replacements).min(replacements);
+    let together = (batch > 1).then(|| format!("{batch} at once"));
+    let apart = !pace.delay.is_zero() && batch < replacements;
+    let apart = apart.then(|| format!("{} apart", measure::duration(pace.delay)));
+    let words: Vec<String> = together.into_iter().chain(apart).collect();
+    (!words.is_empty()).then(|| words.join(", "))
+}
+
+/// Returns the lines of a step. There are several if the step replaces several containers.
+pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
+    let of = |group, effect, action, kind, name: &str| PlanLine {
+        group,
+        effect,
+        action,
+        kind,
+        name: name.to_owned(),
+        service: None,
+        hosts: Vec::new(),
+        about: None,
+        reason: step.reason.clone(),
+    };
+    let host = |effect, action, name: &str| of(PlanSection::Hosts, effect, action, "host", name);
+    let image = |action, name: &str| of(PlanSection::Images, Effect::Create, action, "image", name);
+    let resource = |effect, action, kind, name: &str| of(PlanSection::Resources, effect, action, kind, name);
+    let service = |effect, action, plan: &ServicePlan| PlanLine {
+        about: Some(match differences::consequence(&step.reason) {
+            Some(consequence) => format!("{}, {consequence}", replicas(plan.replicas)),
+            None => replicas(plan.replicas),
+        }),
+        ..of(PlanSection::Services, effect, action, "service", &plan.service)
+    };
+    let container = |effect, action, name: &str, service: &str, host: &str| PlanLine {
+        service: Some(service.to_owned()),
+        hosts: vec![host.to_owned()],
+        ..of(PlanSection::Services, effect, action, "container", name)
+    };
+    let line = match &step.action {
+        Action::CreateHost {
+            host: name,
+            group,
+            provider,
+        } => PlanLine {
+            about: Some(format!("group `{group}`, {provider}")),
+            ..host(Effect::Create, "make_host", name)
+        },
+        Action::StartHost { host: name } => host(Effect::Change, "start_host", name),
+        Action::RemoveHost { host: name } => host(Effect::Remove, "remove_host", name),
+        Action::BootstrapHost { host: name } => host(Effect::Change, "bootstrap_host", name),
+        Action::ReplaceHost {
+            host: name,
+            group,
+            provider,
+        } => PlanLine {
+            about: Some(format!("replaced, group `{group}`, {provider}")),
+            ..host(Effect::Change, "replace_host", name)
+        },
+        Action::ChangeManagers { to } => PlanLine {
+            about: Some(format!("{} of the cluster", plural::count(*to, "manager"))),
+            ..of(
+                PlanSection::Hosts,
+                Effect::Change,
+                "change_managers",
+                "cluster",
+                "managers",
+            )
+        },
+        Action::ChangeResource { resource } => {
+            let (effect, action) = match resource.change {
+                ResourceAction::Create => (Effect::Create, "make_resource"),
+                ResourceAction::Change => (Effect::Change, "change_resource"),
+                ResourceAction::Remove => (Effect::Remove, "remove_resource"),
+            };
+            of(PlanSection::Shared, effect, action, resource.kind, &resource.name)
+        }
+        Action::BuildImage { image: name, service } => PlanLine {
+            service: Some(service.clone()),
+            about: Some("build".to_owned()),
+            ..image("build_image", name.as_str())
+        },
+        Action::ProvideImage { image: name, hosts, .. } => PlanLine {
+            hosts: hosts.clone(),
+            ..image("provide_image", name.as_str())
+        },
+        Action::CreateNetwork { network } => PlanLine {
+            hosts: network.host.iter().cloned().collect(),
+            ..resource(Effect::Create, "create_network", "network", &network.name)
+        },
+        Action::CreateVolume { volume } => PlanLine {
+            hosts: vec![volume.host.clone()],
+            ..resource(Effect::Create, "create_volume", "volume", &volume.name)
+        },
+        Action::CopyFiles { source, hosts, is_new } => {
+            let effect = if *is_new { Effect::Create } else { Effect::Change };
+            PlanLine {
+                hosts: hosts.clone(),
+                ..resource(effect, "copy_files", "path", &project_files::shown(source))
+            }
+        }
+        Action::CreateObject { object } => {
+            resource(Effect::Create, "create_object", object_kind(object.kind), &object.name)
+        }
+        Action::RelabelObject { object, .. } => {
+            resource(Effect::Change, "relabel_object", object_kind(object.kind), &object.name)
+        }
+        Action::CreateService { service: plan } => service(Effect::Create, "create_service", plan),
+        Action::UpdateService { service: plan, .. } => service(Effect::Change, "update_service", plan),
+        Action::AwaitService { service: plan, .. } => service(Effect::Change, "await_service", plan),
+        // Waiting changes nothing.
+        Action::AwaitDependency { .. } => return Vec::new(),
+        Action::CreateContainer { container: plan } => {
+            let effect = Effect::Create;
+            container(effect, "create_container", &plan.name, &plan.service, &plan.host)
+        }
+        Action::ReplaceContainers {
+            service,
+            pace,
+            replacements,
+            ..
+        } => return replaced(service, pace, replacements),
+        Action::StartContainer {
+            service, host, name, ..
+        } => container(Effect::Change, "start_container", name, service, host),
+        Action::RemoveContainer {
+            service, host, name, ..
+        } => container(Effect::Remove, "remove_container", name, service, host),
+        Action::SetAsideContainer {
+            service, host, name, ..
+        } => container(Effect::Remove, "set_aside_container", name, service, host),
+        Action::RemoveService { service, .. } => of(
+            PlanSection::Services,
+            Effect::Remove,
+            "remove_service",
+            "service",
+            service,
+        ),
+        Action::SettleIngress { ingress } => PlanLine {
+            about: Some(ingress_routes(ingress)),
+            ..of(
+                PlanSection::Ingress,
+                ingress_effect(ingress),
+                "settle_ingress",
+                "ingress",
+                crate::plan::ingress::NAME,
+            )
+        },
+        Action::RemoveNetwork { name, host, .. } => PlanLine {
+            hosts: host.iter().cloned().collect(),
+            ..resource(Effect::Remove, "remove_network", "network", name)
+        },
+        Action::RemoveVolume { name, host } => PlanLine {
+            hosts: vec![host.clone()],
+            ..resource(Effect::Remove, "remove_volume", "volume", name)
+        },
+        Action::RemoveAnonymousVolume { mount, host, .. } => PlanLine {
+            hosts: vec![host.clone()],
+            ..resource(Effect::Remove, "remove_anonymous_volume", "volume", mount)
+        },
+        Action::RemoveObject { kind, name, .. } => resource(Effect::Remove, "remove_object", object_kind(*kind), name),
+    };
+    vec![line]
+}
+
+fn object_kind(kind: ObjectKind) -> &'static str {
+    match kind {
+        ObjectKind::Config => "config",
+        ObjectKind::Secret => "secret",
+    }
+}
+
+fn ingress_effect(ingress: &IngressPlan) -> Effect {
+    match ingress.change {
+        IngressChange::Create => Effect::Create,
+        IngressChange::Change => Effect::Change,
+        IngressChange::Remove => Effect::Remove,
+    }
+}
+
+/// Describes the ingress: `port 80 on every host; http://shop.example.org → web:8000`.
+fn ingress_routes(ingress: &IngressPlan) -> String {
+    let ports: Vec<String> = ingress.ports.iter().map(u16::to_string).collect();
+    let on = match ports.len() {
+        0 => "all hosts".to_owned(),
+        number => format!("{} {} on every host", plural::of(number, "port"), ports.join(", ")),
+    };
+    std::iter::once(on)
+        .chain(ingress.routes.iter().cloned())
+        .collect::<Vec<_>>()
+        .join("; ")
+}
+
+fn replicas(replicas: Option<u64>) -> String {
+    match replicas {
+        None => "one replica on each host".to_owned(),
+        Some(number) => plural::count(usize::try_from(number).unwrap_or(usize::MAX), "replica"),
+    }
+}
