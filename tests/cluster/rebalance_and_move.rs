@@ -13,7 +13,8 @@ x-hosts: {lab: {count: 3, local: {image: hoist-test-host}}}
 x-tiny: &tiny
   image: busybox:latest
   command: [sh, -c, \"trap 'exit 0' TERM; sleep 1; touch /ready; tail -f /dev/null & wait\"]
-  healthcheck: {test: [CMD, test, -e, /ready], interval: 500ms, retries: 20}
+  # Eight containers run this. Two probes per second would use more than one core.
+  healthcheck: {test: [CMD, test, -e, /ready], interval: 2s, retries: 10}
   stop_grace_period: 3s
 services:
   page:
