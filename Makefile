@@ -12,7 +12,7 @@ SECONDS ?= 600
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: docs help setup build test test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-power-loss test-host-updates test-rotation test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
+.PHONY: docs help setup build test test-full test-fast test-openstack test-bare test-vm test-membership test-lost-hosts test-power-loss test-host-updates test-rotation test-killed-upgrades test-all-attributes test-cloud-changes demo up scale upgrade visit down demo-down install dist lint bench bench-loader bench-placement fuzz
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -29,10 +29,15 @@ build: ## build target/debug/hoist
 $(HOIST):
 	cargo build --locked
 
-test: ## run all tests, many on real engines and local hosts
+test: ## run the tests, many on real engines and local hosts
 	@setup/packages
 	@setup/engine
-	@setup/run-tests all
+	@setup/run-tests default
+
+test-full: ## also run the larger examples and the slow tests on OpenStack
+	@setup/packages
+	@setup/engine
+	@setup/run-tests full
 
 test-openstack: ## run the tests on a real OpenStack, which they start on this machine
 	@setup/packages

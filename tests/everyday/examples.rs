@@ -1,4 +1,4 @@
-//! Runs the examples of `docs/examples` on the shared pool.
+//! Runs the examples of `docs/examples` on one pool.
 
 use std::fs::File;
 use std::path::Path;
@@ -7,11 +7,20 @@ use std::time::Duration;
 
 use hoist_test_support::{get, isolated, json, run, wait_for};
 
-use crate::pool::{Pool, PoolProject};
+use crate::pool::{self, Pool, PoolProject};
 
 /// Has characters that SQL, PHP and the shell treat specially.
 const PASSWORD: &str = r#"it's "a" \ $secret"#;
 const LIMIT: Duration = Duration::from_secs(90);
+
+#[test]
+fn examples_work_on_three_hosts() {
+    pool::run(&[
+        ("wordpress", wordpress),
+        ("python-worker", python_worker),
+        ("monitoring", monitoring),
+    ]);
+}
 
 /// Deploys an example, and returns it with an address of its published service.
 fn deployed(pool: &Pool, example: &str) -> (PoolProject, String) {
@@ -46,7 +55,7 @@ fn curl(address: &str, path: &str, options: &[&str]) -> String {
         .clone()
 }
 
-pub fn wordpress(pool: &Pool) {
+fn wordpress(pool: &Pool) {
     let (project, address) = deployed(pool, "wordpress");
     let has_post = || get(&address, "/").unwrap().contains("Hello world!");
     assert!(has_post());
@@ -74,7 +83,7 @@ pub fn wordpress(pool: &Pool) {
     assert!(project.path("uploads").is_dir());
 }
 
-pub fn python_worker(pool: &Pool) {
+fn python_worker(pool: &Pool) {
     let (project, address) = deployed(pool, "python-worker");
     assert_eq!(
         json(&curl(&address, "/texts", &["--data", "text=one two three"]))["id"],
@@ -92,7 +101,7 @@ pub fn python_worker(pool: &Pool) {
     );
 }
 
-pub fn monitoring(pool: &Pool) {
+fn monitoring(pool: &Pool) {
     let (project, address) = deployed(pool, "monitoring");
     let login = format!("admin:{PASSWORD}");
     let shows = |path: &str, words: &[&str]| {

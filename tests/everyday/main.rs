@@ -74,9 +74,6 @@ const ON_POOL: &[pool::Part] = &[
     ("exec", exec::on_pool),
     ("contexts", docker_client::contexts),
     ("sequence", sequences::on_pool),
-    ("wordpress", examples::wordpress),
-    ("python-worker", examples::python_worker),
-    ("monitoring", examples::monitoring),
     // Last, because its failure leaves a host unreachable.
     ("failed_host", failed_host::on_pool),
 ];
