@@ -25,6 +25,12 @@ pub(super) fn lacks_image(message: &str) -> bool {
     UNUSABLE_IMAGE.iter().any(|part| message.to_lowercase().contains(part))
 }
 
+/// Returns the image that a host did not have when it rejected a task.
+pub(super) fn missing_image(task: &ObservedTask) -> Option<&str> {
+    let message = task.error.as_deref().filter(|_| task.state == TaskState::Rejected)?;
+    message.strip_prefix("No such image: ")
+}
+
 /// Returns whether an engine's message reports that a subnet is full.
 pub(super) fn lacks_address(message: &str) -> bool {
     NO_ADDRESS.iter().any(|part| message.to_lowercase().contains(part))
@@ -122,6 +128,19 @@ mod tests {
                     .is_some()
             });
             assert_eq!(found, [false, delayed, false]);
+        }
+    }
+
+    #[test]
+    fn only_rejected_tasks_name_a_missing_image() {
+        for (state, error, image) in [
+            (TaskState::Rejected, "No such image: sha256:15", Some("sha256:15")),
+            (TaskState::Rejected, "no matching manifest for linux/arm64", None),
+            (TaskState::Failed, "No such image: sha256:15", None),
+        ] {
+            let mut ended = task("first", state, TaskState::Shutdown);
+            ended.error = Some(error.to_owned());
+            assert_eq!(missing_image(&ended), image, "{error}");
         }
     }
 

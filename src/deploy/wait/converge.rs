@@ -135,7 +135,7 @@ pub(in crate::deploy) async fn converge(
     let started = Instant::now();
     // Replicas that ended earlier are irrelevant to this change, even if they exited with code 0:
     // an engine that restarts stops all replicas of its host.
-    let ended_before: BTreeSet<String> = if old.is_empty() {
+    let mut ended_before: BTreeSet<String> = if old.is_empty() {
         ended(&deployment.manager()?.tasks_of(&[id]).await?)
     } else {
         BTreeSet::new()
@@ -145,11 +145,22 @@ pub(in crate::deploy) async fn converge(
     let mut no_host_since: Option<Instant> = None;
     let mut watch = blocked::StallTimer::default();
     let mut told = (u64::MAX, None);
+    let mut examined = BTreeSet::new();
     loop {
         let tasks = deployment
             .tasks
             .since(Instant::now().checked_sub(INTERVAL / 2).unwrap_or(started))
             .await?;
+        // Swarm assigns replicas to a host as soon as it joins, before Hoist has sent the image.
+        // The host may report their rejection only now. Their successors will start.
+        for task in tasks.iter().filter(|task| task.service_id == id) {
+            if let Some(image) = blocked::missing_image(task)
+                && examined.insert(task.id.clone())
+                && host_has_image(deployment, task, image).await
+            {
+                ended_before.insert(task.id.clone());
+            }
+        }
         let mut now = summarize(&tasks, planned, id, old, &ended_before);
         let desired = match planned.replicas {
             Some(replicas) => replicas,
@@ -279,6 +290,15 @@ async fn check_blocked(
 fn ended(tasks: &[ObservedTask]) -> BTreeSet<String> {
     let ended = tasks.iter().filter(|task| task.state > TaskState::Running);
     ended.map(|task| task.id.clone()).collect()
+}
+
+/// Returns whether the host of a task confirms that it has an image.
+async fn host_has_image(deployment: &Deployment, task: &ObservedTask, image: &str) -> bool {
+    let host = super::failure_log::host_of(deployment, task).await;
+    match host.and_then(|host| deployment.engine(&host).ok()) {
+        Some(engine) => engine.inspect_image(image).await.is_ok(),
+        None => false,
+    }
 }
 
 /// What a host reports about the container of a replica. For several replicas, the greatest value
