@@ -34,7 +34,7 @@ test: ## run the tests, many on real engines and local hosts
 	@setup/engine
 	@setup/run-tests default
 
-test-full: ## also run the larger examples and the slow tests on OpenStack
+test-full: ## also run the larger examples and some other slow tests
 	@setup/packages
 	@setup/engine
 	@setup/run-tests full
