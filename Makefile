@@ -142,6 +142,12 @@ test-all-attributes: ## deploy and change all attributes on the engines of Debia
 	@setup/engine
 	@setup/run-tests all-attributes
 
+.PHONY: test-image-stores
+test-image-stores: ## copy changed images to engine 28, with the classic and the containerd image store
+	@setup/packages
+	@setup/engine
+	@setup/run-tests image-stores
+
 test-cloud-changes: ## change each key of x-openstack, and cloud resources by hand, on a running pool
 	@setup/packages
 	@setup/engine
@@ -158,9 +164,9 @@ fuzz: ## fuzz the loader, import and the .env parser, each for SECONDS (make fuz
 	@setup/packages fuzz
 	@setup/fuzz $(SECONDS)
 
-bench: setup ## compare Hoist with Docker's own tools and update docs/benchmarks.md
+bench: setup ## compare Hoist with Docker's own tools and update docs/benchmarks.md (PARTS="images hosts")
 	cargo build --locked --release
-	@setup/bench $(BUILT)/release/hoist
+	@setup/bench $(BUILT)/release/hoist $(PARTS)
 
 bench-loader: ## compare loading times with docker compose and update docs/benchmarks.md
 	@setup/packages

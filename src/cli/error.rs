@@ -339,7 +339,7 @@ fn of_engine(error: &EngineError) -> u8 {
         | EngineError::Context { .. }
         | EngineError::NoQuorum { .. } => 35,
         EngineError::Call { .. } => 36,
-        EngineError::Image { .. } => 30,
+        EngineError::Image { .. } | EngineError::Copy { .. } => 30,
         EngineError::Build { .. } | EngineError::BuildContext { .. } => 31,
     }
 }

@@ -100,6 +100,7 @@ pub struct Settings {
     context: ContextInputs,
     accept_new_host_keys: bool,
     adopt: bool,
+    relay: bool,
     ca_access: CaAccess,
     ssh_timeout: Duration,
 }
@@ -159,6 +160,7 @@ impl Settings {
             context: docker_context(&environment, &home),
             accept_new_host_keys: arguments.accept_new_host_keys,
             adopt: arguments.adopt,
+            relay: !arguments.no_relay,
             // Compose files must not be able to read the passphrase.
             ca_access: CaAccess::new(environment.variables.remove("HOIST_CA_PASSPHRASE")),
             ssh_timeout: Duration::from_secs(arguments.ssh_timeout),
@@ -252,6 +254,7 @@ impl Settings {
                 false => UnknownHostKeys::Refuse,
             },
             adopt: self.adopt,
+            relay: self.relay,
             ca_access: self.ca_access.clone(),
             clouds: CloudInputs {
                 variables: self.environment.variables.clone(),

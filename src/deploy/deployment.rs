@@ -14,6 +14,7 @@ use super::state::revisions::Revisions;
 use super::steps::hooks::definitions::Definitions;
 use crate::plan::placement;
 use hoist_compose::{Project, Service};
+use hoist_engine::transfer::TransferOptions;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
 
 /// The shared context of all steps. Clones share the same state.
@@ -31,6 +32,8 @@ pub struct Deployment {
     pub timeout: Duration,
     /// How many steps may run at the same time.
     pub parallel: usize,
+    /// See [`Operator::relay`].
+    pub(super) relay: bool,
     /// Images that earlier steps provided: the name in the Compose file and the image reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
@@ -63,6 +66,7 @@ impl Deployment {
             interrupt: operator.interrupt.clone(),
             timeout: operator.service_timeout,
             parallel: operator.parallel,
+            relay: operator.relay,
             references: Arc::default(),
             secret_folders: Arc::default(),
             tasks,
@@ -116,6 +120,14 @@ impl Deployment {
                 endpoint: "a manager".to_owned(),
                 source: "no manager answers".into(),
             })
+    }
+
+    /// Returns how images may be sent to the hosts.
+    pub(super) fn transfer_options(&self) -> TransferOptions {
+        TransferOptions {
+            relay: self.engines.manager.clone().filter(|_| self.relay),
+            interrupt: self.interrupt.clone(),
+        }
     }
 
     /// Reports the progress of a service.

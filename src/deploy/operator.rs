@@ -37,6 +37,8 @@ pub struct Operator {
     pub unknown_host_keys: UnknownHostKeys,
     /// Take over hosts, a CA or a cluster that this machine does not know as the pool's.
     pub adopt: bool,
+    /// Hosts may pass images on to each other.
+    pub relay: bool,
     pub ca_access: CaAccess,
     /// Cloud settings of this machine. Their files are read only when needed.
     pub clouds: CloudInputs,

@@ -17,6 +17,7 @@ mod changed_attributes;
 mod engine_versions;
 mod host_resources;
 mod host_updates;
+mod image_transfer;
 mod ingress;
 mod interruption;
 mod jobs;

@@ -31,15 +31,30 @@ pub struct Daemon {
 
 impl Daemon {
     pub async fn start(name: &str) -> Daemon {
+        Daemon::after(None, name).await
+    }
+
+    /// Starts an engine whose data must fit into a file system of this size.
+    pub async fn with_disk(name: &str, mebibytes: u32) -> Daemon {
+        let mount = format!("mkdir \"$2\" && mount -t tmpfs -o size={mebibytes}m none \"$2\"");
+        Daemon::after(Some(&mount), name).await
+    }
+
+    /// Starts the engine after an optional `mount` command, in which `$2` is its data folder.
+    async fn after(mount: Option<&str>, name: &str) -> Daemon {
         let folder = tempfile::Builder::new().prefix("hoist-engine-test-").tempdir().unwrap();
         let at = |name: &str| folder.path().join(name).display().to_string();
         let log = std::fs::File::create(folder.path().join("log")).unwrap();
         let process = Command::new("unshare")
+            .args(mount.map(|_| "--mount"))
             .args([
                 "--net",
                 "sh",
                 "-c",
-                "ip link set lo up && exec dockerd \"$@\"",
+                &format!(
+                    "{} && ip link set lo up && exec dockerd \"$@\"",
+                    mount.unwrap_or("true")
+                ),
                 "dockerd",
             ])
             .args([

@@ -1,14 +1,11 @@
-//! Tests image builds and copies of images between engines.
-
-use std::collections::BTreeMap;
-use std::sync::Mutex;
+//! Tests image builds and pulls.
 
 use hoist_compose::model::Build;
-use hoist_engine::{Credentials, EngineError, ImageName, transfer};
-use hoist_test_support::{Cleanup, SocketProxy};
+use hoist_engine::{Credentials, EngineError, ImageName};
+use hoist_test_support::Cleanup;
 
-use crate::busybox::{build_busybox, busybox_context};
-use crate::engines::{Daemon, engine, engine_at};
+use crate::busybox::busybox_context;
+use crate::engines::engine;
 
 #[tokio::test]
 async fn build_applies_arguments_target_labels_and_tags() {
@@ -128,55 +125,4 @@ async fn unreachable_registry_causes_image_error() {
         "{error:?}"
     );
     assert!(engine.image(name).await.unwrap().is_none());
-}
-
-#[tokio::test]
-async fn image_is_copied_to_several_engines_at_once() {
-    let name = "hoist-engine-test-transfer:1";
-    let cleanup = Cleanup::default();
-    cleanup.image(name);
-    let image = ImageName::parse(name);
-    let here = engine().await;
-    let id = build_busybox(&here, name).await;
-    let daemon = Daemon::start("hoist-engine-test-transfer").await;
-    let there = daemon.engine("there");
-    let ghost = engine_at("ghost", "/nonexistent/hoist-engine-test".into());
-    let proxy = SocketProxy::closing_after(300_000, &daemon.socket());
-    let targets = [there.clone(), ghost, engine_at("breaking", proxy.socket())];
-    let progress = Mutex::new(BTreeMap::new());
-    let on_progress = |host: &str, bytes: u64| {
-        progress.lock().unwrap().insert(host.to_owned(), bytes);
-    };
-    let outcome = transfer(&here, &targets, &image, on_progress).await.unwrap();
-    assert_eq!(outcome["there"].as_ref().unwrap(), &id);
-    let error = outcome["ghost"].as_ref().unwrap_err();
-    assert!(error.is_unreachable() && error.to_string().contains("ghost"), "{error}");
-    let error = outcome["breaking"].as_ref().unwrap_err();
-    assert!(error.to_string().contains("breaking"), "{error}");
-    assert!(progress.lock().unwrap()["there"] > 2_000_000);
-    assert_eq!(there.image(name).await.unwrap().unwrap().id, id);
-
-    // An existing image is not sent again. If its name was removed, it is restored.
-    there
-        .tag(&id, &ImageName::parse("hoist-engine-test-kept"))
-        .await
-        .unwrap();
-    there.remove_image(name, false).await.unwrap();
-    progress.lock().unwrap().clear();
-    let again = transfer(&here, std::slice::from_ref(&there), &image, on_progress)
-        .await
-        .unwrap();
-    assert_eq!(again["there"].as_ref().unwrap(), &id);
-    assert!(progress.lock().unwrap().is_empty());
-    assert!(
-        there
-            .images(std::slice::from_ref(&image))
-            .await
-            .unwrap()
-            .contains_key(&image)
-    );
-
-    let absent = ImageName::parse("hoist-engine-test-absent");
-    let error = transfer(&here, &[there], &absent, on_progress).await.unwrap_err();
-    assert!(error.is_not_found(), "{error}");
 }

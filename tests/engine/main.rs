@@ -9,3 +9,4 @@ mod engines;
 mod images;
 mod ingress;
 mod simulation;
+mod transfer;

@@ -185,6 +185,7 @@ fn operator() -> Operator {
         })),
         unknown_host_keys: UnknownHostKeys::Refuse,
         adopt: false,
+        relay: false,
         ca_access: Default::default(),
         clouds: CloudInputs {
             variables: BTreeMap::new(),

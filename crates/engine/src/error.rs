@@ -64,6 +64,16 @@ pub enum EngineError {
         /// The message of the registry or of the engine.
         reason: String,
     },
+    /// An image cannot be copied from another engine.
+    #[error("the image `{image}` cannot be copied to {engine}: {reason}")]
+    Copy {
+        /// Hoist's name for the host that should get the image.
+        engine: String,
+        /// The name of the image.
+        image: String,
+        /// Why the last attempt failed.
+        reason: String,
+    },
     /// A build failed.
     #[error("building `{image}` failed: {reason}")]
     Build {
@@ -154,6 +164,10 @@ impl EngineError {
                 "check the name of the image, log in to the registry with `docker login`, or build the image on this \
                  machine (Hoist copies local images to the hosts)".into()
             }
+            EngineError::Copy { reason, .. } if reason.contains("no space left") => {
+                "free disk space on the host, for example with `hoist image prune`".into()
+            }
+            EngineError::Copy { .. } => "run the same command again; it skips the hosts that have the image".into(),
             EngineError::Build { .. } => "fix the Dockerfile and run the same command again".into(),
             EngineError::BuildContext { .. } => "check `build.context` of the service".into(),
             EngineError::Call { .. } => return None,

@@ -83,3 +83,11 @@ pub(crate) fn inspected(ids: &str, mut docker: Command) -> Vec<Value> {
     );
     json(&result.stdout).as_array().unwrap().clone()
 }
+
+/// Builds an image without a context and without the cache on the engine of this machine.
+pub fn build_image(name: &str, dockerfile: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("Dockerfile"), dockerfile).unwrap();
+    let folder = folder.path().to_str().unwrap();
+    docker(&["build", "--no-cache", "--network=none", "--tag", name, folder]);
+}

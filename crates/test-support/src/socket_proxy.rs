@@ -19,6 +19,10 @@ pub struct SocketProxy {
 #[derive(Debug, Default)]
 struct Connections {
     accepted: usize,
+    /// The number of connections that were closed for sending too much.
+    closed: usize,
+    /// The most bytes that the server has sent over one connection.
+    longest_answers: usize,
     /// Both sockets of each connection since the last [`SocketProxy::close_all`].
     sockets: Vec<UnixStream>,
 }
@@ -32,6 +36,15 @@ impl SocketProxy {
     /// Starts a proxy that closes each connection as soon as the client has sent more than `limit`
     /// bytes.
     pub fn closing_after(limit: usize, target: &Path) -> SocketProxy {
+        SocketProxy::closing(usize::MAX, limit, target)
+    }
+
+    /// Does the same as [`SocketProxy::closing_after`], but closes only one connection.
+    pub fn closing_once_after(limit: usize, target: &Path) -> SocketProxy {
+        SocketProxy::closing(1, limit, target)
+    }
+
+    fn closing(times: usize, limit: usize, target: &Path) -> SocketProxy {
         let folder = tempfile::Builder::new().prefix("hoist-proxy-").tempdir().unwrap();
         let listener = UnixListener::bind(folder.path().join("socket")).unwrap();
         let connections = Arc::new(Mutex::new(Connections::default()));
@@ -46,8 +59,21 @@ impl SocketProxy {
                     connections.sockets.extend([duplicate(&client), duplicate(&server)]);
                 }
                 let (to_client, to_server) = (duplicate(&client), duplicate(&server));
-                spawn(move || forward(client, to_server, limit));
-                spawn(move || forward(server, to_client, usize::MAX));
+                let connections = Arc::clone(&accepted);
+                let must_close = move |sent| {
+                    let mut connections = connections.lock().unwrap();
+                    let closes = sent > limit && connections.closed < times;
+                    connections.closed += usize::from(closes);
+                    closes
+                };
+                spawn(move || forward(client, to_server, must_close));
+                let connections = Arc::clone(&accepted);
+                let measure = move |answered: usize| {
+                    let mut connections = connections.lock().unwrap();
+                    connections.longest_answers = connections.longest_answers.max(answered);
+                    false
+                };
+                spawn(move || forward(server, to_client, measure));
             }
         });
         SocketProxy { folder, connections }
@@ -61,6 +87,16 @@ impl SocketProxy {
     /// Returns the number of connections since the start.
     pub fn accepted(&self) -> usize {
         self.connections.lock().unwrap().accepted
+    }
+
+    /// Returns whether a connection was closed for sending too much.
+    pub fn has_closed(&self) -> bool {
+        self.connections.lock().unwrap().closed > 0
+    }
+
+    /// Returns the most bytes that the server has sent over one connection.
+    pub fn longest_answers(&self) -> usize {
+        self.connections.lock().unwrap().longest_answers
     }
 
     /// Closes all connections. Returns how many there were since the last call.
@@ -82,18 +118,19 @@ fn close(socket: &UnixStream) {
     let _ = socket.shutdown(Shutdown::Both);
 }
 
-fn forward(mut from: UnixStream, mut to: UnixStream, limit: usize) {
+fn forward(mut from: UnixStream, mut to: UnixStream, must_close: impl Fn(usize) -> bool) {
     let mut buffer = [0; 16 * 1024];
     let mut sent = 0;
     while let Ok(length) = from.read(&mut buffer) {
         sent += length;
-        if length == 0 || sent > limit || to.write_all(&buffer[..length]).is_err() {
+        if must_close(sent) {
+            close(&from);
+            close(&to);
             break;
         }
-    }
-    if sent > limit {
-        close(&from);
-        close(&to);
+        if length == 0 || to.write_all(&buffer[..length]).is_err() {
+            break;
+        }
     }
     let _ = to.shutdown(Shutdown::Write);
 }
@@ -111,7 +148,7 @@ mod tests {
             for client in listener.incoming() {
                 let client = client.unwrap();
                 let back = duplicate(&client);
-                spawn(move || forward(client, back, usize::MAX));
+                spawn(move || forward(client, back, |_| false));
             }
         });
         (folder, socket)

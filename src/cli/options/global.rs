@@ -69,6 +69,9 @@ pub struct GlobalArguments {
     /// Take over hosts, a CA or a cluster that this machine has not recorded for the pool
     #[arg(long, global = true)]
     pub adopt: bool,
+    /// Send images from this machine to each host, instead of letting hosts pass them on
+    #[arg(long, global = true)]
+    pub no_relay: bool,
     /// Seconds to wait until a host answers SSH
     #[arg(long, global = true, default_value_t = 120, value_name = "SECONDS")]
     pub ssh_timeout: u64,

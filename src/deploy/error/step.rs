@@ -174,6 +174,7 @@ impl StepError {
             StepError::ImageMissing { .. } | StepError::Engine(EngineError::Image { .. }) => {
                 "the image cannot be pulled".to_owned()
             }
+            StepError::Engine(EngineError::Copy { engine, .. }) => format!("the image cannot be copied to {engine}"),
             StepError::TimedOut { seconds, last, .. } => format!("not up after {seconds} s: {last}"),
             StepError::UpdateStopped { reason, .. } => format!("the update was stopped: {reason}"),
             StepError::RolledBack { reason, .. } => format!("the update was rolled back: {reason}"),

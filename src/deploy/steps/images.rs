@@ -13,7 +13,7 @@ use crate::plan::resources::images;
 use crate::plan::swarm::runtime::{self, Runtime};
 use hoist_compose::model::{NamedContext, PullPolicy};
 use hoist_engine::error::cause_chain;
-use hoist_engine::transfer::transfer;
+use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
 
 /// Builds the image of a service on the operator's engine.
@@ -105,23 +105,22 @@ pub(in crate::deploy) async fn provide(
     let from_here = here
         .as_ref()
         .is_some_and(|found| built || by_id || (found.digest.is_none() && !always));
+    if let (Some(builder), Some(found), true) = (&deployment.builder, here, from_here) {
+        // A transfer handles the interrupt itself, because it must remove its relay.
+        return send(deployment, builder, image, &found.id, hosts).await;
+    }
     let work = async {
-        match (&deployment.builder, here) {
-            (Some(builder), Some(found)) if from_here => send(deployment, builder, image, &found.id, hosts).await,
-            (_, _) => {
-                let platform = own.and_then(|own| own.platform.as_deref());
-                let engines = hosts.iter().filter_map(|host| deployment.engine(host).ok());
-                let pulls: Vec<_> = engines
-                    .map(|engine| pull(deployment, image, platform, engine))
-                    .collect();
-                try_join_all(pulls)
-                    .await
-                    .map_err(|error| missing(image, service, &error))?;
-                match runs_in_swarm_service(deployment, image) {
-                    true => pin(deployment, image, service).await,
-                    false => Ok(()),
-                }
-            }
+        let platform = own.and_then(|own| own.platform.as_deref());
+        let engines = hosts.iter().filter_map(|host| deployment.engine(host).ok());
+        let pulls: Vec<_> = engines
+            .map(|engine| pull(deployment, image, platform, engine))
+            .collect();
+        try_join_all(pulls)
+            .await
+            .map_err(|error| missing(image, service, &error))?;
+        match runs_in_swarm_service(deployment, image) {
+            true => pin(deployment, image, service).await,
+            false => Ok(()),
         }
     };
     tokio::select! {
@@ -168,7 +167,15 @@ async fn send(
             progress,
         });
     };
-    let arrived = transfer(builder, &targets, image, report_progress).await?;
+    let arrived = transfer_with(
+        builder,
+        &targets,
+        image,
+        &deployment.transfer_options(),
+        report_progress,
+    )
+    .await?;
+    deployment.check_interrupt()?;
     let mut same = true;
     for outcome in arrived.into_values() {
         same &= outcome? == id;

@@ -17,10 +17,10 @@ use crate::models;
 use crate::transport::connection::Engine;
 
 /// An image id that no engine has.
-const NO_IMAGE: &str = "sha256:0000000000000000000000000000000000000000000000000000000000000000";
+pub(crate) const NO_IMAGE: &str = "sha256:0000000000000000000000000000000000000000000000000000000000000000";
 /// The repository of the empty images of helper containers. Each helper has its own tag, because
 /// several exist at the same time.
-const EMPTY: &str = "hoist-empty";
+pub(crate) const EMPTY: &str = "hoist-empty";
 
 /// Gives access to a folder of a host. Names are relative to it, and symbolic links cannot lead to
 /// other files of the host.
@@ -117,7 +117,8 @@ impl Engine {
     pub async fn open_folder(&self, path: &str, writable: bool) -> Result<HostFolder, EngineError> {
         let helper = name_of(&format!("open {path}"));
         let option = if writable { "z" } else { "ro" };
-        self.create_helper(&helper, format!("{path}:/path:{option}")).await?;
+        self.create_helper(&helper, vec![format!("{path}:/path:{option}")])
+            .await?;
         Ok(HostFolder {
             engine: self.clone(),
             helper,
@@ -157,7 +158,7 @@ impl Engine {
     /// The engine does not respond, or refuses a call.
     pub async fn make_folder(&self, path: &str) -> Result<(), EngineError> {
         let name = name_of(path);
-        let helper = self.create_helper(&name, format!("{path}:/path")).await?;
+        let helper = self.create_helper(&name, vec![format!("{path}:/path")]).await?;
         let read = self.download_archive(&helper, "/path").next().await;
         self.remove_helper(&name).await?;
         read.transpose().map(|_| ())
@@ -174,25 +175,25 @@ impl Engine {
         let first = files.first().map_or("", |file| file.path.trim_end_matches('/'));
         let name = name_of(&format!("{folder}/{first}"));
         // With `z`, SELinux lets containers read the files.
-        let helper = self.create_helper(&name, format!("{folder}:/path:z")).await?;
+        let helper = self.create_helper(&name, vec![format!("{folder}:/path:z")]).await?;
         let written = self.upload(&helper, "/path", files).await;
         written.and(self.remove_helper(&name).await)
     }
 
-    /// Creates a container with a bind mount, and returns its id. It is never started.
-    async fn create_helper(&self, name: &str, bind: String) -> Result<String, EngineError> {
+    /// Creates a container with bind mounts, and returns its id. It is never started.
+    pub(crate) async fn create_helper(&self, name: &str, binds: Vec<String>) -> Result<String, EngineError> {
         let image = format!("{EMPTY}:{name}");
         self.remove_if_exists(name).await?;
         self.create_empty_image(&image).await?;
         let host_config = models::HostConfig {
             network_mode: Some("none".to_owned()),
-            binds: Some(vec![bind]),
+            binds: Some(binds),
             ..Default::default()
         };
         Ok(self.create_container(name, None, body(&image, host_config)).await?.id)
     }
 
-    async fn remove_helper(&self, name: &str) -> Result<(), EngineError> {
+    pub(crate) async fn remove_helper(&self, name: &str) -> Result<(), EngineError> {
         self.remove_if_exists(name).await?;
         match self.remove_image(&format!("{EMPTY}:{name}"), false).await {
             Err(error) if !error.is_not_found() && !error.is_conflict() => Err(error),
@@ -254,7 +255,7 @@ fn body(image: &str, host_config: models::HostConfig) -> models::ContainerCreate
     }
 }
 
-fn name_of(path: &str) -> String {
+pub(crate) fn name_of(path: &str) -> String {
     let digest = Sha256::digest(path.as_bytes());
     let digest: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
     format!("hoist-folder-{digest}")

@@ -1,37 +1,63 @@
 //! Copies images from one engine to others, without a registry and without a temporary file.
 //!
-//! The export is read only once for all targets. Each target has a short queue. While a queue is
-//! full, reading pauses, so the slowest target sets the pace and memory use stays limited. A target
-//! that accepts no data for two minutes is dropped, so that it does not block the others forever.
+//! Each target gets only the layers that it lacks. The image is read once for all targets, through
+//! short queues, so memory use stays limited. Only the targets that fail are tried again, in a way
+//! that avoids the cause.
+
+mod archive;
+mod direct;
+mod layer_store;
+mod layers;
+mod link;
+mod relay;
+mod source;
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use bollard::query_parameters::ImportImageOptions;
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::join_all;
-use futures_util::stream;
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
 use crate::api::image_name::ImageName;
-use crate::error::EngineError;
+use crate::error::{EngineError, cause_chain};
 use crate::models;
 use crate::transport::connection::Engine;
+use layers::SharedLayers;
+use link::Route;
+use relay::Relay;
 
-/// Maximum number of queued chunks for one target. A chunk has about 100 KiB, which is what hyper
-/// reads at a time.
+/// Maximum number of chunks in one queue. A chunk has at most 64 KiB.
 const QUEUE: usize = 16;
 /// Maximum time without progress. Unpacking a large layer may block a target for a while.
 const STALL_LIMIT: Duration = Duration::from_secs(120);
+/// Time limit for an export or a load. Engines respond only after they have read the whole image.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// Minimum time between two progress reports. A large image has tens of thousands of chunks.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// Time limit for a load. The engine responds only after it has received the whole image.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
+/// Maximum number of attempts for one target.
+const ATTEMPTS: usize = 3;
+/// The pause before a target that lost its connection is tried again.
+const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
 
 /// The result for each target: the image's id there, or the error.
 pub type TransferResults = BTreeMap<String, Result<String, EngineError>>;
+
+/// An archive in parts. An error ends it, and makes the target discard what it has received.
+type Chunks = mpsc::Receiver<io::Result<Bytes>>;
+
+/// How [`transfer_with`] may send an image.
+#[derive(Debug, Clone, Default)]
+pub struct TransferOptions {
+    /// A manager of the targets' cluster. With it, the targets pass the image on to each other if
+    /// that is faster than sending it to each.
+    pub relay: Option<Engine>,
+    /// Ends the transfer early. The relay is still removed from the hosts.
+    pub interrupt: CancellationToken,
+}
 
 /// Copies `image` from one engine to several others at the same time. Skips targets that already
 /// have it. Calls `progress` with each target's name and number of received bytes, a few times a
@@ -48,225 +74,285 @@ pub async fn transfer(
     image: &ImageName,
     progress: impl Fn(&str, u64) + Sync,
 ) -> Result<TransferResults, EngineError> {
-    let original = &from.inspect_image(image.as_str()).await?;
-    let presence = join_all(to.iter().map(|target| async move {
-        let outcome = present(target, image, original).await;
-        (target, outcome)
-    }))
-    .await;
-    let mut transferred = TransferResults::new();
-    let mut targets = Vec::new();
-    for (target, outcome) in presence {
-        match outcome {
-            Ok(None) => targets.push(target),
-            Ok(Some(id)) => {
-                transferred.insert(target.name.clone(), Ok(id));
-            }
-            Err(error) => {
-                transferred.insert(target.name.clone(), Err(error));
+    transfer_with(from, to, image, &TransferOptions::default(), progress).await
+}
+
+/// Does the same as [`transfer`], with options.
+pub async fn transfer_with(
+    from: &Engine,
+    to: &[Engine],
+    image: &ImageName,
+    options: &TransferOptions,
+    progress: impl Fn(&str, u64) + Sync,
+) -> Result<TransferResults, EngineError> {
+    let transfer = Transfer {
+        from,
+        image,
+        original: from.inspect_image(image.as_str()).await?,
+        options,
+        progress: &progress,
+        received: Mutex::default(),
+    };
+    Ok(Box::pin(transfer.run(to)).await)
+}
+
+/// One call of [`transfer_with`].
+struct Transfer<'a> {
+    from: &'a Engine,
+    image: &'a ImageName,
+    /// The image as `from` describes it.
+    original: models::ImageInspect,
+    options: &'a TransferOptions,
+    progress: &'a (dyn Fn(&str, u64) + Sync),
+    /// The bytes of each target in all attempts, and the time of its last report.
+    received: Mutex<BTreeMap<String, (u64, Instant)>>,
+}
+
+/// An engine that is not known to have the image.
+#[derive(Clone, Copy)]
+struct Target<'a> {
+    engine: &'a Engine,
+    /// It could not use an archive without some layers.
+    needs_all_layers: bool,
+    may_relay: bool,
+}
+
+/// Targets that get the same archive.
+struct Group<'a> {
+    targets: Vec<Target<'a>>,
+    shared: SharedLayers,
+    route: Route,
+}
+
+/// Why an attempt failed for one target.
+#[derive(Debug, Clone)]
+enum Failure {
+    /// The engine refused the archive.
+    Refused(String),
+    /// The connection ended.
+    Lost(String),
+    Relay(String),
+    /// Another attempt would not help.
+    Final(String),
+}
+
+impl Failure {
+    fn reason(self) -> String {
+        match self {
+            Failure::Refused(reason) | Failure::Lost(reason) | Failure::Relay(reason) | Failure::Final(reason) => {
+                reason
             }
         }
     }
-    if !targets.is_empty() {
-        let loaded = fan_out(from, &targets, image, original, &progress).await;
-        transferred.extend(loaded);
+
+    /// Returns the target for the next attempt, or `None` if there should be none.
+    fn next<'a>(&self, mut target: Target<'a>, was_partial: bool) -> Option<Target<'a>> {
+        match self {
+            Failure::Refused(reason) if was_partial && !reason.contains("no space left") => {
+                target.needs_all_layers = true;
+            }
+            Failure::Refused(_) | Failure::Final(_) => return None,
+            Failure::Relay(_) => target.may_relay = false,
+            Failure::Lost(_) => {}
+        }
+        Some(target)
     }
-    Ok(transferred)
 }
 
-async fn fan_out(
-    from: &Engine,
-    targets: &[&Engine],
-    image: &ImageName,
-    original: &models::ImageInspect,
-    progress: &(impl Fn(&str, u64) + Sync),
-) -> TransferResults {
-    let (queues, loads): (Vec<_>, Vec<_>) = targets
-        .iter()
-        .map(|target| {
-            let (sender, receiver) = mpsc::channel(QUEUE);
-            (sender, load(target, image, original, receiver))
-        })
-        .unzip();
-    let reading = read_once(from, targets, queues, image, progress);
-    let (read, loaded) = tokio::join!(reading, join_all(loads));
-    targets
-        .iter()
-        .zip(loaded)
-        .map(|(target, outcome)| {
-            let outcome = match (outcome, &read.source) {
-                (Err(_), Some(reason)) => Err(EngineError::Image {
-                    engine: from.name.clone(),
-                    image: image.to_string(),
-                    reason: format!("exporting it for {} failed: {reason}", target.name),
-                }),
-                (Err(_), None) if read.stalled.contains(&target.name) => Err(EngineError::Image {
-                    engine: target.name.clone(),
-                    image: image.to_string(),
-                    reason: format!("the transfer made no progress for {} s", STALL_LIMIT.as_secs()),
-                }),
-                (outcome, _) => outcome,
-            };
-            (target.name.clone(), outcome)
-        })
-        .collect()
-}
+impl<'a> Transfer<'a> {
+    async fn run(&self, to: &'a [Engine]) -> TransferResults {
+        let target = |engine| Target {
+            engine,
+            needs_all_layers: false,
+            may_relay: self.options.relay.is_some(),
+        };
+        let mut pending: Vec<Target> = to.iter().map(target).collect();
+        let mut results = TransferResults::new();
+        for attempt in 1..=ATTEMPTS {
+            let surveyed = self.groups(std::mem::take(&mut pending), &mut results);
+            let groups = self.options.interrupt.run_until_cancelled(surveyed).await;
+            let groups = groups.unwrap_or_default();
+            if groups.is_empty() {
+                break;
+            }
+            let mut was_lost = false;
+            for (group, outcomes) in groups.iter().zip(self.send(&groups).await) {
+                for (target, outcome) in group.targets.iter().zip(outcomes) {
+                    let name = &target.engine.name;
+                    let outcome = outcome.map_err(|failure| {
+                        tracing::debug!(host = %name, attempt, ?failure, "image did not arrive");
+                        was_lost |= matches!(failure, Failure::Lost(_));
+                        pending.extend(failure.next(*target, group.shared.count > 0));
+                        self.error(name, failure.reason())
+                    });
+                    results.insert(name.clone(), outcome);
+                }
+            }
+            if was_lost && attempt < ATTEMPTS {
+                tokio::time::sleep(RECONNECT_PAUSE).await;
+            }
+        }
+        for engine in to {
+            let interrupted = || Err(self.error(&engine.name, interrupted().reason()));
+            results.entry(engine.name.clone()).or_insert_with(interrupted);
+        }
+        results
+    }
 
-struct ReadOutcome {
-    /// Why the export failed.
-    source: Option<String>,
-    stalled: Vec<String>,
-}
-
-type ChunkQueue = mpsc::Sender<Result<Bytes, io::Error>>;
-
-async fn read_once(
-    from: &Engine,
-    targets: &[&Engine],
-    queues: Vec<ChunkQueue>,
-    image: &ImageName,
-    progress: &(impl Fn(&str, u64) + Sync),
-) -> ReadOutcome {
-    let mut outcome = ReadOutcome {
-        source: None,
-        stalled: Vec::new(),
-    };
-    let mut open: Vec<(&str, ChunkQueue)> = targets.iter().map(|target| target.name.as_str()).zip(queues).collect();
-    let long_running = from.with_timeout(LOAD_TIMEOUT);
-    let name = image.reference();
-    let mut export = Box::pin(long_running.docker.export_image(&name));
-    let mut sent = 0;
-    let mut last_report: Option<Instant> = None;
-    while let Some(chunk) = export.next().await {
-        let chunk = match chunk {
-            Ok(chunk) => chunk,
-            Err(error) => {
-                let reason = crate::error::cause_chain(&error);
-                // An error in the body makes the target's engine discard the received data.
-                let broken = open
-                    .iter()
-                    .map(|(_, queue)| queue.send(Err(io::Error::other(reason.clone()))));
-                let _ = tokio::time::timeout(STALL_LIMIT, join_all(broken)).await;
-                outcome.source = Some(reason);
-                return outcome;
+    /// Groups the targets by the layers that they have. Targets that have the image or do not
+    /// answer get their result instead.
+    async fn groups(&self, targets: Vec<Target<'a>>, results: &mut TransferResults) -> Vec<Group<'a>> {
+        let survey = async |target: Target<'a>| {
+            // Such a target may have the image under its name, but without all layers.
+            if target.needs_all_layers {
+                return Ok(SharedLayers::default());
+            }
+            match self.present(target.engine).await {
+                Ok(None) => Ok(self.shared_layers(target.engine).await),
+                Ok(Some(id)) => Err(Ok(id)),
+                Err(error) => Err(Err(error)),
             }
         };
-        sent += chunk.len() as u64;
-        let delivered = join_all(open.into_iter().map(|(name, queue)| {
-            let chunk = chunk.clone();
-            async move {
-                match tokio::time::timeout(STALL_LIMIT, queue.send(Ok(chunk))).await {
-                    Ok(Ok(())) => Delivery::Taken(name, queue),
-                    // The target has failed. Its load returns the reason.
-                    Ok(Err(_)) => Delivery::Closed,
-                    Err(_) => Delivery::Stalled(name),
-                }
-            }
-        }))
-        .await;
-        open = Vec::new();
-        let due = last_report.is_none_or(|last_report| last_report.elapsed() >= PROGRESS_INTERVAL);
-        if due {
-            last_report = Some(Instant::now());
-        }
-        for delivery in delivered {
-            match delivery {
-                Delivery::Taken(name, queue) => {
-                    if due {
-                        progress(name, sent);
-                    }
-                    open.push((name, queue));
-                }
-                Delivery::Closed => {}
-                Delivery::Stalled(name) => outcome.stalled.push(name.to_owned()),
+        let surveyed = join_all(targets.iter().copied().map(survey)).await;
+        let mut by_layers: BTreeMap<SharedLayers, Vec<Target>> = BTreeMap::new();
+        for (target, surveyed) in targets.into_iter().zip(surveyed) {
+            match surveyed {
+                Ok(shared) => by_layers.entry(shared).or_default().push(target),
+                Err(result) => drop(results.insert(target.engine.name.clone(), result)),
             }
         }
-        if open.is_empty() {
-            break;
+        let mut groups = Vec::new();
+        for (shared, mut targets) in by_layers {
+            let bytes = self.missing_bytes(shared);
+            let route = link::choose_route(&mut targets, bytes).await;
+            let hosts: Vec<&str> = targets.iter().map(|target| target.engine.name.as_str()).collect();
+            tracing::debug!(image = %self.image, ?hosts, layers_present = shared.count, bytes, ?route, "sending image");
+            groups.push(Group { targets, shared, route });
+        }
+        groups
+    }
+
+    /// Makes one attempt. Returns the image's id or the failure, for each target of each group.
+    async fn send(&self, groups: &[Group<'a>]) -> Vec<Vec<Result<String, Failure>>> {
+        let (queues, deliveries): (Vec<_>, Vec<_>) = groups
+            .iter()
+            .map(|group| {
+                let (queue, chunks) = mpsc::channel(QUEUE);
+                (queue, self.deliver(group, chunks))
+            })
+            .unzip();
+        let reading = self.options.interrupt.run_until_cancelled(self.read(groups, queues));
+        let (read, mut outcomes) = tokio::join!(reading, join_all(deliveries));
+        let cause = match read {
+            None => interrupted(),
+            Some(Err(reason)) => Failure::Final(format!("{} cannot export it: {reason}", self.from.name)),
+            Some(Ok(())) => return outcomes,
+        };
+        for outcome in outcomes.iter_mut().flatten().filter(|outcome| outcome.is_err()) {
+            *outcome = Err(cause.clone());
+        }
+        outcomes
+    }
+
+    async fn deliver(&self, group: &Group<'a>, chunks: Chunks) -> Vec<Result<String, Failure>> {
+        let engines: Vec<&Engine> = group.targets.iter().map(|target| target.engine).collect();
+        let manager = self.options.relay.as_ref().filter(|_| group.route.relays);
+        let mut relay = manager.map(|manager| Relay::new(manager, &engines));
+        let work = async {
+            let mut started = None;
+            if let Some(relay) = &mut relay {
+                match relay.start().await {
+                    Ok(()) => started = Some(relay),
+                    Err(reason) => tracing::debug!(reason, "no relay; sending the image to each host"),
+                }
+            }
+            let loaded = match started {
+                Some(relay) => {
+                    let count = |bytes| engines.iter().for_each(|engine| self.count(engine, bytes));
+                    vec![relay.load(chunks, count).await.map_err(Failure::Relay); engines.len()]
+                }
+                None => direct::load(&engines, chunks, |engine, bytes| self.count(engine, bytes)).await,
+            };
+            let verified = engines.iter().zip(loaded).map(async |(engine, loaded)| {
+                self.count(engine, 0);
+                loaded?;
+                self.verify(engine, group.shared).await
+            });
+            join_all(verified).await
+        };
+        let outcomes = self.options.interrupt.run_until_cancelled(work).await;
+        if let Some(relay) = relay {
+            relay.remove().await;
+        }
+        outcomes.unwrap_or_else(|| vec![Err(interrupted()); engines.len()])
+    }
+
+    /// Returns the id of the image that a target has loaded.
+    async fn verify(&self, target: &Engine, shared: SharedLayers) -> Result<String, Failure> {
+        let lost = |error: EngineError| Failure::Lost(cause_chain(&error));
+        let Some(id) = self.present(target).await.map_err(lost)? else {
+            let reason = "it was loaded, but the engine does not have it under its name or id";
+            return Err(Failure::Refused(reason.into()));
+        };
+        if shared.in_containerd && !target.has_all_content(&id).await.map_err(lost)? {
+            return Err(Failure::Refused("the engine lacks the content of a layer".into()));
+        }
+        Ok(id)
+    }
+
+    /// Adds to the bytes of a target, and reports them if a report is due or `bytes` is 0.
+    fn count(&self, target: &Engine, bytes: u64) {
+        let mut received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_first = !received.contains_key(&target.name);
+        let (total, reported) = received.entry(target.name.clone()).or_insert((0, Instant::now()));
+        *total += bytes;
+        if is_first || bytes == 0 || reported.elapsed() >= PROGRESS_INTERVAL {
+            *reported = Instant::now();
+            (self.progress)(&target.name, *total);
         }
     }
-    for (name, _) in &open {
-        progress(name, sent);
-    }
-    outcome
-}
 
-enum Delivery<'a> {
-    Taken(&'a str, ChunkQueue),
-    Closed,
-    Stalled(&'a str),
-}
-
-async fn load(
-    target: &Engine,
-    image: &ImageName,
-    original: &models::ImageInspect,
-    queue: mpsc::Receiver<Result<Bytes, io::Error>>,
-) -> Result<String, EngineError> {
-    let cannot = |reason: String| EngineError::Image {
-        engine: target.name.clone(),
-        image: image.to_string(),
-        reason,
-    };
-    let archive = stream::unfold(queue, |mut queue| async move {
-        queue.recv().await.map(|chunk| (chunk, queue))
-    });
-    let options = ImportImageOptions {
-        quiet: true,
-        ..ImportImageOptions::default()
-    };
-    let long_running = target.with_timeout(LOAD_TIMEOUT);
-    let mut responses = long_running.docker.import_image_stream(options, archive, None);
-    while let Some(response) = responses.next().await {
-        response.map_err(|error| match target.failed("load")(error) {
-            EngineError::Call { message, .. } => cannot(message),
-            other => other,
-        })?;
-    }
-    present(target, image, original)
-        .await?
-        .ok_or_else(|| cannot("it was loaded, but the engine does not have it under its name or id".into()))
-}
-
-/// Returns the image's id on `target` if the same image exists there. Adds the name if it is
-/// missing.
-///
-/// Engines with the containerd image store use another digest as the id. Images with equal layers,
-/// configuration and creation time therefore count as the same.
-async fn present(
-    target: &Engine,
-    image: &ImageName,
-    original: &models::ImageInspect,
-) -> Result<Option<String>, EngineError> {
-    let found = |name: String| async move {
-        match target.inspect_image(&name).await {
-            Ok(found) => Ok(Some(found)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
+    fn error(&self, target: &str, reason: String) -> EngineError {
+        EngineError::Copy {
+            engine: target.to_owned(),
+            image: self.image.to_string(),
+            reason,
         }
-    };
-    if let Some(named) = found(image.reference()).await?
-        && same_image(&named, original)
-    {
-        return Ok(named.id);
     }
-    let Some(id) = original.id.clone() else {
-        return Ok(None);
-    };
-    let Some(unnamed) = found(id.clone()).await? else {
-        return Ok(None);
-    };
-    if !image.is_id() && !image.has_digest() {
-        target.tag(&id, image).await?;
-    }
-    Ok(unnamed.id)
 }
 
-fn same_image(one: &models::ImageInspect, other: &models::ImageInspect) -> bool {
-    let layers = |image: &models::ImageInspect| image.root_fs.as_ref().and_then(|root| root.layers.clone());
-    one.id == other.id
-        || (layers(one).is_some()
-            && layers(one) == layers(other)
-            && one.config == other.config
-            && one.created == other.created)
+fn interrupted() -> Failure {
+    Failure::Final("the command was interrupted".into())
+}
+
+fn stalled() -> String {
+    format!("the transfer made no progress for {} s", STALL_LIMIT.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Endpoint;
+
+    #[test]
+    fn next_attempt_avoids_the_cause_of_the_failure() {
+        let engine = Engine::new("one", &Endpoint::Unix { socket: "s".into() }).unwrap();
+        let next = |failure: Failure, was_partial| {
+            let target = Target {
+                engine: &engine,
+                needs_all_layers: false,
+                may_relay: true,
+            };
+            let next = failure.next(target, was_partial);
+            next.map(|target| (target.needs_all_layers, target.may_relay))
+        };
+        let refused = || Failure::Refused("layer not found".into());
+        assert_eq!(next(refused(), true), Some((true, true)));
+        assert_eq!(next(refused(), false), None);
+        let full = Failure::Refused("write layer.tar: no space left on device".into());
+        assert_eq!(next(full, true), None);
+        assert_eq!(next(Failure::Relay(String::new()), true), Some((false, false)));
+        assert_eq!(next(Failure::Lost(String::new()), true), Some((false, true)));
+        assert_eq!(next(interrupted(), true), None);
+    }
 }

@@ -91,6 +91,8 @@ pub const REPLICAS_MOVING: &str = "dev.hoist.replicas-moving";
 pub const STOPPED: &str = "dev.hoist.stopped";
 /// On a container that is never started and only gives access to a volume: the volume.
 pub const HOLDS_VOLUME: &str = "dev.hoist.holds-volume";
+/// Marks the network and the containers through which hosts pass an image on.
+pub const RELAY: &str = "dev.hoist.relay";
 /// On the config that marks the copy of a volume as complete: the volume.
 pub const MOVED_VOLUME: &str = "dev.hoist.moved-volume";
 /// On the same config: the volume's old host.

@@ -43,6 +43,11 @@ pub fn calls() -> Vec<Sample> {
             image: "nginx:1.72".into(),
             reason: "manifest unknown".into()
         },
+        Copy {
+            engine: "lab-1".into(),
+            image: "shop-web".into(),
+            reason: "write layer.tar: no space left on device".into()
+        },
         Build {
             image: "shop-web".into(),
             reason: "The command '/bin/sh -c make' returned a non-zero code: 2".into(),

@@ -14,7 +14,8 @@ use crate::plan::digest;
 use crate::plan::ingress::NAME;
 use hoist_compose::model::Build;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Engine, ImageName, transfer};
+use hoist_engine::transfer::transfer_with;
+use hoist_engine::{Engine, ImageName};
 
 /// A release line with long-term support.
 const OFFICIAL: &str = "haproxy:3.2";
@@ -152,11 +153,13 @@ async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
             progress,
         });
     };
-    let sent = transfer(source, &hosts_without_image, &ImageName::parse(name), |host, bytes| {
+    let (image, options) = (ImageName::parse(name), deployment.transfer_options());
+    let sent = transfer_with(source, &hosts_without_image, &image, &options, |host, bytes| {
         let host = host.to_owned();
         report_progress(ImageProgress::Sending { host, bytes });
     })
     .await?;
+    deployment.check_interrupt()?;
     for (host, outcome) in sent {
         outcome?;
         report_progress(ImageProgress::Provided { host });
