@@ -12,6 +12,7 @@ pub mod esp;
 mod facts;
 mod files;
 pub mod firewall;
+pub mod glance_download;
 pub mod host_key;
 mod membership;
 pub mod pki;

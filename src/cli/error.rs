@@ -368,7 +368,7 @@ fn of_bootstrap(error: &BootstrapError) -> u8 {
 fn of_step(error: &StepError) -> u8 {
     match error {
         StepError::Engine(error) => of_engine(error),
-        StepError::ImageMissing { .. } => 30,
+        StepError::ImageMissing { .. } | StepError::Glance { .. } => 30,
         StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } | StepError::DependencyFailed { .. } => 32,
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } => 34,

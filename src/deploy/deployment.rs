@@ -12,6 +12,7 @@ use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::revisions::Revisions;
 use super::steps::hooks::definitions::Definitions;
+use crate::hosts::Host;
 use crate::plan::placement;
 use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
@@ -31,6 +32,9 @@ pub struct Deployment {
     pub timeout: Duration,
     /// How many steps may run at the same time.
     pub parallel: usize,
+    /// The hosts that steps can log in to. Empty if the command needs only their engines.
+    pub(super) hosts: Arc<[Host]>,
+    pub(super) operator: Arc<Operator>,
     /// Images that earlier steps provided: the name in the Compose file and the image reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
@@ -63,12 +67,20 @@ impl Deployment {
             interrupt: operator.interrupt.clone(),
             timeout: operator.service_timeout,
             parallel: operator.parallel,
+            hosts: Arc::default(),
+            operator: Arc::new(operator.clone()),
             references: Arc::default(),
             secret_folders: Arc::default(),
             tasks,
             definitions: Arc::new(definitions),
             failed_hooks: Arc::default(),
         }
+    }
+
+    /// Lets steps log in to these hosts.
+    pub(super) fn with_hosts(self, hosts: &[Host]) -> Self {
+        let hosts = hosts.into();
+        Deployment { hosts, ..self }
     }
 
     /// Returns the same context for system services. They belong to no project and have this label.

@@ -13,7 +13,7 @@ use super::event::{Event, Events, HostProgress, ImageProgress};
 use super::state::audit::Audit;
 use crate::bootstrap::pki::{CaAccess, CertificateStore};
 use crate::hosts::UnknownHostKeys;
-use crate::hosts::openstack::CloudInputs;
+use crate::hosts::openstack::{Caller, CloudInputs};
 use crate::plan::digest;
 use crate::plan::resources::images::ImageOptions;
 use hoist_engine::error::cause_chain;
@@ -113,6 +113,16 @@ impl Operator {
         done.ok_or_else(|| DeployError::Interrupted {
             unfinished: vec![subject.to_owned()],
         })
+    }
+
+    /// Returns the receiver of reports about calls to a cloud.
+    pub(super) fn cloud_caller(&self) -> Caller {
+        let events = self.events.clone();
+        Caller {
+            report: Arc::new(move |message| events.emit(Event::Note { message, place: None })),
+            interrupt: self.interrupt.clone(),
+            warn: self.events.warnings(),
+        }
     }
 
     /// Reports the progress of a host.

@@ -150,6 +150,7 @@ impl<'a> DeploymentSession<'a> {
             self.builder.cloned(),
             Arc::clone(&self.contents),
         )
+        .with_hosts(&self.pool.hosts)
     }
 
     /// Plans the changes from the observed state to the requested one. Images are built already.

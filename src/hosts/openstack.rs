@@ -16,6 +16,7 @@ mod cloud_spec;
 mod configuration;
 mod difference;
 mod error;
+pub mod glance;
 mod group_inputs;
 mod location;
 mod login_key;

@@ -28,6 +28,8 @@ mod power_loss;
 mod project_lock;
 mod rebalance_and_move;
 mod recovery;
+mod registry;
+mod registry_logins;
 mod replicas;
 mod revisions;
 mod single_engine;

@@ -86,6 +86,19 @@ fn pull_policies_follow_the_registry() {
     project.hoist(&["pull"]);
     assert!(docker(&["image", "inspect", &image]).contains("VERSION=2"));
 
+    // Tagging counts as a pull, as in Docker Compose.
+    docker(&["tag", "busybox", &image]);
+    let up_with = |policy: &str| {
+        project.write("policy.yaml", &format!("services: {{app: {{pull_policy: {policy}}}}}"));
+        project.hoist(&["-f", "compose.yaml", "-f", "policy.yaml", "up", "-d"]);
+        docker(&["image", "inspect", &image])
+    };
+    assert!(!up_with("daily").contains("VERSION=2"));
+    std::thread::sleep(Duration::from_secs(1));
+    let pulled = up_with("every_1s");
+    inside(&id(), "test $VERSION = 2");
+    assert_eq!(up_with("daily"), pulled, "the pull is recorded, and not repeated");
+
     let pinned = format!(
         "@{}",
         docker(&["image", "inspect", "--format", "{{index .RepoDigests 0}}", &image])

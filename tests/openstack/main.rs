@@ -10,6 +10,7 @@ mod changes;
 mod cloud;
 mod example;
 mod faults;
+mod glance;
 mod interruption;
 mod keys;
 mod lab;

@@ -268,6 +268,7 @@ pub const NOT_IN_OBJECTS: &[(&str, &str)] = &[
     ("services.*.depends_on", "decides the order of the steps"),
     ("services.*.develop", "decides what `watch` does"),
     ("services.*.pull_policy", "decides whether an image is pulled"),
+    ("services.*.pull_refresh_after", "decides whether an image is pulled"),
     (
         "services.*.x-ingress.tls",
         "`deploy` reads the certificate from files; tests/cluster/ingress.rs changes it",

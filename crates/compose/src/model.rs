@@ -5,6 +5,7 @@
 mod affinity;
 mod attached;
 mod deploy;
+pub mod glance;
 mod hook;
 mod hosts;
 mod image;
@@ -262,8 +263,17 @@ pub enum RuntimeChoice {
 }
 
 impl Service {
-    /// Returns the name of the image, or `PROJECT-SERVICE` for a service with only `build`.
+    /// Returns `NAME` of `image: glance://NAME`.
+    pub fn glance_image(&self) -> Option<&str> {
+        self.image.as_ref()?.strip_prefix(glance::SCHEME)
+    }
+
+    /// Returns the name of the image on engines: `image`, or `PROJECT-SERVICE` for a service with
+    /// only `build`. For an image in Glance, see [`glance::repository`].
     pub fn image_name(&self, project: &str) -> String {
+        if let Some(name) = self.glance_image() {
+            return glance::repository(name);
+        }
         self.image
             .clone()
             .unwrap_or_else(|| format!("{project}{}{}", self.separator, self.name))

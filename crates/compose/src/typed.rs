@@ -9,6 +9,7 @@ mod deploy;
 mod hooks;
 mod limits;
 mod mounts;
+mod pull_policy;
 mod read;
 mod resources;
 mod service;

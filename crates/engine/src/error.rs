@@ -142,6 +142,11 @@ impl EngineError {
 
     /// Returns a hint on how to fix the error.
     pub fn hint(&self) -> Option<String> {
+        if let EngineError::Image { reason, .. } | EngineError::Build { reason, .. } = self
+            && let Some(hint) = crate::rate_limit::hint(reason)
+        {
+            return Some(hint);
+        }
         Some(match self {
             EngineError::Unreachable { endpoint, .. } if endpoint.starts_with("unix://") => {
                 "start the Docker Engine of this machine, or choose another one with `docker context use` or `DOCKER_HOST`".into()

@@ -16,7 +16,7 @@ pub mod wait;
 
 pub use api::{
     activity, attach, cluster, containers, exec, file_system, images, listing, log_cursor, logs, nodes, objects,
-    services,
+    pull_record, rate_limit, services,
 };
 /// The data types of the Engine API.
 pub use bollard::models;

@@ -18,6 +18,7 @@ pub mod exec;
 pub mod export;
 pub mod history;
 pub mod hosts;
+pub mod image;
 pub mod images;
 pub mod import;
 pub mod kill;
@@ -80,6 +81,7 @@ pub enum Command {
     Events(events::EventsArguments),
     Port(port::PortArguments),
     Images(images::ImagesArguments),
+    Image(image::ImageArguments),
     Ls(ls::LsArguments),
     Logs(logs::LogsArguments),
     Create(create::CreateArguments),
@@ -141,6 +143,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Events(arguments) => events::events(arguments, settings, output).await,
         Command::Port(arguments) => port::port(arguments, settings, output).await,
         Command::Images(arguments) => images::images(arguments, settings, output).await,
+        Command::Image(arguments) => image::image(arguments, settings, output).await,
         Command::Ls(arguments) => ls::ls(arguments, settings, output).await,
         Command::Logs(arguments) => logs::logs(arguments, settings, output).await,
         Command::Create(arguments) => create::create(arguments, settings, output).await,

@@ -29,5 +29,6 @@ pub mod run;
 pub mod selection;
 pub mod service_images;
 pub mod status;
+pub mod to_glance;
 pub mod up;
 pub mod watch;

@@ -8,7 +8,7 @@ use futures_util::{StreamExt, stream};
 use super::up::check_named;
 use crate::deploy::commands::selection::Selection;
 use crate::deploy::deployment::Deployment;
-use crate::deploy::error::{DeployError, StepFailure};
+use crate::deploy::error::{DeployError, StepError, StepFailure};
 use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::{audit, command_text};
@@ -17,8 +17,8 @@ use crate::deploy::steps::builds;
 use crate::plan::order;
 use crate::plan::resources::images;
 use hoist_compose::model::{Project, PullPolicy, Service};
+use hoist_engine::ImageName;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{EngineError, ImageName};
 
 /// Returns the named services, or all if there are no names.
 ///
@@ -87,7 +87,7 @@ pub async fn push(images: &BTreeSet<ImageName>, ignore_failures: bool, operator:
         let error = pushed
             .map(|()| report_progress(operator, image, ImageProgress::Pushed))
             .err()?;
-        failure(operator, image, error, ignore_failures)
+        failure(operator, image, error.into(), ignore_failures)
     });
     run_all(operator, pushes).await
 }
@@ -135,7 +135,8 @@ pub async fn pull(
             pool.engines.clone(),
             None,
             Arc::default(),
-        );
+        )
+        .with_hosts(&pool.hosts);
         let mut wanted = BTreeMap::new();
         for service in services {
             let is_buildable = images::source(project, service).build.is_some();
@@ -156,7 +157,15 @@ pub async fn pull(
                     report_progress(operator, &image, ImageProgress::Provided { host });
                     return None;
                 }
-                let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine).await;
+                let pulled = match service.glance_image() {
+                    Some(_) => steps::glance::provide(deployment, service, &[engine], true)
+                        .await
+                        .map(drop),
+                    None => {
+                        let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine);
+                        pulled.await.map_err(StepError::from)
+                    }
+                };
                 failure(operator, &image, pulled.err()?, options.ignore_failures || is_buildable)
             });
         run_all(operator, pulls).await
@@ -178,11 +187,11 @@ fn report_progress(operator: &Operator, image: &ImageName, progress: ImageProgre
 }
 
 /// Reports a failure, and returns it unless it is ignored.
-fn failure(operator: &Operator, image: &ImageName, error: EngineError, is_ignored: bool) -> Option<StepFailure> {
+fn failure(operator: &Operator, image: &ImageName, error: StepError, is_ignored: bool) -> Option<StepFailure> {
     let message = cause_chain(&error);
     let failure = StepFailure {
         subject: format!("image `{image}`"),
-        error: error.into(),
+        error,
     };
     report_progress(
         operator,

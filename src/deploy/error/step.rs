@@ -3,7 +3,7 @@
 use super::DeployError;
 use crate::plan::ingress::IngressError;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{EngineError, ImageName};
+use hoist_engine::{EngineError, ImageName, rate_limit};
 
 /// A step that failed.
 #[derive(Debug)]
@@ -66,6 +66,13 @@ pub enum StepError {
         image: String,
         service: String,
         reason: String,
+    },
+    /// An image cannot be loaded from Glance. `image` is `glance://NAME`.
+    #[error("the image `{image}` cannot be loaded: {reason}")]
+    Glance {
+        image: String,
+        reason: String,
+        hint: Option<String>,
     },
     /// The service was not up within the time limit.
     #[error("service `{service}` is not up after {seconds} s: {last}")]
@@ -174,6 +181,7 @@ impl StepError {
             StepError::ImageMissing { .. } | StepError::Engine(EngineError::Image { .. }) => {
                 "the image cannot be pulled".to_owned()
             }
+            StepError::Glance { .. } => "the image cannot be loaded from Glance".to_owned(),
             StepError::TimedOut { seconds, last, .. } => format!("not up after {seconds} s: {last}"),
             StepError::UpdateStopped { reason, .. } => format!("the update was stopped: {reason}"),
             StepError::RolledBack { reason, .. } => format!("the update was rolled back: {reason}"),
@@ -209,6 +217,18 @@ impl StepError {
 
     /// Returns a hint about how to solve the problem.
     pub fn hint(&self) -> Option<String> {
+        if let StepError::ImageMissing { reason, .. }
+        | StepError::UpdateStopped {
+            reason,
+            next_commands: false,
+            ..
+        }
+        | StepError::RolledBack { reason, .. }
+        | StepError::Engine(EngineError::Build { reason, .. }) = self
+            && let Some(hint) = rate_limit::hint(reason)
+        {
+            return Some(hint);
+        }
         Some(match self {
             StepError::Engine(EngineError::Build { .. }) => {
                 "see the last lines of the build above, fix the cause, and run `hoist up --build` again".into()
@@ -244,6 +264,7 @@ impl StepError {
                  machine (Hoist copies local images to the hosts)"
                     .into()
             }
+            StepError::Glance { hint, .. } => return hint.clone(),
             StepError::TimedOut { .. } => "check `hoist ps`, or use `--wait-timeout` to wait longer".into(),
             StepError::UpdateStopped {
                 service,

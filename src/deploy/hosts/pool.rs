@@ -16,12 +16,11 @@ use super::{host_data, trust};
 use crate::bootstrap::pki::{NodeTrust, TrustError};
 use crate::bootstrap::{self, CertificateStore, Tunnel, applied_settings};
 use crate::deploy::error::{DeployError, HostFailure, LeaderLoss};
-use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
 use crate::deploy::state::signing;
 use crate::deploy::wait::published;
 use crate::hosts::groups::HostDifference;
-use crate::hosts::openstack::{Caller, SpecInputs};
+use crate::hosts::openstack::SpecInputs;
 use crate::hosts::providers::{OperatorMachine, Providers};
 use crate::hosts::{Host, HostChanges};
 use crate::plan::operations::hosts::HostsSituation;
@@ -316,12 +315,7 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
         project: &project.name,
         published: &published::ports(project),
     };
-    let events = operator.events.clone();
-    let caller = Caller {
-        report: Arc::new(move |message| events.emit(Event::Note { message, place: None })),
-        interrupt: operator.interrupt.clone(),
-        warn: operator.events.warnings(),
-    };
+    let caller = operator.cloud_caller();
     let machine = OperatorMachine {
         caller: &caller,
         state: &operator.state,

@@ -86,6 +86,15 @@ pub(in crate::deploy) async fn provide(
     service: &str,
     hosts: &[String],
 ) -> Result<(), StepError> {
+    if let Some(own) = super::glance::service_of(deployment, image) {
+        let mut engines: Vec<&Engine> = hosts.iter().filter_map(|host| deployment.engine(host).ok()).collect();
+        if runs_in_swarm_service(deployment, image) {
+            engines.extend(deployment.engines_for(own).await?);
+        }
+        let exact = super::glance::provide(deployment, own, &engines, false).await?;
+        remember(deployment, image, exact);
+        return Ok(());
+    }
     let here = match &deployment.builder {
         Some(builder) => builder.image(image.as_str()).await?,
         None => None,
@@ -209,6 +218,14 @@ async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Resul
                     return Err(missing(image, service, &error));
                 }
             }
+            if let EngineError::Image { reason, .. } = &error
+                && let Some(hint) = hoist_engine::rate_limit::hint(reason)
+            {
+                deployment.events.emit(Event::Warning {
+                    message: format!("`{image}` is not pinned to a digest; each host runs its own copy: {reason}"),
+                    hint: Some(hint),
+                });
+            }
             Ok(())
         }
     }
@@ -235,6 +252,12 @@ pub(in crate::deploy) async fn pull(
         })
     };
     engine.pull(image, platform, &credentials, tell_status).await?;
+    let project = &deployment.project;
+    if project.services.values().any(|service| {
+        matches!(service.pull_policy, Some(PullPolicy::Refresh(_))) && images::name(project, service) == *image
+    }) {
+        engine.record_pull(image).await?;
+    }
     report_progress(ImageProgress::Provided {
         host: engine.name.clone(),
     });

@@ -9,6 +9,7 @@ pub(in crate::deploy) mod containers;
 pub(in crate::deploy) mod dependencies;
 mod endpoints;
 pub mod execute;
+pub(in crate::deploy) mod glance;
 pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;
 pub(in crate::deploy) mod images;

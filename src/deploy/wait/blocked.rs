@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use super::condition::is_alive;
 use super::published::port_conflict;
 use hoist_engine::observation::{ObservedTask, TaskState};
+use hoist_engine::rate_limit;
 
 /// How long the cluster may take to assign addresses. Usually it needs milliseconds.
 const ALLOCATION: Duration = Duration::from_secs(10);
@@ -22,7 +23,7 @@ pub(super) const WRONG_PLATFORM: &str = "exec format error";
 
 /// Returns whether an engine's message reports that it cannot pull the image.
 pub(super) fn lacks_image(message: &str) -> bool {
-    UNUSABLE_IMAGE.iter().any(|part| message.to_lowercase().contains(part))
+    UNUSABLE_IMAGE.iter().any(|part| message.to_lowercase().contains(part)) || rate_limit::is_reported(message)
 }
 
 /// Returns the image that a host did not have when it rejected a task.

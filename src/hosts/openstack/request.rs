@@ -25,6 +25,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CloudService {
     Compute,
+    Identity,
     Image,
     Network,
     Volume,
@@ -35,6 +36,7 @@ impl CloudService {
     pub fn types(self) -> &'static [&'static str] {
         match self {
             CloudService::Compute => &["compute"],
+            CloudService::Identity => &["identity"],
             CloudService::Image => &["image"],
             CloudService::Network => &["network"],
             CloudService::Volume => &["block-storage", "volumev3", "block-store"],
@@ -44,6 +46,7 @@ impl CloudService {
     pub fn name(self) -> &'static str {
         match self {
             CloudService::Compute => "Nova",
+            CloudService::Identity => "Keystone",
             CloudService::Image => "Glance",
             CloudService::Network => "Neutron",
             CloudService::Volume => "Cinder",
@@ -57,7 +60,7 @@ impl CloudService {
             CloudService::Compute => "v2.1",
             CloudService::Image => "v2",
             CloudService::Network => "v2.0",
-            CloudService::Volume => "v3",
+            CloudService::Identity | CloudService::Volume => "v3",
         }
     }
 

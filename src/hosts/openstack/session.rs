@@ -4,6 +4,8 @@
 //! because the SDK (0.22) deadlocks with every interface but `public`: it finds no Keystone, asks
 //! for the catalog without a token, and waits for its own renewal of the token.
 
+mod token;
+
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
@@ -22,6 +24,7 @@ use super::error::CloudError;
 use super::request::{AttemptOutcome, CloudRequest, CloudService, TRIES, Verdict, judge, message, retry_after};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{RetryPolicy, retry};
+pub use token::SignedRequest;
 
 // The SDK finds login methods only if they are linked into the program, and the linker drops unused
 // code. The published SDK crate does not refer to them, so these statics do.

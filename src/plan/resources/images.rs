@@ -145,7 +145,8 @@ pub(in crate::plan) fn difference(
     local_image_id: Option<&str>,
 ) -> Option<Difference> {
     let runs = image_of(running);
-    let is_other = |runs: &&ImageName| !runs.is_id() && !runs.is_of(&planned.image);
+    let is_other =
+        |runs: &&ImageName| !runs.is_id() && !runs.is_of(&planned.image) && !is_version_in_glance(runs, &planned.image);
     let other = runs.as_ref().filter(is_other).filter(|_| local_image_id.is_none());
     let named = running.labels.get(labels::STACK_IMAGE);
     let differs = !has_name(running, &planned.image) || other.is_some() || differs(running, local_image_id);
@@ -166,6 +167,12 @@ pub(in crate::plan) fn difference(
         );
     }
     differs.then_some(found)
+}
+
+/// Returns whether `runs` is the name of one version of an image from Glance.
+fn is_version_in_glance(runs: &ImageName, image: &ImageName) -> bool {
+    let repository = runs.as_str().split_once(':').map(|(repository, _)| repository);
+    repository == Some(image.as_str()) && image.as_str().starts_with(hoist_compose::model::glance::REGISTRY)
 }
 
 /// Returns the first digits of an image's id, as `docker images` shows them.

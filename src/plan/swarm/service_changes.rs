@@ -405,6 +405,8 @@ fn provide_image(
     }
     let reason = if local_image_id.is_some() || built_by_this_plan {
         "from this machine"
+    } else if service.glance_image().is_some() {
+        "from Glance"
     } else {
         "from its registry"
     };

@@ -2,6 +2,7 @@
 
 use super::CheckedProject;
 use crate::findings::Findings;
+use crate::model::glance;
 use crate::tree::{Entry, Node};
 
 pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &mut Findings) {
@@ -17,6 +18,7 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &m
             Some("set `image` or `build`".to_owned()),
         );
     }
+    glance_image(service, findings);
     depends_on(whole, service, findings);
     networks(whole, service, findings);
     healthcheck(service, findings);
@@ -46,6 +48,19 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &m
         whole.defined("models", "model", model, &entry.key, findings);
     }
     constraints(whole, service, findings);
+}
+
+fn glance_image(service: &Node, findings: &mut Findings) {
+    let Some(image) = service.get("image") else { return };
+    let (message, hint) = match image.as_text().and_then(|text| text.strip_prefix(glance::SCHEME)) {
+        Some("") => ("`glance://` names no image", "add the name or id of an image in Glance"),
+        Some(_) if service.get("build").is_some() => (
+            "an image in Glance cannot have `build`",
+            "remove `build`, and store the built image with `hoist image to-glance`",
+        ),
+        _ => return,
+    };
+    findings.error_hint(message, &image.place, Some(hint.to_owned()));
 }
 
 pub fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {

@@ -61,9 +61,11 @@ pub enum PullPolicy {
     Always,
     /// The engine must have the image.
     Never,
-    /// If the engine does not have the image: `missing` or `if_not_present`. The loader also
-    /// converts intervals such as `daily` to this value, with a warning.
+    /// If the engine does not have the image: `missing` or `if_not_present`.
     Missing,
+    /// If the engine does not have the image, or pulled it at least this long ago: `daily`,
+    /// `weekly`, `every_…`, or `refresh` with `pull_refresh_after`.
+    Refresh(std::time::Duration),
     /// The image is built, not pulled.
     Build,
 }

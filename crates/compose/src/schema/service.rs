@@ -95,9 +95,7 @@ const SERVICE_KEYS: &[Key] = &[
     key("ports", List(&Either(&[TEXT_OR_INTEGER, In(&PORT)]))),
     key("privileged", BOOLEAN.at_once()).by(Implementer::Placed),
     key("pull_policy", pattern(is_pull_policy, PULL_POLICY_WORDS)),
-    key("pull_refresh_after", TEXT)
-        .printed(Never)
-        .approximated("has no effect: Hoist does not pull images based on their age"),
+    key("pull_refresh_after", TEXT).printed(Never),
     key("read_only", BOOLEAN.at_once()),
     key("restart", TEXT),
     key("runtime", TEXT).by(Implementer::Placed),

@@ -70,7 +70,7 @@ services:
     attach: true
     build: {context: ., ssh: [default]}
     volumes: [\"/a:/b:z\", \"/c:/d:what\"]
-    pull_policy: daily
+    pull_policy: refresh
     ports: [\"80-90:80\"]
     tmpfs: /run:noexec
 ";
@@ -78,7 +78,7 @@ services:
         "1:1 `version` is obsolete and has no effect [remove it]",
         "7:15 `z` has no effect",
         "7:26 unknown mount option `what`: it has no effect",
-        "8:18 `pull_policy: daily` works like `missing`: intervals are not supported yet",
+        "8:18 `pull_policy: refresh` works like `missing` without `pull_refresh_after`",
         "10:12 the tmpfs option `noexec` has no effect",
     ];
     assert_eq!(warnings(text), expected);

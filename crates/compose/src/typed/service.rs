@@ -6,13 +6,13 @@ use super::read::{
     count, duration, entries, extensions, flag, list, mode, optional_flag, optional_text_map, optional_texts, text,
     text_map, texts, unsigned_bytes, whole,
 };
-use super::{affinity, attached, deploy, hooks, limits, mounts};
+use super::{affinity, attached, deploy, hooks, limits, mounts, pull_policy};
 use crate::canonical::first_port_of_range;
 use crate::findings::Findings;
 use crate::ingress;
 use crate::model::{
     Build, Dependency, DependencyCondition, FileReference, Healthcheck, Logging, NamedContext, Port, PortMode,
-    Protocol, PullPolicy, Restart, RuntimeChoice, Service, Ulimit,
+    Protocol, Restart, RuntimeChoice, Service, Ulimit,
 };
 use crate::nearest;
 use crate::paths::Base;
@@ -27,7 +27,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
             .get("build")
             .filter(|build| build.as_map().is_some())
             .map(|node| build(node, findings)),
-        pull_policy: pull_policy(node, findings),
+        pull_policy: pull_policy::read(node, findings),
         platform: text(node, "platform"),
         command: optional_texts(node, "command"),
         entrypoint: optional_texts(node, "entrypoint"),
@@ -160,38 +160,6 @@ fn named_context(node: &Node, findings: &mut Findings) -> Option<NamedContext> {
         );
     }
     image.map(|image| NamedContext::Image(image.to_owned()))
-}
-
-fn pull_policy(service: &Node, findings: &mut Findings) -> Option<PullPolicy> {
-    let node = service.get("pull_policy")?;
-    match node.as_text()? {
-        "always" => Some(PullPolicy::Always),
-        "never" => Some(PullPolicy::Never),
-        "missing" | "if_not_present" => Some(PullPolicy::Missing),
-        "build" => Some(PullPolicy::Build),
-        text if matches!(text, "daily" | "weekly" | "refresh") || text.starts_with("every_") => {
-            let message = format!("`pull_policy: {text}` works like `missing`: intervals are not supported yet");
-            findings.warning(message, &node.place);
-            Some(PullPolicy::Missing)
-        }
-        text => {
-            let known = [
-                "always",
-                "never",
-                "missing",
-                "if_not_present",
-                "build",
-                "daily",
-                "weekly",
-            ];
-            findings.error_hint(
-                format!("`pull_policy` cannot be `{text}`"),
-                &node.place,
-                nearest::hint(text, known),
-            );
-            None
-        }
-    }
 }
 
 fn restart(service: &Node, findings: &mut Findings) -> Option<Restart> {

@@ -60,7 +60,7 @@ impl ImageName {
     }
 
     /// Returns whether the name contains a digest.
-    pub(crate) fn has_digest(&self) -> bool {
+    pub fn has_digest(&self) -> bool {
         matches!(self.parts, Parts::Named { digest: Some(_), .. })
     }
 

@@ -9,6 +9,7 @@ use bollard::query_parameters::{
 use futures_util::StreamExt;
 
 use super::image_name::ImageName;
+use super::rate_limit;
 use crate::client_config::credentials::Credentials;
 use crate::error::EngineError;
 use crate::models;
@@ -154,7 +155,7 @@ impl Engine {
         let cannot = |reason: String| EngineError::Image {
             engine: self.name.clone(),
             image: name.to_string(),
-            reason,
+            reason: rate_limit::explain(name, reason),
         };
         let Some(repository) = name.repository() else {
             return Err(cannot("an image id does not name a registry to pull from".into()));
@@ -225,7 +226,7 @@ impl Engine {
         let cannot = |reason: String| EngineError::Image {
             engine: self.name.clone(),
             image: name.to_string(),
-            reason,
+            reason: rate_limit::explain(name, reason),
         };
         let found = self
             .docker

@@ -9,7 +9,10 @@ use hoist_engine::{EngineError, ImageName};
 
 /// Returns a Compose file with only these images. The engine of this machine asks the registries.
 pub(super) async fn override_file(project: &Project, operator: &Operator) -> Result<Value, EngineError> {
-    let pulled = project.services.values().filter(|service| service.build.is_none());
+    let pulled = project
+        .services
+        .values()
+        .filter(|service| service.build.is_none() && service.glance_image().is_none());
     let pinned = pulled.map(|service| async {
         let mut image = service.image_name(&project.name);
         if !image.contains("sha256:") {

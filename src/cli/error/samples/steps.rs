@@ -71,6 +71,15 @@ pub fn steps() -> Vec<Sample> {
             image: format!("sha256:{}", "1f2e3d4c".repeat(8)),
             service: "web".into(),
             reason: "it is in no registry, and this machine no longer has it".into()
+        } | ImageMissing {
+            image: "nginx".into(),
+            service: "web".into(),
+            reason: "the rate limit of Docker Hub is reached (toomanyrequests: …)".into()
+        },
+        Glance {
+            image: "glance://web".into(),
+            reason: "the download on web-1 does not match the checksum in Glance".into(),
+            hint: Some("run the same command again; if it fails again, store the image again".into())
         },
         TimedOut {
             service: "web".into(),

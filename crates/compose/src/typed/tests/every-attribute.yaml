@@ -118,7 +118,8 @@ services:
     platform: linux/amd64
     ports: [{mode: host, host_ip: 127.0.0.1, target: 80, published: 8080, protocol: udp}]
     privileged: true
-    pull_policy: always
+    pull_policy: refresh
+    pull_refresh_after: 12h
     read_only: true
     restart: always
     runtime: runsc

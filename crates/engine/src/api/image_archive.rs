@@ -1,0 +1,48 @@
+//! Exports and loads whole archives of images, as `docker save` and `docker load` do.
+
+use std::io;
+use std::time::Duration;
+
+use bollard::query_parameters::ImportImageOptions;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt, TryStreamExt};
+
+use crate::error::{EngineError, cause_chain};
+use crate::transport::connection::Engine;
+
+/// Time limit for the response. The engine sends it only after it has the whole archive.
+const TIMEOUT: Duration = Duration::from_secs(4 * 3600);
+
+impl Engine {
+    /// Returns the archive of an image. With an id, the archive contains no names.
+    pub fn export_archive(&self, image: &str) -> impl Stream<Item = io::Result<Bytes>> + Send + use<> {
+        let (engine, image) = (self.with_timeout(TIMEOUT), image.to_owned());
+        let (sender, mut receiver) = tokio::sync::mpsc::channel(4);
+        // The client's stream borrows the engine. The task ends if the receiver is dropped.
+        tokio::spawn(async move {
+            let mut chunks = Box::pin(engine.docker.export_image(&image));
+            while let Some(chunk) = chunks.next().await {
+                let chunk = chunk.map_err(|error| io::Error::other(cause_chain(&error)));
+                if sender.send(chunk).await.is_err() {
+                    break;
+                }
+            }
+        });
+        futures_util::stream::poll_fn(move |context| receiver.poll_recv(context))
+    }
+
+    /// Loads an archive. Returns the text that `docker load --quiet` prints.
+    pub async fn load_archive(
+        &self,
+        archive: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+    ) -> Result<String, EngineError> {
+        let options = ImportImageOptions {
+            quiet: true,
+            ..ImportImageOptions::default()
+        };
+        let engine = self.with_timeout(TIMEOUT);
+        let responses = engine.docker.import_image_stream(options, archive, None);
+        let text = responses.map_ok(|response| response.stream.unwrap_or_default());
+        text.try_collect().await.map_err(self.failed("load an image"))
+    }
+}

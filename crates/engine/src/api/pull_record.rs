@@ -1,0 +1,48 @@
+//! Reads and sets the time at which an engine pulled an image.
+//!
+//! Like Docker Compose, Hoist uses the time at which the image was last tagged.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+use super::image_name::ImageName;
+use crate::error::EngineError;
+use crate::transport::connection::Engine;
+
+/// What an engine knows about its last pull of an image.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PullRecord {
+    /// By the engine's clock. `None` or the year 1 if it is unknown.
+    pub time: Option<Timestamp>,
+    /// The digests of the image in its repository, as `sha256:…`. There are several if the image
+    /// index changed only for other platforms.
+    pub digests: BTreeSet<String>,
+}
+
+impl Engine {
+    /// Returns the record of an image; `None` if the engine does not have the image.
+    pub async fn pull_record(&self, name: &ImageName) -> Result<Option<PullRecord>, EngineError> {
+        let found = match self.inspect_image(name.as_str()).await {
+            Err(error) if error.is_not_found() => return Ok(None),
+            found => found?,
+        };
+        let own = format!("{}@", name.repository().unwrap_or_default());
+        let digests = found.repo_digests.iter().flatten();
+        Ok(Some(PullRecord {
+            digests: digests
+                .filter_map(|digest| Some(digest.strip_prefix(&own)?.to_owned()))
+                .collect(),
+            time: found.metadata.and_then(|metadata| metadata.last_tag_time?.parse().ok()),
+        }))
+    }
+
+    /// Sets the time of an image's record to now. The classic image store does that when it tags an
+    /// image, but not when it pulls one.
+    pub async fn record_pull(&self, name: &ImageName) -> Result<(), EngineError> {
+        match name.has_digest() {
+            true => Ok(()),
+            false => self.tag(name.as_str(), name).await,
+        }
+    }
+}
