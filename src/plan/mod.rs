@@ -18,6 +18,7 @@ pub mod order;
 pub mod placement;
 mod plan_builder;
 pub mod preflight;
+pub mod registry_mirror;
 pub mod replacement;
 pub mod resources;
 mod running_service;
@@ -233,6 +234,11 @@ pub enum Action {
         service: String,
         name: String,
         id: String,
+    },
+    /// Creates or updates the services of the pool's registry mirror.
+    SettleRegistryMirror {
+        upstream: String,
+        is_new: bool,
     },
     /// Updates the pool's ingress to the routes that services claim when the step runs.
     SettleIngress {

@@ -30,6 +30,7 @@ mod rebalance_and_move;
 mod recovery;
 mod registry;
 mod registry_logins;
+mod registry_mirror;
 mod replicas;
 mod revisions;
 mod single_engine;

@@ -114,7 +114,7 @@ fn images_from_glance_are_verified_and_pinned() {
     );
     let left = "sudo grep -rls gAAAA[A] /tmp /var/tmp /var/log /root /home; sudo ls /var/lib/docker/tmp";
     assert_eq!(lab.on(&server, left), "");
-    lab.succeed(&["rollback"]);
+    lab.succeed(&["rollback", "--to", "1"]);
     assert_eq!(versions(&lab), "1\n1\n");
     lab.remove_all();
 

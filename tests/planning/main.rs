@@ -144,6 +144,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::RemoveContainer { name, .. } => format!("remove container {name}"),
                 Action::SetAsideContainer { name, .. } => format!("set container {name} aside"),
                 Action::RemoveService { name, .. } => format!("remove service {name}"),
+                Action::SettleRegistryMirror { upstream, .. } => format!("settle mirror of {upstream}"),
                 Action::SettleIngress { ingress } => format!("settle ingress on {:?}", ingress.ports),
                 Action::RemoveNetwork { name, .. } => format!("remove network {name}"),
                 Action::RemoveVolume { name, host } => format!("remove volume {name} on {host}"),

@@ -4,6 +4,7 @@
 //! converted copies of them.
 
 mod openstack;
+mod registry_mirror;
 mod ssh;
 
 use std::collections::BTreeMap;
@@ -241,6 +242,7 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
                 Some(serde_json::Value::Object(daemon)) => daemon,
                 _ => defaults.daemon,
             },
+            registry_mirror: registry_mirror::upstream(node, findings),
         },
         host_updates: host_updates(node, findings),
     }

@@ -7,6 +7,7 @@ pub mod cancel;
 pub mod commit;
 pub mod config;
 pub mod confirm;
+pub mod container_images;
 pub mod context;
 pub mod cp;
 pub mod create;
@@ -19,7 +20,6 @@ pub mod export;
 pub mod history;
 pub mod hosts;
 pub mod image;
-pub mod images;
 pub mod import;
 pub mod kill;
 pub mod logs;
@@ -80,7 +80,7 @@ pub enum Command {
     Monitor(monitor::MonitorArguments),
     Events(events::EventsArguments),
     Port(port::PortArguments),
-    Images(images::ImagesArguments),
+    Images(container_images::ImagesArguments),
     Image(image::ImageArguments),
     Ls(ls::LsArguments),
     Logs(logs::LogsArguments),
@@ -142,7 +142,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Monitor(arguments) => monitor::monitor(arguments, settings, output).await,
         Command::Events(arguments) => events::events(arguments, settings, output).await,
         Command::Port(arguments) => port::port(arguments, settings, output).await,
-        Command::Images(arguments) => images::images(arguments, settings, output).await,
+        Command::Images(arguments) => container_images::images(arguments, settings, output).await,
         Command::Image(arguments) => image::image(arguments, settings, output).await,
         Command::Ls(arguments) => ls::ls(arguments, settings, output).await,
         Command::Logs(arguments) => logs::logs(arguments, settings, output).await,

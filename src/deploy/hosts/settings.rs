@@ -1,9 +1,12 @@
 //! Converts `x-pool` to the settings of the bootstrap.
 
+use serde_json::{Map, Value};
+
 use crate::bootstrap;
 use crate::deploy::operator::Operator;
+use crate::plan::registry_mirror;
 use hoist_compose::Project;
-use hoist_compose::model::{DockerApi, DockerInstall};
+use hoist_compose::model::{DockerApi, DockerInstall, DockerSettings};
 
 /// Returns the settings that bootstrap applies to all hosts of the project's pool.
 pub fn settings(project: &Project, operator: &Operator) -> bootstrap::BootstrapSettings {
@@ -23,8 +26,19 @@ pub fn settings(project: &Project, operator: &Operator) -> bootstrap::BootstrapS
             DockerApi::InsecureTcp => bootstrap::Api::InsecureTcp,
         },
         port: docker.port,
-        daemon: docker.daemon.clone(),
+        daemon: daemon(docker),
         ssh_timeout: operator.ssh_timeout,
         adopt: operator.adopt,
     }
+}
+
+/// Returns the settings for `daemon.json`. Engines try the pool's own mirror before all others.
+fn daemon(docker: &DockerSettings) -> Map<String, Value> {
+    let mut daemon = docker.daemon.clone();
+    if docker.registry_mirror.is_some()
+        && let Value::Array(mirrors) = daemon.entry("registry-mirrors").or_insert(Value::Array(Vec::new()))
+    {
+        mirrors.insert(0, format!("http://{}", registry_mirror::ADDRESS).into());
+    }
+    daemon
 }

@@ -306,6 +306,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             Ok(())
         }
         Action::RemoveService { service, id, .. } => services::remove(deployment, &service, &id).await,
+        Action::SettleRegistryMirror { upstream, .. } => super::registry_mirror::settle(deployment, &upstream).await,
         Action::SettleIngress { ingress } => {
             ingress::settle_as_planned(deployment, &ingress.leaving, ingress.refresh).await
         }
@@ -448,6 +449,7 @@ pub(in crate::deploy) fn subject(action: &Action) -> String {
         }
         Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => format!("image `{image}`"),
         Action::CreateNetwork { network } => format!("network `{}`", network.name),
+        Action::SettleRegistryMirror { .. } => "the registry mirror".to_owned(),
         Action::SettleIngress { .. } => "the ingress".to_owned(),
         Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
         Action::CopyFiles { source, .. } => format!("path `{}`", project_files::shown(source)),

@@ -5,7 +5,7 @@
 //! for new ports. Unused services are removed last. Several operators may do this at the same time.
 //! The last one applies the latest claims.
 
-mod image;
+pub(super) mod image;
 mod networks;
 
 use std::collections::BTreeSet;
@@ -184,7 +184,8 @@ fn is_up_to_date(running: &ObservedService, planned: &ServicePlan) -> bool {
     running.labels.get(labels::CONFIG_HASH) == wanted.and_then(|own| own.get(labels::CONFIG_HASH))
 }
 
-async fn bring_up_service(
+/// Creates or updates a system service, and waits until it is up.
+pub(super) async fn bring_up_service(
     deployment: &Deployment,
     planned: &ServicePlan,
     running: Option<&ObservedService>,

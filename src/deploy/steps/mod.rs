@@ -19,6 +19,7 @@ pub(in crate::deploy) mod networks;
 pub(in crate::deploy) mod object_ids;
 pub(in crate::deploy) mod previous_containers;
 pub(in crate::deploy) mod previous_version;
+mod registry_mirror;
 pub(in crate::deploy) mod remove_resource;
 pub(in crate::deploy) mod replace_containers;
 pub(in crate::deploy) mod scale_running;

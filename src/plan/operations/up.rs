@@ -18,7 +18,7 @@ use crate::plan::resources::{encryption, host_paths, images, networks, recreated
 use crate::plan::running_service::RunningService;
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::swarm::service_changes::is_global;
-use crate::plan::{Action, Intent, Plan, PlanError, order, preflight};
+use crate::plan::{Action, Intent, Plan, PlanError, order, preflight, registry_mirror};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{Cluster, TaskState};
 use hoist_engine::{Observation, labels};
@@ -86,6 +86,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
             builder.images.insert(image, index);
         }
     }
+    let mirror = cluster.and_then(|cluster| registry_mirror::settle(&mut builder, cluster));
     let encrypt = cluster.is_some_and(|cluster| encryption::is_on(project, &cluster.nodes));
     let scope = match cluster {
         Some(_) => networks::NetworkScope::Cluster { encrypt },
@@ -177,6 +178,9 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     errors.extend(preflight::check(&mut builder, &planned_services));
     if !errors.is_empty() {
         return Err(errors);
+    }
+    if let Some(mirror) = mirror {
+        registry_mirror::pull_after(&mut builder, mirror);
     }
     orphans::remove_or_name(&mut builder, cluster);
     recreated::remove_renamed_networks(&mut builder, scope);

@@ -20,12 +20,13 @@ pub enum HostData {
 }
 
 impl HostData {
-    /// Returns the data in the volumes of a host's engine. Ignores anonymous volumes and other
-    /// drivers than `local`.
+    /// Returns the data in the volumes of a host's engine. Ignores anonymous volumes, other
+    /// drivers than `local`, and the cache of the registry mirror.
     pub fn of(volumes: &[ObservedVolume]) -> HostData {
         let mut names: Vec<String> = volumes
             .iter()
             .filter(|volume| volume.driver == "local" && !volume.is_anonymous())
+            .filter(|volume| !crate::plan::registry_mirror::owns(&volume.labels))
             .map(|volume| volume.name.clone())
             .collect();
         names.sort();

@@ -243,6 +243,15 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
             "service",
             service,
         ),
+        Action::SettleRegistryMirror { upstream, is_new } => PlanLine {
+            about: Some(format!("cache of {upstream}")),
+            ..resource(
+                if *is_new { Effect::Create } else { Effect::Change },
+                "settle_registry_mirror",
+                "mirror",
+                crate::plan::registry_mirror::NAME,
+            )
+        },
         Action::SettleIngress { ingress } => PlanLine {
             about: Some(ingress_routes(ingress)),
             ..of(

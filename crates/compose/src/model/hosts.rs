@@ -142,6 +142,8 @@ pub struct DockerSettings {
     pub port: u16,
     /// Settings that are merged into `daemon.json` of each host.
     pub daemon: serde_json::Map<String, Value>,
+    /// `x-pool.registry_mirror`: the URL of the registry that the pool caches. `None`: no cache.
+    pub registry_mirror: Option<String>,
 }
 
 impl Default for DockerSettings {
@@ -152,6 +154,7 @@ impl Default for DockerSettings {
             api: DockerApi::Tls,
             port: 2376,
             daemon: serde_json::Map::new(),
+            registry_mirror: None,
         }
     }
 }

@@ -15,6 +15,8 @@ const GROUP: Object = closed(&[
     key("openstack", OPENSTACK_SETTINGS),
 ]);
 
+const REGISTRY_MIRROR: Object = closed(&[key("upstream", TEXT)]);
+
 const LOCAL: Object = closed(&[key("image", TEXT)]);
 
 const SSH: Object = closed(&[
@@ -39,6 +41,7 @@ const POOL: Object = closed(&[
     key("publish_to", DISTINCT_TEXTS),
     key("metadata_access", BOOLEAN),
     key("networks", TEXT),
+    key("registry_mirror", Either(&[BOOLEAN.at_once(), In(&REGISTRY_MIRROR)])),
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),
 ]);

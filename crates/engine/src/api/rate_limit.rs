@@ -30,7 +30,7 @@ pub fn hint(message: &str) -> Option<String> {
     let hint = match SIGNS_OF_DOCKER_HUB.iter().any(|sign| message.contains(sign)) {
         true => {
             "without a login, Docker Hub counts the pulls of all hosts behind one address together: run `docker login` \
-             on this machine, use a mirror (docs/images.md), or try again in some hours"
+             on this machine, set `x-pool.registry_mirror: true`, or try again in some hours"
         }
         false => "try again later, or run `docker login` on this machine with an account that has a higher limit",
     };

@@ -106,6 +106,8 @@ pub const INGRESS: &str = "dev.hoist.ingress";
 pub const SYSTEM: &str = "dev.hoist.system";
 /// The value of [`SYSTEM`] on all parts of the ingress.
 pub const SYSTEM_INGRESS: &str = "ingress";
+/// The value of [`SYSTEM`] on all parts of the registry mirror.
+pub const SYSTEM_REGISTRY_MIRROR: &str = "registry-mirror";
 /// On a config or secret: keyed digest of its content.
 pub const CONTENT_DIGEST: &str = "dev.hoist.content";
 /// On a service that replaced another one: the other service's name in the Compose file.

@@ -50,6 +50,8 @@ pub struct Observation {
     pub revisions: Vec<ObservedObject>,
     /// The pool's ingress.
     pub ingress: ObservedIngress,
+    /// The services of the pool's registry mirror, each with its tasks.
+    pub registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
     /// Available images, by engine name and then by requested name.
     pub images: BTreeMap<String, BTreeMap<ImageName, ObservedImage>>,
     /// The images that this command has pulled already. In a cluster, each value has the current

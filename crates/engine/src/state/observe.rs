@@ -144,6 +144,7 @@ async fn query_engines(
         observation.revisions = found.revisions;
         observation.address_ranges = found.address_ranges;
         observation.ingress = found.ingress;
+        observation.registry_mirror = found.registry_mirror;
         observation.cluster = Some(found.cluster);
     }
     let mut silent = Vec::new();
@@ -211,6 +212,7 @@ struct ClusterObservation {
     secrets: Vec<ObservedObject>,
     revisions: Vec<ObservedObject>,
     ingress: ObservedIngress,
+    registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
 }
 
 async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObservation, EngineError> {
@@ -218,8 +220,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let filter = [own.as_str()];
     let revision = format!("{}={project}", labels::REVISION);
     let revision_filter = [revision.as_str()];
-    let system = format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS);
-    let system_filter = [system.as_str()];
+    let system_filter = [labels::SYSTEM];
     let ((id, address_ranges), nodes, services, tasks, configs, secrets, revisions, all, system_tasks) = tokio::try_join!(
         manager.cluster_id_and_ranges(),
         manager.nodes(),
@@ -238,7 +239,16 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     )?;
     let (all_services, networks) = all;
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
+    let mut system_tasks = system_tasks;
+    let of_mirror = all_services.iter().filter(|service| {
+        service.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_REGISTRY_MIRROR)
+    });
+    let registry_mirror = of_mirror.map(|service| {
+        let own = system_tasks.extract_if(.., |task| task.service_id == service.id);
+        (service.clone(), own.collect())
+    });
     Ok(ClusterObservation {
+        registry_mirror: registry_mirror.collect(),
         cluster: Cluster { id, nodes },
         address_ranges,
         services,

@@ -24,7 +24,7 @@ const REGISTRY_LIMIT: Duration = Duration::from_secs(20);
 
 /// Returns the image reference for the services of the ingress. Makes sure that all answering hosts
 /// can run it.
-pub(super) async fn provide(
+pub(in crate::deploy::steps) async fn provide(
     deployment: &Deployment,
     current: Option<ImageName>,
     refresh: bool,
@@ -124,7 +124,7 @@ async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: b
 
 /// Streams an image that no registry has to the hosts that lack it. The source is the operator's
 /// engine or a host that has the image.
-async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
+pub(in crate::deploy::steps) async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
     let hosts: Vec<&Engine> = deployment.engines.hosts.values().collect();
     let found = join_all(hosts.iter().map(|host| host.image(id))).await;
     let mut hosts_without_image = Vec::new();
