@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bollard::query_parameters::ImportImageOptions;
 use bytes::Bytes;
+use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, TryStreamExt};
 
 use crate::error::{EngineError, cause_chain};
@@ -15,20 +16,9 @@ const TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 
 impl Engine {
     /// Returns the archive of an image. With an id, the archive contains no names.
-    pub fn export_archive(&self, image: &str) -> impl Stream<Item = io::Result<Bytes>> + Send + use<> {
-        let (engine, image) = (self.with_timeout(TIMEOUT), image.to_owned());
-        let (sender, mut receiver) = tokio::sync::mpsc::channel(4);
-        // The client's stream borrows the engine. The task ends if the receiver is dropped.
-        tokio::spawn(async move {
-            let mut chunks = Box::pin(engine.docker.export_image(&image));
-            while let Some(chunk) = chunks.next().await {
-                let chunk = chunk.map_err(|error| io::Error::other(cause_chain(&error)));
-                if sender.send(chunk).await.is_err() {
-                    break;
-                }
-            }
-        });
-        futures_util::stream::poll_fn(move |context| receiver.poll_recv(context))
+    pub fn export_archive(&self, image: &str) -> BoxStream<'static, io::Result<Bytes>> {
+        let chunks = self.with_timeout(TIMEOUT).docker.export_image(image);
+        chunks.map_err(|error| io::Error::other(cause_chain(&error))).boxed()
     }
 
     /// Loads an archive. Returns the text that `docker load --quiet` prints.
@@ -43,6 +33,11 @@ impl Engine {
         let engine = self.with_timeout(TIMEOUT);
         let responses = engine.docker.import_image_stream(options, archive, None);
         let text = responses.map_ok(|response| response.stream.unwrap_or_default());
-        text.try_collect().await.map_err(self.failed("load an image"))
+        let text: String = text.try_collect().await.map_err(self.failed("load an image"))?;
+        // The containerd image store reports this as ordinary output.
+        match text.lines().find(|line| line.starts_with("Error unpacking image")) {
+            Some(line) => Err(self.refused("load an image", None, line)),
+            None => Ok(text),
+        }
     }
 }

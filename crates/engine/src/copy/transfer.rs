@@ -34,8 +34,6 @@ use relay::Relay;
 const QUEUE: usize = 16;
 /// Maximum time without progress. Unpacking a large layer may block a target for a while.
 const STALL_LIMIT: Duration = Duration::from_secs(120);
-/// Time limit for an export or a load. Engines respond only after they have read the whole image.
-const LOAD_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// Minimum time between two progress reports. A large image has tens of thousands of chunks.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of attempts for one target.

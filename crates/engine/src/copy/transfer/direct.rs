@@ -6,13 +6,12 @@
 
 use std::io;
 
-use bollard::query_parameters::ImportImageOptions;
 use futures_util::future::join_all;
-use futures_util::{StreamExt, stream};
+use futures_util::stream;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::{Chunks, Failure, LOAD_TIMEOUT, QUEUE, STALL_LIMIT, stalled};
+use super::{Chunks, Failure, QUEUE, STALL_LIMIT, stalled};
 use crate::error::{EngineError, cause_chain};
 use crate::transport::connection::Engine;
 
@@ -57,21 +56,12 @@ pub(super) async fn load(
 
 async fn load_one(target: &Engine, mut chunks: Chunks) -> Result<(), Failure> {
     let archive = stream::poll_fn(move |context| chunks.poll_recv(context));
-    let options = ImportImageOptions {
-        quiet: true,
-        ..ImportImageOptions::default()
-    };
-    let long_running = target.with_timeout(LOAD_TIMEOUT);
-    let mut responses = long_running.docker.import_image_stream(options, archive, None);
-    while let Some(response) = responses.next().await {
-        let response = response.map_err(|error| match target.failed("load")(error) {
+    target
+        .load_archive(archive)
+        .await
+        .map(drop)
+        .map_err(|error| match error {
             EngineError::Call { message, .. } => Failure::Refused(message),
             other => Failure::Lost(cause_chain(&other)),
-        })?;
-        // The containerd image store reports this as ordinary output.
-        if let Some(line) = response.stream.filter(|line| line.starts_with("Error unpacking image")) {
-            return Err(Failure::Refused(line.trim_end().to_owned()));
-        }
-    }
-    Ok(())
+        })
 }

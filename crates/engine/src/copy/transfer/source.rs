@@ -8,7 +8,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
 
 use super::archive::{self, LayerFiles, Variant};
-use super::{Group, LOAD_TIMEOUT, QUEUE, Transfer, layer_store, layers};
+use super::{Group, QUEUE, Transfer, layer_store, layers};
 use crate::copy::archive_digest::ChunkReader;
 use crate::error::cause_chain;
 
@@ -55,9 +55,8 @@ impl Transfer<'_> {
     }
 
     fn export(&self) -> Export {
-        let long_running = self.from.with_timeout(LOAD_TIMEOUT);
-        let export = long_running.docker.export_image(&self.image.reference());
-        export.map_err(|error| cause_chain(&error)).boxed()
+        let export = self.from.export_archive(&self.image.reference());
+        export.map_err(|error| error.to_string()).boxed()
     }
 
     /// Returns an archive with only the upper layers, if that is much faster than an export.
