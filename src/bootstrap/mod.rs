@@ -26,6 +26,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use bootstrap_digest::bootstrap_digest;
+pub use docker::install::image_install_script;
 pub use error::BootstrapError;
 pub use membership::{
     AbsentHosts, JoinOptions, JoinedCluster, OnHostProgress, check_name, join, known_cluster, label_differences, leave,
@@ -40,6 +41,7 @@ pub use ssh::tunnel::Tunnel;
 
 use crate::hosts::Host;
 use hoist_engine::{Endpoint, Engine};
+use ssh::kept_session::KeptSession;
 
 /// The desired state of every host of a pool.
 #[derive(Debug, Clone, PartialEq)]
@@ -201,6 +203,8 @@ pub struct ReadyHost {
     pub changed: bool,
     /// The directory for the sockets of further SSH connections to the host.
     pub(crate) runtime_directory: PathBuf,
+    /// The SSH connection of the bootstrap, for the steps of joining the cluster.
+    pub(crate) kept_session: Option<KeptSession>,
 }
 
 /// The result of [`prepare`].
@@ -301,6 +305,7 @@ fn test_ready_host() -> ReadyHost {
         tunnel: None,
         changed: false,
         runtime_directory: PathBuf::new(),
+        kept_session: None,
     }
 }
 

@@ -21,6 +21,7 @@ use super::docker::install::{DockerAction, install};
 use super::docker::verify_api::verify_api;
 use super::files::{ApplyMethod, FileChanges, HostFile, settings_before};
 use super::pki::{NodeTrust, TrustError, host_certificate};
+use super::ssh::kept_session::KeptSession;
 use super::ssh::session::{ScriptOutput, SshSession};
 use super::templates::render;
 use super::{
@@ -191,7 +192,11 @@ impl Bootstrap<'_> {
         let version = self.verify_api(&session, &endpoint, changed).await?;
         self.verify_first_container(&session, &survey, &endpoint, &version)
             .await?;
-        self.ready_host(survey, private_address, endpoint, None, changed, version)
+        let ready = self.ready_host(survey, private_address, endpoint, None, changed, version)?;
+        Ok(ReadyHost {
+            kept_session: Some(KeptSession::new(session)),
+            ..ready
+        })
     }
 
     /// Connects to the engine in its current state, without changing it.

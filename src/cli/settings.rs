@@ -181,6 +181,14 @@ impl Settings {
         ProgressDisplay::start(self.progress, self.progress_stream, output)
     }
 
+    /// Like [`Self::progress`]. With `timings`, it ends with the times of all phases and steps.
+    pub fn timed_progress(&self, timings: bool, output: &Output) -> ProgressDisplay {
+        match timings {
+            true => (self.progress(output)).with_timings(self.progress, self.progress_stream, output),
+            false => self.progress(output),
+        }
+    }
+
     /// Like [`Self::progress`], but never redraws: for commands that run until Ctrl-C.
     pub fn progress_in_lines(&self, output: &Output) -> ProgressDisplay {
         match self.progress {

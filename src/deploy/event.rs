@@ -2,7 +2,7 @@
 //!
 //! Events contain no formatting. The plain, live and JSON outputs in `ui` display them.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::bootstrap;
 use crate::hosts::CreateProgress;
@@ -220,12 +220,31 @@ pub enum ContainerProgress {
     Error,
 }
 
+/// How much of a command a measurement covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TimingLevel {
+    /// A part of the command, such as planning.
+    Phase,
+    /// A part of a phase, such as the creation of one service.
+    Step,
+}
+
+/// The time of one phase or step, whether it succeeded or not.
+#[derive(Debug, Clone)]
+pub struct Timing {
+    pub level: TimingLevel,
+    pub name: String,
+    pub started: Instant,
+    pub took: Duration,
+}
+
 /// A handle that passes events to a handler. Clones share the handler.
 #[derive(Clone)]
 pub struct Events {
     reader: EventHandler<Event>,
     /// Output of hooks is no progress: it may be secret, so only an attached `up` shows it.
     hook_reader: Option<EventHandler<HookLine>>,
+    timing_reader: Option<EventHandler<Timing>>,
 }
 
 type EventHandler<T> = std::sync::Arc<dyn Fn(T) + Send + Sync>;
@@ -250,6 +269,7 @@ impl Events {
         Events {
             reader: std::sync::Arc::new(reader),
             hook_reader: None,
+            timing_reader: None,
         }
     }
 
@@ -258,6 +278,28 @@ impl Events {
         Events {
             hook_reader: Some(std::sync::Arc::new(reader)),
             ..self
+        }
+    }
+
+    /// Returns a handle that also passes the times of phases and steps to a handler.
+    pub fn with_timing_reader(self, reader: impl Fn(Timing) + Send + Sync + 'static) -> Self {
+        Events {
+            timing_reader: Some(std::sync::Arc::new(reader)),
+            ..self
+        }
+    }
+
+    /// Returns a handle that passes times to the same handler as `other`.
+    pub(super) fn with_timing_reader_of(self, other: &Events) -> Self {
+        Events {
+            timing_reader: other.timing_reader.clone(),
+            ..self
+        }
+    }
+
+    pub(super) fn report_timing(&self, timing: Timing) {
+        if let Some(reader) = &self.timing_reader {
+            reader(timing);
         }
     }
 

@@ -10,6 +10,7 @@ pub mod operator;
 mod session;
 pub mod state;
 pub mod steps;
+mod timing;
 pub mod wait;
 
 pub use deployment::Deployment;

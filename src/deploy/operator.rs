@@ -100,6 +100,7 @@ impl Operator {
             } if options.quiet_pull => {}
             _ => all.emit(event),
         });
+        let events = events.with_timing_reader_of(&self.events);
         Operator { events, ..self.clone() }
     }
 

@@ -161,15 +161,18 @@ impl<'a> DeploymentSession<'a> {
 
     /// Plans the changes, and checks that the hosts meet their new requirements.
     pub(super) async fn checked_plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
+        self.check(observed, self.plan(observed, intent)?).await
+    }
+
+    /// Checks that the hosts meet the new requirements of a plan.
+    pub(super) async fn check(&self, observed: &Observation, plan: Plan) -> Result<Plan, DeployError> {
         let preflight = Preflight {
             operator: self.operator,
             engines: &self.pool.engines,
             hosts: &self.pool.hosts,
             builder: self.builder,
         };
-        preflight
-            .check(self.project, observed, self.plan(observed, intent)?)
-            .await
+        preflight.check(self.project, observed, plan).await
     }
 
     /// Plans and executes the changes. Returns their number.

@@ -230,6 +230,7 @@ mod tests {
             labels: [("tier".to_owned(), name.to_owned())].into(),
             provider: GroupProvider::Local(LocalHosts {
                 image: "debian:12".into(),
+                bare: false,
             }),
         };
         (name.into(), group)

@@ -82,14 +82,21 @@ impl LocalProvider {
         LocalProvider { adopt, warn, ..self }
     }
 
+    /// Sets the script that installs Docker in host images. Without one, all hosts are bare.
+    pub fn with_docker(self, install_script: Option<String>) -> LocalProvider {
+        let images = image::HostImages::with_docker(install_script);
+        LocalProvider { images, ..self }
+    }
+
     async fn list_hosts(&self, pool: &str) -> Result<Vec<Host>, HostError> {
-        let (containers, ignored) = self.sorted_containers(pool).await?;
+        let (listed, network) = tokio::join!(self.sorted_containers(pool), self.check_existing_network(pool));
+        let (containers, ignored) = listed?;
         for name in ignored {
             self.warn.show(format!(
                 "ignoring container `{name}`: it has the labels of pool `{pool}`, but is not a host"
             ));
         }
-        self.check_existing_network(pool).await?;
+        network?;
         let key = keys::client_key_file(&self.state, pool);
         if !containers.is_empty() && !key.exists() {
             self.client_key(pool).await?;
@@ -121,7 +128,7 @@ impl LocalProvider {
                 // Get the image first, so that nothing is created if it is unavailable.
                 let images = &self.images;
                 let image = images
-                    .ensure(&self.engine, &request.name, &settings.image, progress)
+                    .ensure(&self.engine, &request.name, settings, progress, &self.warn)
                     .await?;
                 let network = self.network(request, progress).await?;
                 progress(CreateProgress::Creating);
@@ -243,8 +250,10 @@ impl LocalProvider {
                     refused = cause_chain(&refused),
                     "cannot start a privileged container, trying without `SYS_RESOURCE`"
                 );
-                self.start_with(inputs, files, Privilege::ByParts).await?;
+                // There is no third way, so the other hosts need not wait for the result.
                 *known = Some(Privilege::ByParts);
+                drop(known);
+                self.start_with(inputs, files, Privilege::ByParts).await?;
             }
         }
         Ok(())
@@ -448,7 +457,7 @@ impl Provider for LocalProvider {
         pool: &'a str,
         hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        resources::missing(&self.engine, &self.state, pool, hosts).boxed()
+        resources::missing(&self.engine, &self.images, &self.state, pool, hosts).boxed()
     }
 
     fn create<'a>(

@@ -20,7 +20,7 @@ pub struct Providers {
 }
 
 /// The operator's machine, as far as providers need it.
-#[derive(Debug, Clone, Copy)]
+#[derive(Clone, Copy)]
 pub struct OperatorMachine<'a> {
     /// Hoist's state directory.
     pub state: &'a Path,
@@ -29,6 +29,8 @@ pub struct OperatorMachine<'a> {
     pub adopt: bool,
     pub clouds: &'a CloudInputs,
     pub caller: &'a Caller,
+    /// Returns the script that installs Docker in the image of local hosts, if there is one.
+    pub install_script: &'a dyn Fn() -> Option<String>,
 }
 
 impl Providers {
@@ -48,7 +50,7 @@ impl Providers {
         let mut by_kind: Vec<Arc<dyn Provider>> = Vec::new();
         if has(ProviderKind::Local) {
             let engine = local_engine().map_err(HostError::NoLocalEngine)?;
-            let local = LocalProvider::new(engine, machine.state.to_owned());
+            let local = LocalProvider::new(engine, machine.state.to_owned()).with_docker((machine.install_script)());
             by_kind.push(Arc::new(local.adopting(machine.adopt, machine.caller.warn.clone())));
         }
         if has(ProviderKind::Ssh) {
@@ -146,6 +148,7 @@ mod tests {
             adopt: false,
             clouds: &CloudInputs::default(),
             caller: &Caller::default(),
+            install_script: &|| None,
         };
         (Providers::new(asked, machine, || panic!("no group is local")), group)
     }

@@ -29,6 +29,7 @@ pub mod tables;
 pub mod template;
 pub mod terminal;
 mod text;
+mod timings;
 pub mod volume_move;
 mod words;
 

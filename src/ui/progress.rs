@@ -1,12 +1,13 @@
 //! Shows the events of a deployment in the selected progress mode.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use super::json;
 use super::live::Live;
 use super::output::{Output, Stream};
 use super::plain::Plain;
+use super::timings::Timings;
 use crate::deploy::event::{Event, Events, ImageProgress};
 
 /// The values of `--progress`.
@@ -32,6 +33,30 @@ pub enum ProgressMode {
 pub struct ProgressDisplay {
     events: Events,
     live: Option<Live>,
+    /// Follows `live`, because fields are dropped in their order.
+    timings: Option<TimingsReport>,
+}
+
+/// Prints the times of a command when it is dropped.
+struct TimingsReport {
+    timings: Arc<Mutex<Timings>>,
+    as_json: bool,
+    stream: Stream,
+    output: Output,
+}
+
+impl Drop for TimingsReport {
+    fn drop(&mut self) {
+        let mut timings = self.timings.lock().unwrap_or_else(PoisonError::into_inner);
+        timings.finish(Instant::now());
+        if self.as_json {
+            for object in timings.json(&timestamp()) {
+                self.output.line(self.stream, &object.to_string());
+            }
+        } else {
+            self.output.line(self.stream, timings.table().render().trim_end());
+        }
+    }
 }
 
 impl ProgressDisplay {
@@ -92,6 +117,7 @@ impl ProgressDisplay {
         ProgressDisplay {
             events: Events::new(live.reader()),
             live: Some(live),
+            timings: None,
         }
     }
 
@@ -99,7 +125,27 @@ impl ProgressDisplay {
         ProgressDisplay {
             events: Events::new(reader),
             live: None,
+            timings: None,
         }
+    }
+
+    /// Makes the display end with the times of all phases and steps.
+    pub fn with_timings(mut self, mode: ProgressMode, stream: Stream, output: &Output) -> Self {
+        let timings = Arc::new(Mutex::new(Timings::new(Instant::now())));
+        let (of_hosts, of_steps, shown) = (Arc::clone(&timings), Arc::clone(&timings), self.events);
+        let events = Events::new(move |event| {
+            (of_hosts.lock().unwrap_or_else(PoisonError::into_inner)).note(&event, Instant::now());
+            shown.emit(event);
+        });
+        self.events = events
+            .with_timing_reader(move |timing| of_steps.lock().unwrap_or_else(PoisonError::into_inner).add(timing));
+        self.timings = Some(TimingsReport {
+            timings,
+            as_json: mode == ProgressMode::Json,
+            stream,
+            output: output.clone(),
+        });
+        self
     }
 
     /// Returns the receiver for the events of `deploy`.

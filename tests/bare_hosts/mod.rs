@@ -27,6 +27,7 @@ pub fn request(pool: &str, name: &str, image: &str) -> HostRequest {
         labels: [("tier".to_owned(), "front".to_owned())].into(),
         settings: GroupProvider::Local(LocalHosts {
             image: image.to_owned(),
+            bare: true,
         }),
     }
 }

@@ -11,7 +11,7 @@ const COMPOSE: &str = "
 x-hosts:
   lab:
     count: 2
-    local: {}
+    local: {bare: true}
 x-tiny: &tiny
   image: busybox:latest
   command: [sh, -c, \"trap 'exit 0' TERM; tail -f /dev/null & wait\"]

@@ -1,4 +1,4 @@
-//! Runs `compose-examples/web-cache` on three bare local hosts, from the first `up` to the removal
+//! Runs `compose-examples/web-cache` on three local hosts, from the first `up` to the removal
 //! of the hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -66,7 +66,7 @@ fn host_of(project: &Project, service: &str) -> String {
 }
 
 #[test]
-fn up_deploys_example_to_three_bare_hosts() {
+fn up_deploys_example_to_three_local_hosts() {
     let project = empty_project("web");
     project.copy_folder(&Path::new(env!("CARGO_MANIFEST_DIR")).join("compose-examples/web-cache"));
 

@@ -261,7 +261,7 @@ fn interrupted_up_is_completed_by_next_up() {
     let mut project = project("signals");
     // These hosts have no Docker yet, because the installation is interrupted too.
     compose_on(
-        "{}",
+        "{bare: true}",
         &mut project,
         "any",
         &format!(

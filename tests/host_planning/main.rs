@@ -48,6 +48,7 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
         labels: [].into(),
         provider: GroupProvider::Local(LocalHosts {
             image: "debian:12".into(),
+            bare: false,
         }),
     };
     let pool = Pool {

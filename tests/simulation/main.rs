@@ -1,6 +1,7 @@
 //! Deploys projects to simulated engines. These tests need no Docker Engine.
 
 mod attributes;
+mod calls;
 mod changes;
 mod cluster_networks;
 mod deploy;

@@ -119,6 +119,7 @@ fn group(
     let provider = match provider {
         "local" => GroupProvider::Local(LocalHosts {
             image: text(settings, "image").unwrap_or_else(|| DEFAULT_IMAGE.to_owned()),
+            bare: settings.get("bare").is_some_and(Node::is_true),
         }),
         "ssh" => GroupProvider::Ssh(ssh::hosts(name, settings, base, findings)),
         _ => {

@@ -1,7 +1,7 @@
 //! Serves the Engine API over Unix sockets. [`State`] handles the calls.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -28,6 +28,8 @@ pub(crate) struct SharedState {
     state: Mutex<State>,
     /// Wakes calls that wait.
     changed: watch::Sender<()>,
+    /// The calls that have arrived: the index of the host, and text such as `GET /nodes`.
+    calls: Mutex<Vec<(usize, String)>>,
 }
 
 impl SharedState {
@@ -35,7 +37,12 @@ impl SharedState {
         SharedState {
             state: Mutex::new(state),
             changed: watch::Sender::new(()),
+            calls: Mutex::default(),
         }
+    }
+
+    pub(crate) fn calls(&self) -> MutexGuard<'_, Vec<(usize, String)>> {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Uses the state at the current time. If it changes, calls that wait are repeated.
@@ -77,6 +84,7 @@ async fn respond(
     let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
     let arrived = shared.with(|state| state.changes());
     let call = ApiCall::new(head.method.as_str(), target, body, arrived);
+    (shared.calls()).push((host, format!("{} /{}", call.method, call.path.join("/"))));
     let outcome = loop {
         let mut changed = shared.changed.subscribe();
         match shared.with(|state| state.answer(host, &call)) {

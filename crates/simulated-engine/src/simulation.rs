@@ -99,6 +99,14 @@ impl Simulation {
         self.shared.with(State::objects)
     }
 
+    /// Returns the calls since the last use of this method, such as `lab-1 GET /nodes`, in the order
+    /// of their arrival.
+    pub fn take_calls(&self) -> Vec<String> {
+        let hosts: Vec<&String> = self.engines.hosts.keys().collect();
+        let calls = std::mem::take(&mut *self.shared.calls()).into_iter();
+        calls.map(|(host, call)| format!("{} {call}", hosts[host])).collect()
+    }
+
     /// Describes an image, which engines can then pull. See [`State::push_image`].
     pub fn push_image(&self, name: &str, config: ImageConfig) {
         self.change(|state| state.push_image(name, config));

@@ -127,19 +127,7 @@ pub(in crate::bootstrap) async fn install(
     };
     for attempt in 1.. {
         progress(BootstrapProgress::InstallingDocker { attempt });
-        let values = context! {
-            source => match settings.install {
-                Install::Auto | Install::Never => "auto",
-                Install::Distro => "distro",
-                Install::DockerCe => "docker-ce",
-            },
-            version => settings.version.as_deref().unwrap_or_default(),
-            attempt,
-            docker => action.docker == DockerAction::Install,
-            repair => action.docker == DockerAction::Repair,
-            others => action.others.clone(),
-        };
-        let script = render(&format!("install-docker.{manager}.sh"), values).map_err(|error| BootstrapError::Step {
+        let script = script(manager, action, settings, attempt).map_err(|error| BootstrapError::Step {
             host: host.to_string(),
             step: STEP,
             reason: error.to_string(),
@@ -162,6 +150,40 @@ pub(in crate::bootstrap) async fn install(
         }
     }
     unreachable!("the loop above only ends by returning")
+}
+
+/// Returns the script that installs Docker in an image of Debian's family, as bootstrap would on a
+/// host. `None` if Hoist must install nothing, or if the settings cannot be put into a script, which
+/// bootstrap reports.
+pub fn image_install_script(settings: &BootstrapSettings) -> Option<String> {
+    let action = InstallAction {
+        docker: DockerAction::Install,
+        others: Vec::new(),
+    };
+    // A first attempt would trust the package lists of a cached layer.
+    let render = || script("apt", &action, settings, 2).ok();
+    (settings.install != Install::Never).then(render)?
+}
+
+fn script(
+    manager: &str,
+    action: &InstallAction,
+    settings: &BootstrapSettings,
+    attempt: u32,
+) -> Result<String, minijinja::Error> {
+    let values = context! {
+        source => match settings.install {
+            Install::Auto | Install::Never => "auto",
+            Install::Distro => "distro",
+            Install::DockerCe => "docker-ce",
+        },
+        version => settings.version.as_deref().unwrap_or_default(),
+        attempt,
+        docker => action.docker == DockerAction::Install,
+        repair => action.docker == DockerAction::Repair,
+        others => action.others.clone(),
+    };
+    render(&format!("install-docker.{manager}.sh"), values)
 }
 
 /// Returns whether an installed version matches: a pattern such as `28.*`, or the beginning of a

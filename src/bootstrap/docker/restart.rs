@@ -1,6 +1,5 @@
 //! Restarts a host's engine without changing its settings.
 
-use crate::bootstrap::ssh::session::SshSession;
 use crate::bootstrap::{BootstrapError, ReadyHost};
 use hoist_engine::{EngineError, labels};
 
@@ -36,7 +35,7 @@ pub(in crate::bootstrap) async fn restart_unused_engine(
     if others.filter(|container| container.state == "running").count() > 0 {
         return Ok(false);
     }
-    let session = SshSession::connect(&ready.host, &ready.runtime_directory, SSH_TIMEOUT, &|_| ()).await?;
+    let session = ready.session(SSH_TIMEOUT).await?;
     session.run_as_root_to_success(STEP, RESTART).await?;
     Ok(true)
 }

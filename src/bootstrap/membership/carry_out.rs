@@ -14,7 +14,7 @@ use super::leave::{ask_to_leave, leave};
 use super::next_step::{EngineState, MembershipBlocker, MembershipStep, NodeState, Pending, next_step};
 use super::observe::{AbsentHosts, Membership, Participant, observe, observe_known};
 use super::overlay_range::overlay_addresses;
-use super::stored_state::stored_state;
+use super::stored_state::stored_state_of;
 use super::{OnHostProgress, listen};
 use crate::bootstrap::docker::restart::restart_unused_engine;
 use crate::bootstrap::{BootstrapError, BootstrapProgress, ReadyHost};
@@ -123,7 +123,9 @@ impl MembershipChange<'_> {
             if step == MembershipStep::Done {
                 return Ok(membership);
             }
-            if step != last.0 {
+            let is_new = step != last.0;
+            if is_new {
+                tracing::debug!(?step, "next step of the cluster");
                 last = (step.clone(), Instant::now());
             } else if last.1.elapsed() > limit(&step) {
                 return Err(self.stalled(&membership, &step, state));
@@ -132,6 +134,8 @@ impl MembershipChange<'_> {
                 self.note_delay(&membership, *index, last.1.elapsed(), state);
             }
             match self.start(&membership, &step, state).await {
+                // The engine answers this call only when it leads the new cluster.
+                Ok(()) if is_new && matches!(step, MembershipStep::CreateCluster(_)) => continue,
                 Ok(()) => {}
                 Err(StepStartError::Engine(error)) => state.trouble = Some(cause_chain(&error)),
                 Err(StepStartError::Final(error)) => return Err(error),
@@ -339,9 +343,7 @@ impl MembershipChange<'_> {
         let HostScope::ReadyHosts { ready, .. } = &self.source else {
             return Ok(());
         };
-        let queries = ready
-            .iter()
-            .map(|host| stored_state(&host.host, &host.engine, &host.runtime_directory));
+        let queries = ready.iter().map(stored_state_of);
         let found = try_join_all(queries).await?;
         match ready.iter().zip(found).find(|(_, stored)| stored.is_some()) {
             None => Ok(()),

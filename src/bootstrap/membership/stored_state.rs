@@ -6,15 +6,16 @@ use std::time::Duration;
 use super::during;
 use super::listen;
 use super::recovery::StoredState;
-use crate::bootstrap::BootstrapError;
 use crate::bootstrap::ssh::session::{ScriptOutput, SshSession};
 use crate::bootstrap::templates::{CLUSTER_STATE, FORGET_CLUSTER, KEEP_CLUSTER_STATE, with_variables};
+use crate::bootstrap::{BootstrapError, ReadyHost};
 use crate::hosts::Host;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::wait::{Progress, wait_until};
 use hoist_engine::{Engine, EngineError, SwarmState, labels};
 
+const READING: &str = "reading the stored cluster state";
 const SSH_LIMIT: Duration = Duration::from_secs(15);
 /// Time limit for the election. A single manager becomes the leader as soon as it has read its log.
 const LEADER_LIMIT: Duration = Duration::from_secs(90);
@@ -31,9 +32,15 @@ pub async fn stored_state(
     engine: &Engine,
     runtime_directory: &Path,
 ) -> Result<Option<StoredState>, BootstrapError> {
-    let step = "reading the stored cluster state";
-    let output = run(host, engine, runtime_directory, step, CLUSTER_STATE, &[]).await?;
+    let output = run(host, engine, runtime_directory, READING, CLUSTER_STATE, &[]).await?;
     Ok(read(&output.stdout))
+}
+
+/// Does the same as [`stored_state`] over the connection of the bootstrap.
+pub(super) async fn stored_state_of(ready: &ReadyHost) -> Result<Option<StoredState>, BootstrapError> {
+    let script = with_root(&ready.host, &ready.engine, READING, CLUSTER_STATE, &[]).await?;
+    let session = ready.session(SSH_LIMIT).await?;
+    Ok(read(&session.run_as_root_to_success(READING, &script).await?.stdout))
 }
 
 /// Deletes the stored cluster state of the host and restarts its engine, which is then in no
@@ -129,18 +136,29 @@ async fn run(
     script: &str,
     variables: &[(&str, &str)],
 ) -> Result<ScriptOutput, BootstrapError> {
+    let script = with_root(host, engine, step, script, variables).await?;
+    let session = SshSession::connect(host, runtime_directory, SSH_LIMIT, &|_| ()).await?;
+    session.run_as_root_to_success(step, &script).await
+}
+
+/// Returns the script with its variables, and with the engine's data directory as `root`.
+async fn with_root(
+    host: &Host,
+    engine: &Engine,
+    step: &'static str,
+    script: &str,
+    variables: &[(&str, &str)],
+) -> Result<String, BootstrapError> {
     let info = engine.info().await;
     let info = info.map_err(during(&host.name, "reading the path of its data directory"))?;
     let root = info.docker_root_dir.unwrap_or_else(|| "/var/lib/docker".to_owned());
     let script = with_variables(script, &[&[("root", root.as_str())], variables].concat());
-    let script = script.map_err(|error| BootstrapError::Step {
+    script.map_err(|error| BootstrapError::Step {
         host: host.name.clone(),
         step,
         reason: format!("invalid path of the engine's data directory: {error}"),
         output: Vec::new(),
-    })?;
-    let session = SshSession::connect(host, runtime_directory, SSH_LIMIT, &|_| ()).await?;
-    session.run_as_root_to_success(step, &script).await
+    })
 }
 
 /// Parses the script's output. The first line is the time of the last write; the optional second

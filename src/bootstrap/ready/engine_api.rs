@@ -165,6 +165,7 @@ impl Bootstrap<'_> {
             bootstrap_labels: applied_settings::node_labels(self.host, self.settings),
             changed: false,
             runtime_directory: self.runtime_directory.to_path_buf(),
+            kept_session: None,
         })
     }
 }

@@ -84,6 +84,9 @@ pub struct UpArguments {
     /// On one engine, return when the containers are started
     #[arg(short, long)]
     detach: bool,
+    /// Print the start and duration of each phase and step at the end
+    #[arg(long, conflicts_with_all = ["confirm_upgrade", "rollback"])]
+    timings: bool,
     #[command(flatten)]
     attach: attached::AttachedUpArguments,
 }
@@ -125,10 +128,10 @@ async fn apply(
     }
     changes::ask_about_volumes(&project, &mut options, settings, output).await;
     if arguments.attach.is_requested() || !(waits || arguments.detach || arguments.no_start) {
-        let arguments = (&arguments.attach, &arguments.waiting);
+        let arguments = (&arguments.attach, &arguments.waiting, arguments.timings);
         return Box::pin(attached::up(project, &options, arguments, settings, output)).await;
     }
-    let progress = settings.progress(output);
+    let progress = settings.timed_progress(arguments.timings, output);
     let operator = arguments.waiting.operator(settings, progress.events());
     let outcome = deploy::commands::up::up(project.clone(), &operator, &options).await;
     progress.finish();

@@ -98,18 +98,22 @@ pub(in crate::deploy) async fn change(
     check_intent(project, intent)?;
     let contents = Contents::read(project)?.with_sources(project, !matches!(intent, Intent::Restore { .. }))?;
     let operator = &operator.with_image_progress(intent.images());
-    let mut survey = survey(project, operator).await?;
+    let events = &operator.events;
+    let connecting = async { tokio::join!(survey(project, operator), operator.builder()) };
+    let (survey, builder) = events.phase("connect", connecting).await;
+    let mut survey = survey?;
     let quiet = may_be_quiet(project, survey.as_ref(), intent);
     if !quiet {
-        survey = lock.take_if_reachable(survey, project, operator).await?;
+        let locking = lock.take_if_reachable(survey, project, operator);
+        survey = events.phase("lock", locking).await?;
     }
-    let builder = operator.builder().await;
     // Build images while hosts boot: the two are independent.
     let building = build(project, operator, builder.as_ref(), intent);
     let host_options = host_options(project, intent);
+    let preparing = make_ready::make_ready_from(project, operator, survey.as_ref(), &host_options);
     let (pool, built) = tokio::join!(
-        make_ready::make_ready_from(project, operator, survey.as_ref(), &host_options),
-        building
+        events.phase("prepare hosts", preparing),
+        events.phase("build images", building)
     );
     let mut pool = pool.map_err(|error| match (&error, &survey) {
         // Use the same error as read-only commands.
@@ -120,7 +124,7 @@ pub(in crate::deploy) async fn change(
     })?;
     if !quiet {
         // A cluster that this run created has no lock yet.
-        lock.take(&pool).await?;
+        events.phase("lock", lock.take(&pool)).await?;
     }
     known_projects::remember(&operator.state, project)?;
     let total = pool.host_count();
@@ -129,9 +133,9 @@ pub(in crate::deploy) async fn change(
         Ok(built) => {
             let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
                 .with_images(exact_images(intent))
-                .with_pull_policies(intent)
-                .await?;
-            let observation = session.observe().await;
+                .with_pull_policies(intent);
+            let session = events.phase("apply pull policies", session).await?;
+            let observation = events.phase("observe", session.observe()).await;
             let mut observed = match observation {
                 // Failed hosts are the likely cause, so report them first.
                 Err(error) if !failed.is_empty() => {
@@ -140,14 +144,19 @@ pub(in crate::deploy) async fn change(
                 }
                 observation => observation?,
             };
-            if quiet && !session.plan(&observed, intent)?.is_empty() {
-                if lock.take(&pool).await? == Acquisition::AfterWaiting {
+            let mut unchanged = None;
+            if quiet {
+                let plan = events.phase("plan", async { session.plan(&observed, intent) }).await?;
+                unchanged = Some(plan).filter(Plan::is_empty);
+            }
+            if quiet && unchanged.is_none() {
+                if events.phase("lock", lock.take(&pool)).await? == Acquisition::AfterWaiting {
                     // The previous holder of the lock may have changed anything.
                     return Box::pin(change(project, operator, intent, lock, named)).await;
                 }
-                observed = session.observe().await?;
+                observed = events.phase("observe", session.observe()).await?;
             }
-            services(&session, observed, intent, &built, named.words).await
+            services(&session, observed, unchanged, intent, &built, named.words).await
         }
         Err(error) => Err(error),
     };
@@ -217,15 +226,23 @@ fn may_be_quiet(project: &Project, survey: Option<&PoolSurvey>, intent: &Intent)
 
 /// Applies the Compose file to the services, keeps the result as a revision, and reports the
 /// published addresses. Returns the number of changes, including `built`.
+///
+/// `unchanged` is the plan for `observed`, if it is known to change nothing.
 async fn services(
     session: &DeploymentSession<'_>,
     mut observed: Observation,
+    unchanged: Option<Plan>,
     intent: &Intent,
     built: &[ImageName],
     words: &str,
 ) -> Result<usize, DeployError> {
-    let plan = session.checked_plan(&observed, intent).await?;
-    let brought = execute::execute(&plan, &session.deployment()).await;
+    let events = &session.operator.events;
+    let plan = match unchanged {
+        Some(plan) => session.check(&observed, plan).await?,
+        None => events.phase("plan", session.checked_plan(&observed, intent)).await?,
+    };
+    let deployment = session.deployment();
+    let brought = events.phase("execute", execute::execute(&plan, &deployment)).await;
     // Probe addresses only if Hoist waited for the services. Otherwise they may still be starting.
     let detaches = observed.cluster.is_none() && intent.has(|options| options.detach);
     let waited = !detaches && !intent.has(|options| options.no_start);
@@ -235,11 +252,11 @@ async fn services(
     let counted = plan.images();
     let changes = brought? + built.iter().filter(|image| !counted.contains(image)).count();
     if changes > 0 {
-        observed = session.observe().await?;
+        observed = events.phase("observe", session.observe()).await?;
     }
     // A repeated `up --strict` must fail again, although it changes nothing.
     let read_back = match changes > 0 || intent.is_strict() {
-        true => session.read_back(&observed, intent),
+        true => (events.phase("compare the result", async { session.read_back(&observed, intent) })).await,
         false => Ok(()),
     };
     // `create` does not change running Swarm services.
@@ -257,15 +274,19 @@ async fn services(
             && intent.selects(session.project, service)
             && rolling::replaced_by(session.project, &observed, intent, &service.name).is_none()
     };
-    match changes {
-        0 => session.keep_missed_revision(words, &observed, &taken).await,
-        _ => session.keep_revision(words, &observed, &taken).await,
-    }
+    let storing = async {
+        match changes {
+            0 => session.keep_missed_revision(words, &observed, &taken).await,
+            _ => session.keep_revision(words, &observed, &taken).await,
+        }
+    };
+    events.phase("store the revision", storing).await;
     if intent.in_service().is_some() && changes > 0 {
         report_unconfirmed(session, &observed);
     }
     if waited {
-        session.report_addresses(&observed).await;
+        let probing = session.report_addresses(&observed);
+        events.phase("probe addresses", probing).await;
     }
     read_back.map(|()| changes)
 }
@@ -405,6 +426,9 @@ pub(in crate::deploy) async fn build(
     builder: Option<&Engine>,
     intent: &Intent,
 ) -> Result<Vec<ImageName>, DeployError> {
+    if project.services.values().all(|service| service.build.is_none()) {
+        return Ok(Vec::new());
+    }
     let mut observed = Observation::default();
     if let Some(builder) = builder {
         observed

@@ -161,6 +161,9 @@ impl HostChangeContext<'_> {
             networks: networks.as_deref(),
         };
         let joining = bootstrap::join(&settings.pool, &ready, options, &on_progress);
+        let joining = operator
+            .events
+            .step("cluster: joining hosts and promoting managers", joining);
         let cluster = tokio::select! {
             () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the cluster".into()] }),
             joined = joining => joined.map_err(DeployError::Cluster)?,

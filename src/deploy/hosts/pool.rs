@@ -328,6 +328,7 @@ pub(in crate::deploy) fn providers(project: &Project, operator: &Operator) -> Re
         unknown_host_keys: &operator.unknown_host_keys,
         clouds: &operator.clouds,
         adopt: operator.adopt,
+        install_script: &|| bootstrap::image_install_script(&settings(project, operator)),
     };
     Providers::new(asked, machine, || operator.local_engine()).map_err(DeployError::Provider)
 }

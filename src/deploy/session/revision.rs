@@ -33,7 +33,7 @@ impl DeploymentSession<'_> {
         observed: &Observation,
         taken: &dyn Fn(&Service) -> bool,
     ) {
-        let kept = match self.revisions().last_services().await {
+        let kept = match self.revisions().last_services(observed).await {
             Ok(Some(services)) if services == revision::running(observed) => Ok(()),
             Ok(_) => self.try_to_keep(command, observed, taken).await,
             Err(error) => Err(error),

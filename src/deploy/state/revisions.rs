@@ -23,8 +23,7 @@ use crate::deploy::operator::Operator;
 use crate::plan::operations::revision::{Applied, AppliedService, Obsolete, Revision};
 use hoist_engine::error::unless_missing;
 use hoist_engine::objects::object_name;
-use hoist_engine::observation::ObservedObject;
-use hoist_engine::{Engine, EngineError, Engines, labels};
+use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 
 /// Number of revisions that are kept per project.
 const KEPT: usize = 10;
@@ -88,25 +87,19 @@ impl Revisions {
         Ok(found)
     }
 
-    /// Returns the services of the last revision.
+    /// Returns the services of the last revision. The observation of a cluster contains it.
     pub(in crate::deploy) async fn last_services(
         &self,
+        observed: &Observation,
     ) -> Result<Option<BTreeMap<String, AppliedService>>, DeployError> {
         let last = match &self.storage {
-            Storage::Cluster(manager) => {
-                let label = format!("{}={}", labels::REVISION, self.project);
-                let configs = manager.configs(&[&label]).await?;
-                let number = |config: &ObservedObject| -> Option<u64> {
-                    config.labels.get(labels::REVISION_NUMBER)?.parse().ok()
-                };
-                match configs.into_iter().max_by_key(number) {
-                    Some(config) => {
-                        let content = manager.config_content(&config.id).await?;
-                        content.map(|content| self.read(&config.name, &content)).transpose()?
-                    }
-                    None => None,
+            Storage::Cluster(_) => match &observed.last_revision {
+                Some(config) => {
+                    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
+                    Some(self.read(number, &config.content())?)
                 }
-            }
+                None => None,
+            },
             Storage::Folder(_) => self.all().await?.pop(),
         };
         Ok(last.map(|revision| revision.applied.services))

@@ -99,8 +99,9 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
                 waiting.remove(&index);
                 begun.extend(service_of(&plan.steps[index].action).map(str::to_owned));
                 let (action, deployment) = (plan.steps[index].action.clone(), deployment.clone());
-                let span = tracing::debug_span!("step", of = subject(&action));
-                let step = tokio::spawn(async move { carry_out(action, &deployment).await }.instrument(span));
+                let name = subject(&action);
+                let step = async move { deployment.events.step(&name, carry_out(action, &deployment)).await };
+                let step = tokio::spawn(step.in_current_span());
                 running.push(async move { (index, step.await) });
             }
         }

@@ -11,7 +11,7 @@ use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::ServiceProgress;
 use crate::deploy::wait::condition::{at_most, is_alive};
-use crate::deploy::wait::converge::converge;
+use crate::deploy::wait::converge::{converge, converge_new};
 use crate::deploy::wait::swarm_update;
 use crate::plan::ServicePlan;
 use crate::plan::swarm::replicas;
@@ -56,7 +56,7 @@ pub(in crate::deploy) async fn create(deployment: &Deployment, planned: &Service
         }
         Err(error) => return Err(error.into()),
     };
-    converge(deployment, planned, &id, &BTreeSet::new()).await
+    converge_new(deployment, planned, &id).await
 }
 
 /// Updates a service and waits until the new replicas are up and the old ones have stopped.

@@ -127,19 +127,38 @@ pub(in crate::deploy) async fn converge(
     id: &str,
     old: &BTreeSet<String>,
 ) -> Result<(), StepError> {
+    // Replicas that ended earlier are irrelevant to this change, even if they exited with code 0:
+    // an engine that restarts stops all replicas of its host.
+    let ended_before = if old.is_empty() && planned.must_be != Readiness::Created {
+        ended(&deployment.manager()?.tasks_of(&[id]).await?)
+    } else {
+        BTreeSet::new()
+    };
+    until_up(deployment, planned, id, old, ended_before).await
+}
+
+/// Does the same as [`converge`] for a service that was just created, and so has no earlier tasks.
+pub(in crate::deploy) async fn converge_new(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    id: &str,
+) -> Result<(), StepError> {
+    until_up(deployment, planned, id, &BTreeSet::new(), BTreeSet::new()).await
+}
+
+async fn until_up(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    id: &str,
+    old: &BTreeSet<String>,
+    mut ended_before: BTreeSet<String>,
+) -> Result<(), StepError> {
     let service = planned.service.as_str();
     if planned.must_be == Readiness::Created {
         deployment.report_progress(service, ServiceProgress::Created);
         return Ok(());
     }
     let started = Instant::now();
-    // Replicas that ended earlier are irrelevant to this change, even if they exited with code 0:
-    // an engine that restarts stops all replicas of its host.
-    let mut ended_before: BTreeSet<String> = if old.is_empty() {
-        ended(&deployment.manager()?.tasks_of(&[id]).await?)
-    } else {
-        BTreeSet::new()
-    };
     let checked = has_healthcheck(planned);
     let mut up_since: Option<Instant> = None;
     let mut no_host_since: Option<Instant> = None;
@@ -312,17 +331,13 @@ enum ContainerState {
 
 /// Asks the hosts about the containers of all replicas that the cluster reports as running.
 async fn container_state(deployment: &Deployment, tasks: &[ObservedTask], id: &str) -> ContainerState {
-    let nodes = match deployment.manager() {
-        Ok(manager) => manager.nodes().await.unwrap_or_default(),
-        Err(_) => return ContainerState::Unknown,
-    };
     let running = tasks
         .iter()
         .filter(|task| task.service_id == id && task.state == TaskState::Running)
         .filter(|task| task.desired_state == TaskState::Running);
     let asked = running.map(|task| async {
-        let node = nodes.iter().find(|node| Some(&node.id) == task.node_id.as_ref())?;
-        let engine = deployment.engine(node.host_name()).ok()?;
+        let host = deployment.tasks.host_of(task).await?;
+        let engine = deployment.engine(&host).ok()?;
         let found = engine.inspect_container(task.container_id.as_deref()?).await.ok()?;
         found.state?.running
     });

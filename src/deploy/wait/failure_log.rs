@@ -22,9 +22,7 @@ pub(in crate::deploy) fn start_failure(words: &str) -> &str {
 
 /// Returns the host that a task ran on, by its name in Hoist.
 pub(in crate::deploy) async fn host_of(deployment: &Deployment, task: &ObservedTask) -> Option<String> {
-    let nodes = deployment.manager().ok()?.nodes().await.ok()?;
-    let node = nodes.into_iter().find(|node| Some(&node.id) == task.node_id.as_ref())?;
-    Some(node.host_name().to_owned())
+    deployment.tasks.host_of(task).await
 }
 
 /// Returns whether a task's container was stopped because it was unhealthy, if its host still

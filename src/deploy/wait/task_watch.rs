@@ -13,8 +13,11 @@ use tokio::sync::Mutex;
 use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, labels};
 
-/// Maximum age of a list that is shared.
-const FRESH: Duration = Duration::from_millis(80);
+/// The time between two requests, for each task in the last list. A list costs the manager about a
+/// tenth of this, and the manager also has to start and stop the replicas.
+const PAUSE_PER_TASK: Duration = Duration::from_millis(2);
+const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
+const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// Interval between queries of the nodes while replicas are stopping.
 const NODES: Duration = Duration::from_secs(1);
 /// A node counts as down if it was not ready for this time. After an election, all nodes are
@@ -28,6 +31,8 @@ pub(in crate::deploy) struct TaskWatch {
     services: Services,
     last: Arc<Mutex<Option<TaskList>>>,
     nodes: Arc<Mutex<Nodes>>,
+    /// The names of hosts, by node id. They do not change while steps run.
+    hosts: Arc<Mutex<BTreeMap<String, String>>>,
 }
 
 #[derive(Clone)]
@@ -91,17 +96,31 @@ impl TaskWatch {
             services,
             last: Arc::default(),
             nodes: Arc::default(),
+            hosts: Arc::default(),
         }
+    }
+
+    /// Returns the name of a task's host; `None` if the task has none, or no manager answers.
+    pub(super) async fn host_of(&self, task: &ObservedTask) -> Option<String> {
+        let id = task.node_id.as_ref()?;
+        let mut hosts = self.hosts.lock().await;
+        if !hosts.contains_key(id) {
+            let nodes = self.manager.as_ref()?.nodes().await.ok()?;
+            hosts.extend(nodes.iter().map(|node| (node.id.clone(), node.host_name().to_owned())));
+        }
+        hosts.get(id).cloned()
     }
 
     /// Returns the tasks, newest first, as they were at `since` or later.
     pub(in crate::deploy) async fn since(&self, since: Instant) -> Result<Arc<Vec<ObservedTask>>, EngineError> {
         let mut last = self.last.lock().await;
-        if let Some((at, tasks)) = last.as_ref()
-            && *at >= since
-            && at.elapsed() < FRESH
-        {
-            return Ok(Arc::clone(tasks));
+        if let Some((at, tasks)) = last.as_ref() {
+            if *at >= since {
+                return Ok(Arc::clone(tasks));
+            }
+            // All steps that ask during this pause get the next list.
+            let pause = PAUSE_PER_TASK.saturating_mul(u32::try_from(tasks.len()).unwrap_or(u32::MAX));
+            tokio::time::sleep_until((*at + pause.clamp(SHORTEST_PAUSE, LONGEST_PAUSE)).into()).await;
         }
         let Some(manager) = &self.manager else {
             return Ok(Arc::default());
@@ -127,6 +146,22 @@ impl TaskWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn steps_that_wait_at_the_same_time_share_lists() {
+        let simulation = hoist_simulated_engine::Simulation::cluster(&["lab-1"]).await;
+        let watch = &TaskWatch::new(simulation.engines().manager, "shop");
+        let started = Instant::now();
+        let steps = (0..24).map(|step| async move {
+            for _ in 0..3 {
+                tokio::time::sleep(Duration::from_millis(step * 3)).await;
+                watch.since(Instant::now()).await.unwrap();
+            }
+        });
+        futures_util::future::join_all(steps).await;
+        let lists = simulation.take_calls().len() as u32;
+        assert!(SHORTEST_PAUSE * (lists - 1) <= started.elapsed(), "{lists} lists");
+    }
 
     #[test]
     fn tasks_leaving_a_down_node_are_marked_orphaned() {

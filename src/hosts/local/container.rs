@@ -240,6 +240,7 @@ mod tests {
             labels: [("tier".to_owned(), "front".to_owned())].into(),
             settings: GroupProvider::Local(LocalHosts {
                 image: "debian:12".into(),
+                bare: false,
             }),
         }
     }

@@ -5,23 +5,24 @@ use std::path::Path;
 
 use super::{image, keys, network, pool_failed};
 use crate::hosts::{HostChanges, HostError, ResourceAction, ResourceChange};
-use hoist_compose::model::GroupProvider;
+use hoist_compose::model::{GroupProvider, LocalHosts};
 use hoist_engine::Engine;
 
 /// Returns the missing resources for new local hosts. The result is empty if there are no such
 /// hosts.
 pub async fn missing(
     engine: &Engine,
+    images: &image::HostImages,
     state: &Path,
     pool: &str,
     hosts: &HostChanges,
 ) -> Result<Vec<ResourceChange>, HostError> {
-    let mut bases: Vec<&str> = Vec::new();
+    let mut bases: Vec<&LocalHosts> = Vec::new();
     for request in hosts.create.iter().chain(&hosts.replace) {
         if let GroupProvider::Local(settings) = &request.settings
-            && !bases.contains(&settings.image.as_str())
+            && !bases.contains(&settings)
         {
-            bases.push(&settings.image);
+            bases.push(settings);
         }
     }
     let mut missing = Vec::new();
@@ -48,8 +49,8 @@ pub async fn missing(
         );
     }
     for base in bases {
-        if image::is_missing(engine, base).await.map_err(check_failed)? {
-            add("host image", format!("from {base}"), "not built yet");
+        if images.is_missing(engine, base).await.map_err(check_failed)? {
+            add("host image", format!("from {}", base.image), "not built yet");
         }
     }
     Ok(missing)

@@ -37,6 +37,8 @@ pub enum GroupProvider {
 pub struct LocalHosts {
     /// The base image; the default is `debian:12`.
     pub image: String,
+    /// Whether new hosts start without Docker, so that bootstrap installs it as on a new server.
+    pub bare: bool,
 }
 
 /// An entry of `ssh:`. The short form is `[USER@]HOST[:PORT]`.

@@ -15,7 +15,7 @@ const GROUP: Object = closed(&[
     key("openstack", OPENSTACK_SETTINGS),
 ]);
 
-const LOCAL: Object = closed(&[key("image", TEXT)]);
+const LOCAL: Object = closed(&[key("image", TEXT), key("bare", BOOLEAN)]);
 
 const SSH: Object = closed(&[
     key("host", TEXT),

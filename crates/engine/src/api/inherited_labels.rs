@@ -52,7 +52,7 @@ fn drop_inherited(own: &mut BTreeMap<String, String>, image: &HashMap<String, St
     });
 }
 
-pub(super) fn holds(own: &BTreeMap<String, String>, condition: &str) -> bool {
+pub(crate) fn holds(own: &BTreeMap<String, String>, condition: &str) -> bool {
     match condition.split_once('=') {
         Some((key, value)) => own.get(key).is_some_and(|found| found == value),
         None => own.contains_key(condition),

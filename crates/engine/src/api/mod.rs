@@ -12,7 +12,7 @@ pub mod file_system;
 pub(crate) mod host_paths;
 pub(crate) mod image_name;
 pub mod images;
-mod inherited_labels;
+pub(crate) mod inherited_labels;
 pub mod listing;
 pub mod log_cursor;
 mod log_frames;

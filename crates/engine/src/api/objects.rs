@@ -43,6 +43,10 @@ impl VersionedConfig {
         }
     }
 
+    pub(crate) fn into_object(self) -> ObservedObject {
+        observed_object(Some(self.id), self.spec.name, self.spec.labels)
+    }
+
     /// Returns the content.
     pub fn content(&self) -> Vec<u8> {
         // The engine itself encodes the content.
@@ -58,9 +62,7 @@ impl Engine {
     /// observation should have other labels.
     pub async fn configs(&self, labels: &[&str]) -> Result<Vec<ObservedObject>, EngineError> {
         let listed = self.versioned_configs(labels).await?.into_iter();
-        Ok(listed
-            .map(|found| observed_object(Some(found.id), found.spec.name, found.spec.labels))
-            .collect())
+        Ok(listed.map(VersionedConfig::into_object).collect())
     }
 
     /// Does the same as [`Engine::configs`], and includes versions and contents.

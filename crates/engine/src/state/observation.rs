@@ -48,6 +48,8 @@ pub struct Observation {
     pub external_secrets: BTreeSet<String>,
     /// The project's revisions that are stored in the cluster.
     pub revisions: Vec<ObservedObject>,
+    /// The newest of them, with its content.
+    pub last_revision: Option<crate::api::objects::VersionedConfig>,
     /// The pool's ingress.
     pub ingress: ObservedIngress,
     /// Available images, by engine name and then by requested name.

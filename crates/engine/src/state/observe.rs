@@ -11,6 +11,8 @@ use super::observation::{
     ObservedObject, ObservedService, ObservedTask, ObservedVolume, PublishedPort, ServicePort, SetAside, TaskState,
 };
 use crate::api::image_name::ImageName;
+use crate::api::inherited_labels;
+use crate::api::objects::VersionedConfig;
 use crate::error::EngineError;
 use crate::models;
 use crate::transport::connection::{Engine, Engines};
@@ -142,6 +144,7 @@ async fn query_engines(
         observation.configs = found.configs;
         observation.secrets = found.secrets;
         observation.revisions = found.revisions;
+        observation.last_revision = found.last_revision;
         observation.address_ranges = found.address_ranges;
         observation.ingress = found.ingress;
         observation.cluster = Some(found.cluster);
@@ -210,6 +213,7 @@ struct ClusterObservation {
     configs: Vec<ObservedObject>,
     secrets: Vec<ObservedObject>,
     revisions: Vec<ObservedObject>,
+    last_revision: Option<VersionedConfig>,
     ingress: ObservedIngress,
 }
 
@@ -220,14 +224,13 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let revision_filter = [revision.as_str()];
     let system = format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS);
     let system_filter = [system.as_str()];
-    let ((id, address_ranges), nodes, services, tasks, configs, secrets, revisions, all, system_tasks) = tokio::try_join!(
+    let ((id, address_ranges), nodes, tasks, configs, secrets, revisions, all, system_tasks) = tokio::try_join!(
         manager.cluster_id_and_ranges(),
         manager.nodes(),
-        manager.services(&filter),
         manager.tasks(&filter),
         manager.configs(&filter),
         manager.secrets(&[labels::PROJECT]),
-        manager.configs(&revision_filter),
+        manager.versioned_configs(&revision_filter),
         // External networks do not have the project's label.
         async {
             let services = manager.services(&[]).await?;
@@ -237,6 +240,10 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         manager.tasks(&system_filter),
     )?;
     let (all_services, networks) = all;
+    let services = (all_services.iter()).filter(|service| inherited_labels::holds(&service.labels, &own));
+    let services = services.cloned().collect();
+    let number = |config: &&VersionedConfig| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok();
+    let last_revision = revisions.iter().max_by_key(number).cloned();
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
     Ok(ClusterObservation {
         cluster: Cluster { id, nodes },
@@ -246,7 +253,8 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         networks,
         configs,
         secrets: secrets.iter().filter(is_own).cloned().collect(),
-        revisions,
+        revisions: revisions.into_iter().map(VersionedConfig::into_object).collect(),
+        last_revision,
         ingress: ObservedIngress {
             secrets,
             ..ingress_among(all_services, system_tasks)

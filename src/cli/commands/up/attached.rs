@@ -132,6 +132,7 @@ struct AttachedUp<'a> {
     arguments: &'a AttachedUpArguments,
     options: &'a UpOptions,
     waiting: &'a WaitFlags,
+    timings: bool,
     settings: &'a Settings,
     output: &'a Output,
     /// The services that Ctrl-C and the abort options stop.
@@ -153,7 +154,7 @@ struct AttachedUp<'a> {
 pub async fn up(
     project: Arc<Project>,
     options: &UpOptions,
-    (arguments, waiting): (&AttachedUpArguments, &WaitFlags),
+    (arguments, waiting, timings): (&AttachedUpArguments, &WaitFlags, bool),
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
@@ -165,6 +166,7 @@ pub async fn up(
         arguments,
         options,
         waiting,
+        timings,
         settings,
         output,
         selection: Selection {
@@ -261,7 +263,7 @@ impl AttachedUp<'_> {
     }
 
     async fn apply(&self) -> Result<(), DeployError> {
-        let progress = self.settings.progress(self.output);
+        let progress = self.settings.timed_progress(self.timings, self.output);
         let operator = self.operator(progress.events(), &self.stopping);
         let applying = Box::pin(up::up(Arc::clone(&self.selection.project), &operator, self.options));
         self.killing.run_until_cancelled(applying).await.unwrap_or_else(|| {

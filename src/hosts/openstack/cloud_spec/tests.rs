@@ -52,6 +52,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         labels: [].into(),
         provider: GroupProvider::Local(LocalHosts {
             image: "debian:12".into(),
+            bare: false,
         }),
     };
     let pool = Pool {
