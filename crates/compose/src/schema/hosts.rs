@@ -17,7 +17,7 @@ const GROUP: Object = closed(&[
 
 const REGISTRY_MIRROR: Object = closed(&[key("upstream", TEXT)]);
 
-const LOCAL: Object = closed(&[key("image", TEXT)]);
+const LOCAL: Object = closed(&[key("image", TEXT), key("bare", BOOLEAN)]);
 
 const SSH: Object = closed(&[
     key("host", TEXT),

@@ -13,7 +13,7 @@ pub(crate) mod host_paths;
 mod image_archive;
 pub(crate) mod image_name;
 pub mod images;
-mod inherited_labels;
+pub(crate) mod inherited_labels;
 pub mod listing;
 pub mod log_cursor;
 mod log_frames;
