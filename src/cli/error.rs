@@ -82,6 +82,7 @@ impl CliError {
                 DeployError::NoSuchService { .. }
                 | DeployError::NoSuchRevision { .. }
                 | DeployError::NoSuchHost { .. }
+                | DeployError::NoSuchBuilder { .. }
                 | DeployError::NoGroups { .. }
                 | DeployError::WholePool { .. }
                 | DeployError::LabelReserved { .. }
@@ -114,7 +115,8 @@ impl CliError {
                 DeployError::NoLeader { .. } | DeployError::NoRecovery(_) => 35,
                 DeployError::Silent { silent } => silent.first().map_or(35, of_engine),
                 DeployError::Engine(error) => of_engine(error),
-                DeployError::NoBuilder { .. } => 31,
+                DeployError::NoBuilder { .. } | DeployError::Image { .. } => 31,
+                DeployError::OtherProjectLocked { .. } => 17,
                 DeployError::Steps { failed, .. } => failed.first().map_or(1, |failure| of_step(&failure.error)),
                 DeployError::Interrupted { .. } => interrupt::EXIT_CODE,
                 DeployError::NotRunning { .. } => 1,
@@ -223,6 +225,13 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::Cluster(error) => return error.hint(),
         DeployError::Engine(error) => return error.hint(),
         DeployError::NoBuilder { source, .. } => return source.hint(),
+        DeployError::NoSuchBuilder { .. } => {
+            "use `local`, the name of the pool, or a name from `hoist hosts ls` or `docker context ls`".into()
+        }
+        DeployError::Image { hint, .. } => (*hint).into(),
+        DeployError::OtherProjectLocked { project } => {
+            format!("wait until it has finished; if it was killed, run `hoist -p {project} unlock`")
+        }
         DeployError::NoSuchService { known, .. } => format!("use one of the project's services: {}", known.join(", ")),
         DeployError::AuditBroken { .. } => {
             "compare the records with an earlier export, and check who has access to the managers".into()

@@ -246,6 +246,7 @@ impl Settings {
             state: self.state.clone(),
             runtime: self.runtime.clone(),
             context: self.context.resolve().map_err(Arc::new),
+            docker_config: self.context.docker_config.clone(),
             credentials: Arc::new(self.logins(events.clone())),
             unknown_host_keys: match self.accept_new_host_keys {
                 true => UnknownHostKeys::Accept(events.warnings()),

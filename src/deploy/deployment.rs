@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use super::builders::Builders;
 use super::error::StepError;
 use super::event::{Event, Events, ServiceProgress};
 use super::operator::Operator;
@@ -23,6 +24,8 @@ pub struct Deployment {
     pub engines: Engines,
     /// The operator's own engine, if it answers.
     pub builder: Option<Engine>,
+    /// The builds of the images with `x-build`.
+    pub(super) builders: Arc<Builders>,
     pub credentials: Arc<Logins>,
     pub contents: Arc<Contents>,
     pub events: Events,
@@ -57,6 +60,7 @@ impl Deployment {
             project,
             engines,
             builder,
+            builders: Arc::default(),
             credentials: Arc::clone(&operator.credentials),
             contents,
             events: operator.events.clone(),
@@ -77,6 +81,7 @@ impl Deployment {
             tasks: super::wait::task_watch::TaskWatch::of_label(self.engines.manager.clone(), label),
             // A project's own image named `haproxy` must not become that of the ingress.
             references: Arc::default(),
+            builders: Arc::default(),
             ..self.clone()
         }
     }

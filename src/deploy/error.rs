@@ -137,6 +137,24 @@ pub enum DeployError {
         #[source]
         source: EngineError,
     },
+    /// `x-build.on` or `--on` names nothing that can build.
+    #[error("service `{service}`: its builder `{builder}` is no host, group or Docker context")]
+    NoSuchBuilder {
+        service: String,
+        builder: String,
+        #[source]
+        source: Box<EngineError>,
+    },
+    /// An image cannot be built, sent, pushed or removed as requested.
+    #[error("image `{image}`: {reason}")]
+    Image {
+        image: String,
+        reason: String,
+        hint: &'static str,
+    },
+    /// Images cannot be pruned while a command changes another project of the pool.
+    #[error("a command changes project `{project}` on the same hosts, and may need their old images")]
+    OtherProjectLocked { project: String },
     /// Required content cannot be read or written, such as a config, secret, revision or lock.
     #[error("{kind} `{key}`: {reason}")]
     Content {

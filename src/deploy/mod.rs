@@ -1,6 +1,7 @@
 //! Executes plans: runs steps concurrently and waits until services are healthy. Reports progress
 //! through [`event::Events`] and prints nothing.
 
+mod builders;
 pub mod commands;
 pub mod deployment;
 pub mod error;

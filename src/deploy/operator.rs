@@ -33,6 +33,8 @@ pub struct Operator {
     pub runtime: PathBuf,
     /// Name and endpoint of the current Docker context's engine, or the reason why there is none.
     pub context: Result<(String, Endpoint), Arc<EngineError>>,
+    /// The folder with the Docker contexts that `x-build` can name.
+    pub docker_config: PathBuf,
     pub credentials: Arc<Logins>,
     pub unknown_host_keys: UnknownHostKeys,
     /// Take over hosts, a CA or a cluster that this machine does not know as the pool's.

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::builders::Builders;
 use super::deployment::Deployment;
 use super::error::{DeployError, LocatedError};
 use super::event::Event;
@@ -58,6 +59,7 @@ pub(super) struct DeploymentSession<'a> {
     pub pool: &'a Pool,
     /// The operator's own engine, if it answers.
     pub builder: Option<&'a Engine>,
+    builders: Arc<Builders>,
     contents: Arc<Contents>,
     /// Images to query in addition to those that the Compose file names.
     exact_images: Vec<ImageName>,
@@ -85,6 +87,7 @@ impl<'a> DeploymentSession<'a> {
             operator,
             pool,
             builder,
+            builders: Arc::default(),
             contents,
             exact_images: Vec::new(),
             pulled: BTreeMap::new(),
@@ -111,6 +114,12 @@ impl<'a> DeploymentSession<'a> {
         self
     }
 
+    /// Takes the images with `x-build` from these builders.
+    pub(super) fn with_builders(mut self, builders: Builders) -> Self {
+        self.builders = Arc::new(builders);
+        self
+    }
+
     /// Returns the digests of the project's configs and secrets.
     pub(super) fn digests(&self) -> Digests<'_> {
         Digests {
@@ -126,6 +135,7 @@ impl<'a> DeploymentSession<'a> {
     pub(super) async fn observe(&self) -> Result<Observation, DeployError> {
         let mut images = images::names(self.project);
         images.extend(self.exact_images.iter().cloned());
+        images.extend(self.builders.own_names());
         let engines = &self.pool.engines;
         let passes = |error: &EngineError| engines.manager.is_some() && error.is_unreachable();
         let observe = || observe_project(engines, self.project, &images, self.builder);
@@ -133,6 +143,7 @@ impl<'a> DeploymentSession<'a> {
         loop {
             let mut observed = retry(SILENT_HOST, passes, observe).await?;
             observed.pulled.clone_from(&self.pulled);
+            observed.builds = self.builders.observed(self.project);
             if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
                 mirror::observe(engines, &self.project.name, &self.contents, &mut observed).await?;
                 return Ok(observed);
@@ -143,13 +154,15 @@ impl<'a> DeploymentSession<'a> {
 
     /// Returns the context that steps need to run.
     pub(super) fn deployment(&self) -> Deployment {
-        Deployment::new(
+        let mut deployment = Deployment::new(
             Arc::clone(self.project),
             self.operator,
             self.pool.engines.clone(),
             self.builder.cloned(),
             Arc::clone(&self.contents),
-        )
+        );
+        deployment.builders = Arc::clone(&self.builders);
+        deployment
     }
 
     /// Plans the changes from the observed state to the requested one. Images are built already.

@@ -244,6 +244,7 @@ mod tests {
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),
+            prune: None,
         }
     }
 

@@ -133,6 +133,7 @@ mod tests {
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),
+            prune: None,
         };
         let asked = SpecInputs {
             groups: &[(group.name.clone(), group.clone())].into(),

@@ -200,6 +200,7 @@ mod tests {
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),
+            prune: None,
         };
         SshProvider::new(&[("db".to_owned(), group)].into(), &pool, &unknown, &[])
     }

@@ -6,6 +6,7 @@ pub mod audit;
 pub mod diagnostics;
 pub mod error;
 pub mod history;
+pub mod host_images;
 mod json;
 pub mod lists;
 mod live;

@@ -13,6 +13,7 @@ mod attributes;
 #[path = "../bare_hosts/mod.rs"]
 mod bare_hosts;
 mod bind_mounts;
+mod builders;
 mod changed_attributes;
 mod engine_versions;
 mod host_resources;

@@ -36,6 +36,30 @@ fn images_are_built_after_their_contexts() {
 }
 
 #[test]
+fn builder_can_be_a_docker_context() {
+    let mut project = crate::project(
+        "builder",
+        "services: {app: {build: ., x-build: {on: other}, network_mode: none, command: 'true'}}",
+    );
+    project.write("Dockerfile", "FROM busybox\nENV WORD=pear\n");
+    let image = format!("{}-app", project.name);
+    project.cleanup.image(&image);
+    let config = project.path("docker").display().to_string();
+    project.set("DOCKER_CONFIG", &config);
+    project.run(&["build"]).fails(1, &["builder `other` is no host"]);
+    for (name, socket) in [("other", hoist_test_support::ENGINE_SOCKET), ("off", "/dev/null")] {
+        let endpoint = format!("host=unix://{socket}");
+        docker(&["--config", &config, "context", "create", name, "--docker", &endpoint]);
+    }
+    project.run(&["build", "--on", "off"]).fails(1, &["is not available"]);
+    assert!(project.stderr_of(0, &["create"]).contains(" on other"));
+    assert!(!project.stderr_of(0, &["create"]).contains(" on other"));
+    let listed = crate::json::listed(&project, "image-ls", &format!("image ls {image}"));
+    assert_eq!(listed.len(), 1);
+    assert_eq!(listed[0]["InUse"], true);
+}
+
+#[test]
 fn pull_policies_follow_the_registry() {
     let address = TcpListener::bind("127.0.0.1:0")
         .unwrap()

@@ -58,6 +58,7 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
         docker: DockerSettings::default(),
         networks: None,
         host_updates: Default::default(),
+        prune: None,
     };
     difference(&[("lab".to_owned(), group)].into(), &pool, existing)
 }

@@ -80,7 +80,8 @@ fn image_of_another_platform_is_refused_without_an_emulator() {
     );
     assert_eq!(check(&web(""), "386", native).unwrap(), "");
     assert_eq!(check(&web(""), "arm64", ["emulates true"; 2]).unwrap(), "");
-    assert!(check(&web(""), "arm64", [""; 2]).unwrap().contains("linux/arm64"));
+    let one_left = check(&web(""), "arm64", ["emulates true", ""]).unwrap_err();
+    assert!(one_left.ends_with("is for linux/arm64, but lab-2 is linux/amd64"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests plans. Planning uses only Compose files and observations, so these tests need no engine.
 
 mod anonymous_volumes;
+mod builders;
 mod changes;
 mod containers;
 mod down;

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use hoist::deploy::event::{Event, Events};
+use hoist::deploy::hosts::preflight::Preflight;
 use hoist::deploy::state::contents::Contents;
 use hoist::deploy::steps::execute::execute;
 use hoist::deploy::{DeployError, Deployment, Operator};
@@ -118,6 +119,23 @@ pub async fn plan(simulation: &Simulation, compose: &str) -> Plan {
     try_plan(simulation, &project, &contents, &options).await.unwrap()
 }
 
+/// Plans the deployment of the project, and checks the plan's requirements on the hosts.
+pub async fn check(simulation: &Simulation, compose: &str) -> Result<(), Failure> {
+    let (project, engines) = (load(compose), simulation.engines());
+    let plan = plan(simulation, compose).await;
+    let observed = observe(&engines, &project.name, &images::names(&project), None).await;
+    let preflight = Preflight {
+        operator: &operator(),
+        engines: &engines,
+        hosts: &[],
+        builder: None,
+    };
+    let checked = preflight
+        .check(&project, &observed.map_err(Failure::Observe)?, plan)
+        .await;
+    checked.map(drop).map_err(Failure::Execute)
+}
+
 async fn try_plan(
     simulation: &Simulation,
     project: &Project,
@@ -180,6 +198,7 @@ fn operator() -> Operator {
         state: nowhere.clone(),
         runtime: nowhere.clone(),
         context: Ok(("default".to_owned(), Endpoint::Unix { socket })),
+        docker_config: nowhere.clone(),
         credentials: Arc::new(Logins::new(nowhere.join("config.json"), None, |problem| {
             panic!("{problem}")
         })),

@@ -6,6 +6,7 @@ mod cluster_networks;
 mod deploy;
 mod differences;
 mod handover;
+mod platforms;
 mod read_back;
 
 use std::time::Duration;

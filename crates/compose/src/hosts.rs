@@ -14,7 +14,7 @@ use indexmap::IndexMap;
 use super::findings::Findings;
 use super::model::{
     Cidr, DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates,
-    LocalHosts, Openstack, Pool,
+    ImagePruning, LocalHosts, Openstack, Pool,
 };
 use super::names;
 use super::paths::Base;
@@ -243,7 +243,32 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
             },
         },
         host_updates: host_updates(node, findings),
+        prune: node.get("prune").map(|node| image_pruning(node, findings)),
     }
+}
+
+fn image_pruning(settings: &Node, findings: &mut Findings) -> ImagePruning {
+    let mut rule = ImagePruning::default();
+    if let Some(node) = settings.get("keep")
+        && let Value::Integer(number) = node.value
+    {
+        match u32::try_from(number) {
+            Ok(keep) => rule.keep = keep,
+            Err(_) => findings.error(format!("`keep` must be a number of images, not {number}"), &node.place),
+        }
+    }
+    if let Some(node) = settings.get("older_than")
+        && let Some(text) = node.scalar_text()
+    {
+        match units::parse_duration(&text) {
+            Some(age) => rule.older_than = age,
+            None => findings.error(
+                format!("`older_than` must be a time such as `7d`, not `{text}`"),
+                &node.place,
+            ),
+        }
+    }
+    rule
 }
 
 fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {

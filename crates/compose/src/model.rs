@@ -25,8 +25,8 @@ pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
 pub use hook::Hook;
 pub use hosts::{
-    DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, LocalHosts,
-    Pool, SshHost,
+    DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, ImagePruning,
+    LocalHosts, Pool, SshHost,
 };
 pub use image::{Build, NamedContext, PullPolicy};
 pub use ingress::{IngressProtocol, IngressRoute, IngressTls};
@@ -246,6 +246,8 @@ pub struct Service {
     pub profiles: Vec<String>,
     /// `x-runtime`: whether the service runs as a Swarm service or as containers.
     pub runtime: Option<RuntimeChoice>,
+    /// `x-build.on`: the engine that builds the image.
+    pub build_on: Option<String>,
     /// `x-ingress`: the ingress routes.
     pub ingress: Vec<IngressRoute>,
     /// Other `x-` keys of the service, as written.

@@ -15,8 +15,8 @@ mod transport;
 pub mod wait;
 
 pub use api::{
-    activity, attach, cluster, containers, exec, file_system, images, listing, log_cursor, logs, nodes, objects,
-    services,
+    activity, attach, cluster, containers, exec, file_system, image_list, images, listing, log_cursor, logs, nodes,
+    objects, services,
 };
 /// The data types of the Engine API.
 pub use bollard::models;

@@ -72,6 +72,8 @@ pub struct State {
 #[derive(Debug)]
 struct SimulatedHost {
     api: ApiVersion,
+    /// The output of `uname -m`.
+    architecture: String,
     containers: IndexMap<String, SimulatedContainer>,
     /// Exit codes of removed containers, with the change that removed them.
     removed: BTreeMap<String, (u64, i64)>,
@@ -112,6 +114,7 @@ impl State {
         for name in hosts {
             let host = SimulatedHost {
                 api: ApiVersion::NEWEST,
+                architecture: "x86_64".to_owned(),
                 containers: IndexMap::new(),
                 removed: BTreeMap::new(),
                 images: Vec::new(),
@@ -201,6 +204,13 @@ impl State {
     pub fn hold_network(&mut self, host: &str, network: &str) {
         if let Some(host) = self.hosts.get_mut(host) {
             host.held_networks.insert(network.to_owned());
+        }
+    }
+
+    /// Lets a host report another processor, such as `aarch64`. Images remain for `linux/amd64`.
+    pub fn set_architecture(&mut self, host: &str, architecture: &str) {
+        if let Some(host) = self.hosts.get_mut(host) {
+            architecture.clone_into(&mut host.architecture);
         }
     }
 

@@ -6,6 +6,7 @@ use clap::Args;
 
 use crate::cli::discovery;
 use crate::cli::error::CliError;
+use crate::cli::options::builder::BuilderOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::deploy::commands::service_images;
@@ -13,7 +14,8 @@ use crate::ui::output::Output;
 
 /// Build the images of services.
 ///
-/// Uses the engine of the current Docker context. The next `up` copies the images to the hosts.
+/// Uses the engine of the current Docker context, unless `x-build` or `--on` names another one. The
+/// next `up` copies the images to the hosts.
 #[derive(Debug, Args)]
 pub struct BuildArguments {
     /// Limit to these services
@@ -40,6 +42,8 @@ pub struct BuildArguments {
     /// Include the dependencies of the named services
     #[arg(long)]
     with_dependencies: bool,
+    #[command(flatten)]
+    builder: BuilderOption,
 }
 
 fn parse_size(text: &str) -> Result<u64, &'static str> {
@@ -49,7 +53,8 @@ fn parse_size(text: &str) -> Result<u64, &'static str> {
 
 /// Loads the project and builds its images.
 pub async fn build(arguments: BuildArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let mut project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let mut project = arguments.builder.apply(project);
     let variables = discovery::find(settings)?.variables;
     let all = Arc::make_mut(&mut project).services.values_mut();
     for build in all.filter_map(|service| service.build.as_mut()) {
@@ -82,5 +87,5 @@ pub async fn build(arguments: BuildArguments, settings: &Settings, output: &Outp
     let progress = settings.progress_unless(arguments.quiet, output);
     let operator = settings.operator(progress.events(), None);
     service_images::build(&project, &services, &operator).await?;
-    Ok(service_images::push(&pushed, false, &operator).await?)
+    Ok(service_images::push(&project, &pushed, false, &operator).await?)
 }

@@ -7,6 +7,7 @@ pub mod cancel;
 pub mod commit;
 pub mod config;
 pub mod confirm;
+pub mod container_images;
 pub mod context;
 pub mod cp;
 pub mod create;
@@ -18,7 +19,7 @@ pub mod exec;
 pub mod export;
 pub mod history;
 pub mod hosts;
-pub mod images;
+pub mod image;
 pub mod import;
 pub mod kill;
 pub mod logs;
@@ -79,7 +80,7 @@ pub enum Command {
     Monitor(monitor::MonitorArguments),
     Events(events::EventsArguments),
     Port(port::PortArguments),
-    Images(images::ImagesArguments),
+    Images(container_images::ImagesArguments),
     Ls(ls::LsArguments),
     Logs(logs::LogsArguments),
     Create(create::CreateArguments),
@@ -100,6 +101,7 @@ pub enum Command {
     Build(build::BuildArguments),
     Pull(pull::PullArguments),
     Push(push::PushArguments),
+    Image(image::ImageArguments),
     Watch(watch::WatchArguments),
     Hosts(hosts::HostsArguments),
     Context(context::ContextArguments),
@@ -140,7 +142,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Monitor(arguments) => monitor::monitor(arguments, settings, output).await,
         Command::Events(arguments) => events::events(arguments, settings, output).await,
         Command::Port(arguments) => port::port(arguments, settings, output).await,
-        Command::Images(arguments) => images::images(arguments, settings, output).await,
+        Command::Images(arguments) => container_images::images(arguments, settings, output).await,
         Command::Ls(arguments) => ls::ls(arguments, settings, output).await,
         Command::Logs(arguments) => logs::logs(arguments, settings, output).await,
         Command::Create(arguments) => create::create(arguments, settings, output).await,
@@ -161,6 +163,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Build(arguments) => build::build(arguments, settings, output).await,
         Command::Pull(arguments) => pull::pull(arguments, settings, output).await,
         Command::Push(arguments) => push::push(arguments, settings, output).await,
+        Command::Image(arguments) => Box::pin(image::image(arguments, settings, output)).await,
         Command::Watch(arguments) => watch::watch(arguments, settings, output).await,
         Command::Hosts(arguments) => hosts::hosts(arguments, settings, output).await,
         Command::Context(arguments) => context::context(arguments, settings, output).await,

@@ -46,5 +46,5 @@ pub async fn push(arguments: PushArguments, settings: &Settings, output: &Output
     }
     let progress = settings.progress_unless(arguments.quiet, output);
     let operator = settings.operator(progress.events(), None);
-    Ok(service_images::push(&images, arguments.ignore_push_failures, &operator).await?)
+    Ok(service_images::push(&project, &images, arguments.ignore_push_failures, &operator).await?)
 }

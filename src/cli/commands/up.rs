@@ -119,6 +119,7 @@ async fn apply(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    let project = arguments.changes.builder.apply(project);
     let mut options = arguments.options(arguments.changes.resolve(settings)?, !waits);
     if settings.dry_run {
         return plan::show(&project, &(&options).into(), settings, output).await;

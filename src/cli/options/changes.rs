@@ -6,6 +6,7 @@ use clap::Args;
 
 use crate::cli::discovery;
 use crate::cli::error::CliError;
+use crate::cli::options::builder::BuilderOption;
 use crate::cli::options::global;
 use crate::cli::options::images::ImageArguments;
 use crate::cli::settings::{Settings, is_true};
@@ -19,6 +20,8 @@ use hoist_compose::Project;
 pub struct ChangeOptions {
     #[command(flatten)]
     images: ImageArguments,
+    #[command(flatten)]
+    pub builder: BuilderOption,
     /// Override the number of replicas of a service
     #[arg(long, value_name = "SERVICE=N", value_parser = crate::cli::commands::scale::parse_scale)]
     scale: Vec<(String, u64)>,

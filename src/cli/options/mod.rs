@@ -1,5 +1,6 @@
 //! Options that several commands share.
 
+pub mod builder;
 pub mod changes;
 pub mod format;
 pub mod global;

@@ -18,6 +18,7 @@ use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::lock;
+use crate::deploy::steps::built_images;
 use crate::deploy::wait::condition::{all_run_once, is_alive};
 use crate::plan::Intent;
 use crate::plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
@@ -25,7 +26,7 @@ use crate::plan::resources::images;
 use hoist_compose::Project;
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::transfer::transfer;
-use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, Progress, labels};
+use hoist_engine::{Engine, EngineError, Engines, Observation, Progress, labels};
 
 /// Time after which a replica that Swarm has not scheduled counts as unschedulable.
 const PENDING_LIMIT: Duration = Duration::from_secs(10);
@@ -226,7 +227,10 @@ async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMo
 /// Copies the image from the old host to the new one. A new host lacks images that were sent from
 /// the operator's machine.
 async fn copy_image_to_target(engines: &Engines, one: &ReplicaMove, found: &ObservedService) -> Result<(), StepError> {
-    let image = images::image_of(found).filter(ImageName::is_id);
+    let image = images::image_of(found).filter(images::is_in_no_registry);
+    if let Some(image) = image.as_ref().filter(|image| !image.is_id()) {
+        return Ok(built_images::copy_among_hosts(engines, image, std::slice::from_ref(&one.to)).await?);
+    }
     let (Some(image), Some(from), Some(to)) = (image, engines.hosts.get(&one.from), engines.hosts.get(&one.to)) else {
         return Ok(());
     };

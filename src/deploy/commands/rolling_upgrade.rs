@@ -9,14 +9,17 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::needed_builds;
 use super::up;
 use crate::deploy::error::{DeployError, StepError};
 use crate::deploy::event::Event;
 use crate::deploy::hosts::pool;
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
+use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
+use crate::deploy::steps::image_removal;
 use crate::deploy::steps::{ingress, scale_running};
 use crate::plan::operations::rolling::{self, Rolling, Scales, UpgradeRequest};
 use crate::plan::replacement::Replacement;
@@ -88,7 +91,9 @@ async fn change(
         ..UpOptions::default()
     });
     let built = up::build(project, operator, builder.as_ref(), &new).await?;
-    let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?;
+    let images_before = ImagesBefore::list(project, &pool.engines).await;
+    let (builders, built) = needed_builds::on_builders(project, operator, &pool.engines, &new, built).await?;
+    let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?.with_builders(builders);
     let mut observed = session.observe().await?;
     let begun = begin(&session, &observed, &request.upgrade)?;
     for message in &begun.notes {
@@ -105,11 +110,13 @@ async fn change(
     if let Err(DeployError::UpgradeStopped { .. }) = upgraded {
         session.report_remaining_addresses().await;
     }
+    images_before.mark_new(project, operator, &pool.engines).await;
     let changes = built.len() + upgraded?;
     if changes > 0 {
         observed = session.observe().await?;
         let taken = |service: &Service| service.name == request.upgrade.new;
         session.keep_revision(words, &observed, &taken).await;
+        image_removal::after_deployment(project, operator, &pool.engines).await;
     }
     session.report_addresses(&observed).await;
     operator.events.emit(Event::Finished {

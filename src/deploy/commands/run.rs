@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use super::needed_builds;
 use super::one_off::OneOffContainer;
 use super::up;
 use crate::deploy::commands::selection::Selection;
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
+use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
 use crate::deploy::state::{audit, command_text, known_projects};
@@ -58,12 +60,16 @@ pub async fn create(
         let pool = selection.connect(operator).await?;
         let builder = operator.builder().await;
         up::build(project, operator, builder.as_ref(), &intent).await?;
+        let images_before = ImagesBefore::list(project, &pool.engines).await;
+        let (builders, _) = needed_builds::on_builders(project, operator, &pool.engines, &intent, Vec::new()).await?;
         known_projects::remember(&operator.state, project)?;
         audit::begin(operator).await;
         let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
+            .with_builders(builders)
             .with_pull_policies(&intent)
             .await?;
         let planned = Box::pin(prepare(&session, &intent, lock, &words)).await?;
+        images_before.mark_new(project, operator, &pool.engines).await;
         let planned = planned.ok_or_else(|| selection.not_running())?;
         let deployment = session.deployment();
         let engine = deployment.engine(&planned.host)?.clone();

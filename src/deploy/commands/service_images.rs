@@ -6,19 +6,22 @@ use std::sync::Arc;
 use futures_util::{StreamExt, stream};
 
 use super::up::check_named;
+use crate::deploy::builders::Builders;
 use crate::deploy::commands::selection::Selection;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{DeployError, StepFailure};
 use crate::deploy::event::{Event, ImageProgress};
+use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::{audit, command_text};
 use crate::deploy::steps;
-use crate::deploy::steps::builds;
+use crate::deploy::steps::{builds, platform_builds};
 use crate::plan::order;
-use crate::plan::resources::images;
+use crate::plan::resources::{builders, images};
 use hoist_compose::model::{Project, PullPolicy, Service};
 use hoist_engine::error::cause_chain;
-use hoist_engine::{EngineError, ImageName};
+use hoist_engine::{Engine, EngineError, ImageName};
 
 /// Returns the named services, or all if there are no names.
 ///
@@ -50,16 +53,61 @@ pub fn to_build<'a>(project: &'a Project, services: &[&Service]) -> Vec<&'a Serv
     all
 }
 
-/// Builds images on the operator's engine.
+/// Builds images on the operator's engine, or on the builders of `x-build`.
 ///
 /// # Errors
 ///
 /// Names the builds that failed, and those that were skipped because of them.
 pub async fn build(project: &Arc<Project>, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
+    Builders::check(project, operator)?;
+    let (elsewhere, here): (Vec<&Service>, Vec<&Service>) =
+        (services.iter()).partition(|service| builders::has_builder(project, service));
     let builder = operator.builder().await;
-    builds::in_order(project, operator, builder.as_ref(), services)
-        .await
-        .map(drop)
+    builds::in_order(project, operator, builder.as_ref(), &here).await?;
+    if elsewhere.is_empty() {
+        return Ok(());
+    }
+    let work = async {
+        let pool = pool::reached(project, operator).await?;
+        let found = Builders::find(project, operator, &pool.engines).await?;
+        let images_before = ImagesBefore::list(project, &pool.engines).await;
+        let built = platform_builds::build(project, operator, &found, &elsewhere).await;
+        images_before.mark_new(project, operator, &pool.engines).await;
+        built.map(drop)
+    };
+    let names: Vec<String> = elsewhere.iter().map(|service| service.name.clone()).collect();
+    audit::recorded(&project.name, operator, &command_text::of("build", &[], &names), work).await
+}
+
+/// Returns the engines that have built the images with `x-build`, by the names that are pushed. The
+/// engines work as long as the pool is not dropped.
+async fn builders_to_push_from(
+    project: &Project,
+    names: &BTreeSet<ImageName>,
+    operator: &Operator,
+) -> Result<(BTreeMap<ImageName, Engine>, Option<Pool>), DeployError> {
+    let mut services: Vec<&Service> = project.services.values().collect();
+    services.retain(|service| builders::has_builder(project, service) && !to_push(&[service]).is_disjoint(names));
+    if services.is_empty() {
+        return Ok((BTreeMap::new(), None));
+    }
+    let pool = pool::reached(project, operator).await?;
+    let found = Builders::find(project, operator, &pool.engines).await?;
+    let mut engines = BTreeMap::new();
+    for service in services {
+        let image = images::name(project, service);
+        let Some([part]) = found.of(&image).map(|builds| &builds.parts[..]) else {
+            return Err(DeployError::Image {
+                image: image.to_string(),
+                reason: "it has a build for each platform of the hosts, and Hoist cannot push these under one name"
+                    .to_owned(),
+                hint: "`hoist up` sends the builds to the hosts without a registry; to push one, set `platform`",
+            });
+        };
+        let engine = platform_builds::engine_of(&image, part)?;
+        engines.extend(to_push(&[service]).into_iter().map(|name| (name, engine.clone())));
+    }
+    Ok((engines, Some(pool)))
 }
 
 /// Returns the names under which built images are pushed. A service without `image` has none.
@@ -73,14 +121,21 @@ pub fn to_push(services: &[&Service]) -> BTreeSet<ImageName> {
         .collect()
 }
 
-/// Pushes images from the operator's engine.
+/// Pushes images from the engines that have built them.
 ///
 /// # Errors
 ///
 /// Names the images that were not pushed, unless failures are ignored.
-pub async fn push(images: &BTreeSet<ImageName>, ignore_failures: bool, operator: &Operator) -> Result<(), DeployError> {
-    let engine = &operator.local_engine()?;
+pub async fn push(
+    project: &Project,
+    images: &BTreeSet<ImageName>,
+    ignore_failures: bool,
+    operator: &Operator,
+) -> Result<(), DeployError> {
+    let (builders, _pool) = &builders_to_push_from(project, images, operator).await?;
+    let here = &operator.local_engine()?;
     let pushes = images.iter().map(|image| async move {
+        let engine = builders.get(image).unwrap_or(here);
         let credentials = operator.credentials.for_image(image).await;
         let progress = |status| report_progress(operator, image, ImageProgress::Pushing { status });
         let pushed = engine.push(image, &credentials, progress).await;

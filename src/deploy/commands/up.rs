@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
+use super::needed_builds;
 use crate::bootstrap::BootstrapError;
+use crate::deploy::builders::Builders;
 use crate::deploy::error::{DeployError, LocatedError};
 use crate::deploy::event::Event;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
@@ -14,14 +16,16 @@ use crate::deploy::hosts::preflight::Preflight;
 use crate::deploy::hosts::settings::settings;
 use crate::deploy::operator::Operator;
 use crate::deploy::session::{DeploymentSession, observe_project, situation};
+use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Acquisition, Lock};
 use crate::deploy::state::{command_text, digest_key, known_projects};
 use crate::deploy::steps::builds;
 use crate::deploy::steps::execute;
+use crate::deploy::steps::image_removal;
 use crate::deploy::steps::mirror;
 use crate::plan::operations::rolling;
-use crate::plan::resources::images;
+use crate::plan::resources::{builders, images};
 use crate::plan::{self, Action, Intent, Plan, Step, UpOptions};
 use hoist_compose::model::{GroupProvider, HostGroup};
 use hoist_compose::{Project, Service};
@@ -98,6 +102,7 @@ pub(in crate::deploy) async fn change(
     check_intent(project, intent)?;
     let contents = Contents::read(project)?.with_sources(project, !matches!(intent, Intent::Restore { .. }))?;
     let operator = &operator.with_image_progress(intent.images());
+    Builders::check(project, operator)?;
     let mut survey = survey(project, operator).await?;
     let quiet = may_be_quiet(project, survey.as_ref(), intent);
     if !quiet {
@@ -125,9 +130,12 @@ pub(in crate::deploy) async fn change(
     known_projects::remember(&operator.state, project)?;
     let total = pool.host_count();
     let failed = std::mem::take(&mut pool.failed);
-    let outcome = match built {
-        Ok(built) => {
+    let images_before = ImagesBefore::list(project, &pool.engines).await;
+    let built = async { needed_builds::on_builders(project, operator, &pool.engines, intent, built?).await };
+    let outcome = match Box::pin(built).await {
+        Ok((builders, built)) => {
             let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
+                .with_builders(builders)
                 .with_images(exact_images(intent))
                 .with_pull_policies(intent)
                 .await?;
@@ -151,6 +159,12 @@ pub(in crate::deploy) async fn change(
         }
         Err(error) => Err(error),
     };
+    if !matches!(outcome, Ok(0)) {
+        images_before.mark_new(project, operator, &pool.engines).await;
+    }
+    if matches!(outcome, Ok(1..)) && failed.is_empty() {
+        image_removal::after_deployment(project, operator, &pool.engines).await;
+    }
     let done = match outcome {
         outcome if failed.is_empty() => outcome?,
         Err(interrupted @ DeployError::Interrupted { .. }) => return Err(interrupted),
@@ -301,6 +315,7 @@ pub async fn plan(
 ) -> Result<Plan, DeployError> {
     check_intent(project, intent)?;
     let contents = Contents::read(project)?.with_sources(project, !matches!(intent, Intent::Restore { .. }))?;
+    Builders::check(project, operator)?;
     let builder = operator.builder().await;
     let mut images = images::names(project);
     images.extend(exact_images(intent).cloned());
@@ -341,6 +356,8 @@ pub async fn plan(
     }
     let contents = contents.with_digests(&digest_key::of_project(project, operator)?);
     let engines = survey.engines.clone();
+    let builders = Builders::find(project, operator, &engines).await?;
+    images.extend(builders.own_names());
     let mut observed = if engines.manager.is_some() {
         let observed = observe_project(&engines, project, &images, builder.as_ref()).await;
         observed.inspect_err(|_| show_repairs(&hosts))?
@@ -353,6 +370,7 @@ pub async fn plan(
         }
         observed
     };
+    observed.builds = builders.observed(project);
     mirror::observe(&engines, &project.name, &contents, &mut observed).await?;
     let restarting = survey.may_restart(&settings(project, operator));
     let pace = &project.pool.host_updates;
@@ -398,7 +416,7 @@ pub(crate) fn check_named<'a>(
 }
 
 /// Builds images before planning, because only then the plan can tell which services run an older
-/// image. Returns the built images.
+/// image. Returns the built images. Leaves out those with `x-build`, which need the hosts.
 pub(in crate::deploy) async fn build(
     project: &Arc<Project>,
     operator: &Operator,
@@ -412,18 +430,8 @@ pub(in crate::deploy) async fn build(
             .insert(builder.name.clone(), builder.images(&images::names(project)).await?);
     }
     let name = builder.map(|builder| builder.name.as_str());
-    let mut services = images::to_build(project, &observed, name, intent.images());
-    let selected = project
-        .services
-        .values()
-        .filter(|service| intent.involves(project, service));
-    let selected: Vec<&str> = selected.map(|service| service.name.as_str()).collect();
-    let needed = plan::order::reachable(project, &selected, &images::context_services);
-    services.retain(|service| {
-        needed
-            .iter()
-            .any(|other| images::name(project, other) == images::name(project, service))
-    });
+    let mut services = needed_builds::services(project, &observed, name, intent);
+    services.retain(|service| !builders::has_builder(project, service));
     builds::in_order(
         project,
         &operator.with_image_progress(intent.images()),

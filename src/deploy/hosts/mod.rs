@@ -7,7 +7,7 @@ pub(in crate::deploy) mod firewall;
 pub(in crate::deploy) mod host_data;
 pub(in crate::deploy) mod make_ready;
 pub mod pool;
-pub(in crate::deploy) mod preflight;
+pub mod preflight;
 mod protection;
 pub(in crate::deploy) mod remove_hosts;
 mod resources;

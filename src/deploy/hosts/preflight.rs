@@ -42,11 +42,14 @@ impl Preflight<'_> {
     ///
     /// [`DeployError::Plan`] with the requirements that are certainly not met.
     pub async fn check(&self, project: &Project, observed: &Observation, mut plan: Plan) -> Result<Plan, DeployError> {
-        let reports = tokio::select! {
+        let mut reports = tokio::select! {
             // The executor reports the interruption.
             () = self.operator.interrupt.cancelled() => Reports::default(),
             reports = Box::pin(self.query(&plan.requirements)) => reports,
         };
+        for (image, build) in observed.builds.iter().filter(|(_, build)| build.exact.is_some()) {
+            reports.images.insert(image.clone(), build.properties.clone());
+        }
         let notes = hosts::check(project, observed, &plan.requirements, &reports);
         plan.notes
             .extend(notes.map_err(|errors| LocatedError::all(project, errors))?);

@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ImageProgress};
-use crate::plan::resources::images;
+use crate::plan::resources::{images, own_names};
 use crate::plan::swarm::runtime::{self, Runtime};
 use hoist_compose::model::{NamedContext, PullPolicy};
 use hoist_engine::error::cause_chain;
@@ -140,7 +140,7 @@ fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {
 }
 
 /// Streams a local image to the hosts and pins it to its id.
-async fn send(
+pub(in crate::deploy) async fn send(
     deployment: &Deployment,
     builder: &Engine,
     image: &ImageName,
@@ -267,7 +267,7 @@ pub(in crate::deploy) async fn remove_if_unnamed(engine: &Engine, id: &str) {
     if engine
         .inspect_image(id)
         .await
-        .is_ok_and(|image| image.repo_tags.unwrap_or_default().is_empty())
+        .is_ok_and(|image| (image.repo_tags.iter().flatten()).all(|tag| own_names::is_mark(tag, id)))
     {
         // Swarm keeps the containers of ended tasks, which would prevent the removal.
         let _in_use = engine.remove_image(id, true).await;

@@ -2,6 +2,7 @@
 
 pub(in crate::deploy) mod batches;
 pub(in crate::deploy) mod builds;
+pub(in crate::deploy) mod built_images;
 pub(in crate::deploy) mod carried_volumes;
 pub(in crate::deploy) mod container_files;
 mod container_request;
@@ -11,11 +12,13 @@ mod endpoints;
 pub mod execute;
 pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;
+pub mod image_removal;
 pub(in crate::deploy) mod images;
 pub(in crate::deploy) mod ingress;
 pub(in crate::deploy) mod mirror;
 pub(in crate::deploy) mod networks;
 pub(in crate::deploy) mod object_ids;
+pub(in crate::deploy) mod platform_builds;
 pub(in crate::deploy) mod previous_containers;
 pub(in crate::deploy) mod previous_version;
 pub(in crate::deploy) mod remove_resource;

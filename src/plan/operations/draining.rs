@@ -99,7 +99,7 @@ pub fn draining(
                 running: replicas.min(running.iter().filter(|task| task.state == TaskState::Running).count() as u64),
                 here: here as u64,
                 onto: fitting.iter().map(|node| node.host_name().to_owned()).collect(),
-                image: images::image_of(service).filter(ImageName::is_id),
+                image: images::image_of(service).filter(images::is_in_no_registry),
                 data: data(service),
                 overlap: match Replicas::of(&service.spec, tasks.iter().filter(|task| task.service_id == service.id)) {
                     replicas if replicas.completed > 0 => {

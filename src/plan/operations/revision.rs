@@ -21,7 +21,7 @@ pub use failed::{FailedChange, FailedResult};
 pub use prune::{Obsolete, obsolete};
 pub use redaction::Redaction;
 
-use crate::plan::resources::{images, objects};
+use crate::plan::resources::{images, objects, own_names};
 use crate::plan::swarm::service_changes;
 use hoist_compose::model::{Project, Service};
 use hoist_compose::{plain_yaml, print};
@@ -356,6 +356,12 @@ pub fn running(observed: &Observation) -> BTreeMap<String, AppliedService> {
 /// Returns a container's image with its registry digest, or else the image id.
 fn exact_image(observed: &Observation, found: &ObservedContainer) -> String {
     let images = observed.images.get(&found.host);
+    // Only the name of builds for several platforms is valid on all hosts.
+    let mut named = images.into_iter().flatten();
+    if let Some((name, _)) = named.find(|(name, image)| own_names::is_own(name.as_str()) && image.id == found.image_id)
+    {
+        return name.to_string();
+    }
     let mut known = images.into_iter().flat_map(|images| images.values());
     let digest = known
         .find(|image| image.id == found.image_id)

@@ -259,8 +259,8 @@ impl PreflightError {
             }
             PreflightError::PortInUse { .. } => "stop the program that uses the port, or publish another port".into(),
             PreflightError::Platform { .. } => {
-                "use an image for the hosts' platform, or exclude these hosts with a constraint on \
-                 `node.platform.arch`"
+                "use an image for the hosts' platform, build one for each platform with `x-build`, or exclude \
+                 these hosts with a constraint on `node.platform.arch`"
                     .into()
             }
             PreflightError::DiskSpace { .. } => "free disk space there, for example with `docker image prune`".into(),

@@ -12,6 +12,7 @@ pub use report::HostReport;
 
 use super::PreflightError;
 use super::requirements::{RequiredImage, RequiredPort, RequiredSubnet, Requirements};
+use crate::plan::resources::platforms;
 use crate::plan::{Note, PlanError};
 use hoist_compose::Project;
 use hoist_engine::images::ImageProperties;
@@ -157,37 +158,24 @@ fn hidden_route(wanted: &RequiredSubnet, reports: &Reports) -> Option<String> {
     })
 }
 
-/// Returns the architectures of images that a processor may run, its own first.
-fn architectures(machine: &str) -> Option<&'static [&'static str]> {
-    Some(match machine {
-        "x86_64" => &["amd64", "x86_64", "386"],
-        "aarch64" => &["arm64", "aarch64", "arm"],
-        "armv6l" | "armv7l" => &["arm"],
-        "ppc64le" => &["ppc64le"],
-        "riscv64" => &["riscv64"],
-        "s390x" => &["s390x"],
-        _ => return None,
-    })
-}
-
+/// Any eligible host counts, because a replica can move there at any time.
 fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -> Option<HostFinding> {
-    let platforms = &reports.images.get(&wanted.image)?.platforms;
+    let of_image = &reports.images.get(&wanted.image)?.platforms;
     let nodes = &observed.cluster.as_ref()?.nodes;
     let mismatched = reports.of(&wanted.hosts).filter_map(|(host, report)| {
         // The architecture of a host that is only planned is unknown.
         let node = ObservedNode::of_host(nodes, host).filter(|node| !node.id.is_empty())?;
-        let own = architectures(&node.architecture)?.iter();
-        let own: Vec<String> = own.map(|name| format!("{}/{name}", node.operating_system)).collect();
-        let runs = report.emulates == Some(true) || own.iter().any(|own| platforms.contains(own));
-        (!runs).then(|| (format!("{host} is {}", own[0]), report.emulates.is_some()))
+        let runnable = platforms::runnable(&node.operating_system, &node.architecture);
+        let runs = report.emulates == Some(true) || runnable.iter().any(|own| of_image.contains(own));
+        runnable.first().filter(|_| !runs).map(|own| format!("{host} is {own}"))
     });
-    let (hosts, known): (Vec<String>, Vec<bool>) = mismatched.unzip();
-    (!hosts.is_empty() && !platforms.is_empty()).then(|| HostFinding {
-        certain: known.into_iter().filter(|known| *known).count() > wanted.spare_hosts,
+    let hosts: Vec<String> = mismatched.collect();
+    (!hosts.is_empty() && !of_image.is_empty()).then(|| HostFinding {
+        certain: true,
         error: PreflightError::Platform {
             service: wanted.service.clone(),
             image: wanted.image.to_string(),
-            platforms: platforms.iter().cloned().collect(),
+            platforms: of_image.iter().cloned().collect(),
             hosts,
         },
     })

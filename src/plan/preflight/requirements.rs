@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use super::replicas::Workload;
 use crate::plan::plan_builder::PlanBuilder;
-use crate::plan::resources::images;
+use crate::plan::resources::{images, platforms};
 use crate::plan::running_service::RunningService;
 use crate::plan::swarm::service_spec;
 use crate::plan::{Action, Intent, placement};
@@ -83,6 +83,13 @@ pub(super) fn of(builder: &PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Requi
             required.images.extend(image(builder, workload));
         }
     }
+    // A new host gets the local images of unchanged services too.
+    let unchanged = workloads
+        .iter()
+        .filter(|workload| !workload.changes && !workload.as_containers);
+    let unchanged = unchanged.filter(|workload| !super::keeps_definition(builder, workload.service));
+    let images = unchanged.filter_map(|workload| image(builder, workload));
+    required.images.extend(images.filter(|image| image.copied));
     required
 }
 
@@ -146,7 +153,7 @@ fn is_own(observed: &Observation, port: u16, host: &str) -> bool {
 
 fn image(builder: &PlanBuilder<'_>, workload: &Workload<'_>) -> Option<RequiredImage> {
     let (service, observed) = (workload.service, builder.situation.observed);
-    observed.cluster.as_ref()?;
+    let is_mixed = platforms::are_mixed(&observed.cluster.as_ref()?.nodes);
     let image = images::name(builder.project, service);
     let mut steps = builder.plan.steps.iter();
     let unbuilt = steps.any(|step| matches!(&step.action, Action::BuildImage { image: built, .. } if *built == image));
@@ -159,7 +166,8 @@ fn image(builder: &PlanBuilder<'_>, workload: &Workload<'_>) -> Option<RequiredI
     let hosts = workload.hosts.iter().cloned();
     let hosts: Vec<String> = match &id {
         Some(id) => images::hosts_without_image(observed, &image, id, hosts),
-        None if running.is_some_and(|running| images::has_name(running, &image)) => return None,
+        // A host of another platform may have joined since the image was checked.
+        None if !is_mixed && running.is_some_and(|running| images::has_name(running, &image)) => return None,
         None => hosts.filter(lacks).collect(),
     };
     (!hosts.is_empty()).then(|| RequiredImage {

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use super::own_names;
 use crate::plan::{Consequence, Difference, ServicePlan};
 use hoist_compose::model::{NamedContext, Project, PullPolicy, Service};
 use hoist_engine::observation::{ObservedImage, ObservedService};
@@ -61,12 +62,18 @@ pub fn to_build<'a>(
         .filter(|service| service.build.is_some() && !options.no_build)
         .filter(|service| {
             let name = name(project, service);
-            let wanted = options.build
-                || options.policy_of(service) == PullPolicy::Build
-                || at_builder(observed, builder, &name).is_none();
+            let wanted =
+                options.build || options.policy_of(service) == PullPolicy::Build || !is_built(observed, builder, &name);
             wanted && seen.insert(name)
         })
         .collect()
+}
+
+fn is_built(observed: &Observation, builder: Option<&str>, image: &ImageName) -> bool {
+    match observed.builds.get(image) {
+        Some(build) => build.exact.is_some(),
+        None => at_builder(observed, builder, image).is_some(),
+    }
 }
 
 /// Returns the name of a service's image.
@@ -86,13 +93,17 @@ pub fn at_builder<'a>(
 /// Returns the id of an image that comes from the operator's engine: the service has `build`, or
 /// the image has no registry digest.
 ///
-/// Hoist streams such an image to the hosts and pins it by its id, without a registry.
+/// Hoist streams such an image to the hosts and pins it by its id, without a registry. The same
+/// applies to an image with `x-build`. For several platforms, a name takes the role of the id.
 pub fn local_image_id(
     observed: &Observation,
     builder: Option<&str>,
     service: &Service,
     image: &ImageName,
 ) -> Option<String> {
+    if let Some(exact) = observed.builds.get(image).and_then(|build| build.exact.as_ref()) {
+        return Some(exact.to_string()).filter(|_| !observed.pulled.contains_key(image));
+    }
     let found = at_builder(observed, builder, image).filter(|_| !observed.pulled.contains_key(image))?;
     (service.build.is_some() || found.digest.is_none()).then(|| found.id.clone())
 }
@@ -145,7 +156,7 @@ pub(in crate::plan) fn difference(
     local_image_id: Option<&str>,
 ) -> Option<Difference> {
     let runs = image_of(running);
-    let is_other = |runs: &&ImageName| !runs.is_id() && !runs.is_of(&planned.image);
+    let is_other = |runs: &&ImageName| !is_in_no_registry(runs) && !runs.is_of(&planned.image);
     let other = runs.as_ref().filter(is_other).filter(|_| local_image_id.is_none());
     let named = running.labels.get(labels::STACK_IMAGE);
     let differs = !has_name(running, &planned.image) || other.is_some() || differs(running, local_image_id);
@@ -170,7 +181,14 @@ pub(in crate::plan) fn difference(
 
 /// Returns the first digits of an image's id, as `docker images` shows them.
 pub fn short_id(id: &str) -> String {
-    id.rsplit("sha256:").next().unwrap_or(id).chars().take(12).collect()
+    let before = if own_names::is_own(id) { "-" } else { "sha256:" };
+    id.rsplit(before).next().unwrap_or(id).chars().take(12).collect()
+}
+
+/// Returns whether an exact image can only be copied: it is an id, or the name of builds for
+/// several platforms.
+pub fn is_in_no_registry(exact: &ImageName) -> bool {
+    exact.is_id() || own_names::is_own(exact.as_str())
 }
 
 /// Returns those of `hosts` that do not have the image with this id.
@@ -182,6 +200,10 @@ pub fn hosts_without_image(
 ) -> Vec<String> {
     hosts
         .filter(|host| {
+            if own_names::is_own(id) {
+                let id_of = |name: &str| Some(&observed.images.get(host)?.get(name)?.id);
+                return id_of(id).is_none() || id_of(id) != id_of(image.as_str());
+            }
             let has = observed
                 .images
                 .get(host)

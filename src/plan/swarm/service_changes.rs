@@ -403,7 +403,9 @@ fn provide_image(
     if hosts.is_empty() && (!changing || local_image_id.is_some()) {
         return;
     }
-    let reason = if local_image_id.is_some() || built_by_this_plan {
+    let reason = if builder.situation.observed.builds.contains_key(&image) {
+        "from its builder"
+    } else if local_image_id.is_some() || built_by_this_plan {
         "from this machine"
     } else {
         "from its registry"
@@ -422,7 +424,7 @@ fn provide_image(
 /// Each host pulls an image with a registry digest itself. An image without one must be on every
 /// host that fits: `deploy` copies it there from the operator's engine, if that still has it.
 fn provide_exact(builder: &mut PlanBuilder<'_>, service: &Service, exact: &ImageName, fitting: &[&ObservedNode]) {
-    if !exact.is_id() {
+    if !images::is_in_no_registry(exact) {
         return;
     }
     let hosts = fitting.iter().map(|node| node.host_name().to_owned());

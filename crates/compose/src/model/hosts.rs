@@ -77,6 +77,26 @@ pub struct Pool {
     pub docker: DockerSettings,
     /// How Hoist updates hosts whose engine has to restart.
     pub host_updates: HostUpdates,
+    /// Which old images Hoist removes after a deployment. `None`: it removes none.
+    pub prune: Option<ImagePruning>,
+}
+
+/// The settings of `x-pool.prune`. An image is removed only if both allow it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ImagePruning {
+    /// How many of the newest images of each repository of a project stay on a host.
+    pub keep: u32,
+    /// How long an image stays on a host at least.
+    pub older_than: Duration,
+}
+
+impl Default for ImagePruning {
+    fn default() -> Self {
+        ImagePruning {
+            keep: 3,
+            older_than: Duration::from_secs(7 * 24 * 3600),
+        }
+    }
 }
 
 /// `firewall`, `allow`, `publish_to` and `metadata_access` of `x-pool`.

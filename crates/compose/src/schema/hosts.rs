@@ -41,7 +41,13 @@ const POOL: Object = closed(&[
     key("networks", TEXT),
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),
+    key("prune", In(&PRUNE)),
 ]);
+
+const PRUNE: Object = closed(&[key("keep", INTEGER), key("older_than", TEXT)]);
+
+/// `x-build` of a service.
+pub const BUILDER: Syntax = In(&closed(&[key("on", TEXT)]).requires(&["on"]));
 
 const HOST_UPDATES: Object = closed(&[
     key("order", choice(&["workers-first", "as-listed"])),

@@ -125,6 +125,7 @@ const SERVICE_KEYS: &[Key] = &[
     key("working_dir", TEXT),
     key("post_start", List(&In(&HOOK))).by(Implementer::Placed),
     key("pre_stop", List(&In(&HOOK))).by(Implementer::Placed),
+    extension("x-build", super::hosts::BUILDER).by(Implementer::Loader),
     extension("x-ingress", ingress::INGRESS).services("ingress routes require a Swarm service on a pool"),
     extension("x-runtime", choice(&["service", "container"])).by(Implementer::Loader),
 ];

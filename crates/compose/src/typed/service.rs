@@ -18,6 +18,17 @@ use crate::nearest;
 use crate::paths::Base;
 use crate::tree::{Node, Value};
 
+/// Returns `x-build.on`.
+fn builder(service: &Node, findings: &mut Findings) -> Option<String> {
+    let node = service.get("x-build")?;
+    if service.get("build").is_none() {
+        findings.warning("`x-build` has no effect without `build`", &node.place);
+    }
+    let name = node.get("on")?.scalar_text()?;
+    // An empty variable selects the default.
+    (!name.is_empty()).then_some(name)
+}
+
 pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings) -> Service {
     let mut service = Service {
         separator: Default::default(),
@@ -117,7 +128,8 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
             _ => None,
         },
         ingress: ingress::ingress_routes(node, base, findings),
-        extensions: extensions(node, &["x-runtime", "x-ingress"]),
+        build_on: builder(node, findings),
+        extensions: extensions(node, &["x-runtime", "x-ingress", "x-build"]),
         affinity: Default::default(),
     };
     affinity::apply(&mut service, node, findings);

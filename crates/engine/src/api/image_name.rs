@@ -115,7 +115,7 @@ impl ImageName {
 
     /// Returns the name as engines list it: the id, `repository@digest` or `repository:tag`. With a
     /// digest, the tag is ignored. The default tag is `latest`.
-    pub(crate) fn reference(&self) -> String {
+    pub fn reference(&self) -> String {
         match (&self.parts, self.repository()) {
             (
                 Parts::Named {

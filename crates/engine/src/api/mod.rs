@@ -10,6 +10,7 @@ pub mod containers;
 pub mod exec;
 pub mod file_system;
 pub(crate) mod host_paths;
+pub mod image_list;
 pub(crate) mod image_name;
 pub mod images;
 mod inherited_labels;

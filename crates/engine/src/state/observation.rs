@@ -55,6 +55,8 @@ pub struct Observation {
     /// The images that this command has pulled already. In a cluster, each value has the current
     /// digest.
     pub pulled: BTreeMap<ImageName, ImageName>,
+    /// The images with `x-build` on a pool, by their name in the Compose file.
+    pub builds: BTreeMap<ImageName, ObservedBuild>,
     /// The sources of bind mounts that Hoist copies to hosts, by their path in the project folder.
     pub bind_sources: BTreeMap<std::path::PathBuf, ObservedSource>,
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
@@ -380,4 +382,14 @@ pub struct ObservedImage {
     pub id: String,
     /// `name@sha256:…`; `None` if the image did not come from a registry.
     pub digest: Option<String>,
+}
+
+/// What the builders of an image have built for the platforms of a pool.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ObservedBuild {
+    /// The id of the image, or with several platforms a name that stands for all builds. `None`
+    /// while a build is missing.
+    pub exact: Option<ImageName>,
+    /// The platforms of the builds, and the size of the smallest one.
+    pub properties: crate::images::ImageProperties,
 }

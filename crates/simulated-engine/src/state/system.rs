@@ -26,7 +26,7 @@ impl State {
             "ID": format!("engine-{host}"), "Name": self.hosts.get_index(host).map(|(name, _)| name),
             "Containers": own.containers.len(), "ContainersRunning": running.count(), "Images": own.images.len(),
             "Driver": "overlay2", "NCPU": PROCESSORS, "MemTotal": MEMORY, "OSType": "linux",
-            "Architecture": "x86_64", "OperatingSystem": "Debian GNU/Linux 12 (bookworm)",
+            "Architecture": own.architecture, "OperatingSystem": "Debian GNU/Linux 12 (bookworm)",
             "KernelVersion": "6.1.0", "ServerVersion": own.api.engine(), "CgroupVersion": "1",
             "CgroupDriver": "cgroupfs", "DefaultRuntime": "runc", "LoggingDriver": "json-file",
             "SecurityOptions": ["name=seccomp,profile=default"], "Swarm": self.membership(host),

@@ -94,6 +94,20 @@ pub fn deployments() -> Vec<Sample> {
             image: "shop-web".into(),
             source: engine::not_running()
         },
+        NoSuchBuilder {
+            service: "web".into(),
+            builder: "lba".into(),
+            source: Box::new(hoist_engine::EngineError::Context {
+                context: "lba".into(),
+                reason: "it does not exist".into()
+            })
+        },
+        Image {
+            image: "shop-web".into(),
+            reason: "its builder for linux/arm64 is not available: the pool has no running host for `arm`".into(),
+            hint: "start the builder, or choose another one with `--on` or `x-build.on`"
+        },
+        OtherProjectLocked { project: "blog".into() },
         Content {
             kind: "secret",
             key: "token".into(),

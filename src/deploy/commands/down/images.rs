@@ -9,6 +9,7 @@ use crate::deploy::commands::selection::unless_failed;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::brought_images;
 use crate::plan::DownPlanOptions;
 use crate::plan::resources::images;
 use hoist_compose::Project;
@@ -131,6 +132,9 @@ async fn remove_on(
     let passes = |error: &EngineError| in_pool && error.is_conflict();
     match retry(CONTAINERS_REMOVED, passes, || engine.remove_image(name, false)).await {
         Err(error) if error.is_conflict() => Ok(false),
-        other => other.map(|()| true),
+        Err(error) => Err(error),
+        Ok(()) => brought_images::remove_if_only_marked(engine, id.as_str())
+            .await
+            .map(|()| true),
     }
 }

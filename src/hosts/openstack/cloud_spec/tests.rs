@@ -29,6 +29,7 @@ fn asked(groups: &[(&str, u32, Openstack)]) -> Result<Option<CloudSpec>, CloudEr
         docker: DockerSettings::default(),
         networks: None,
         host_updates: Default::default(),
+        prune: None,
     };
     read(SpecInputs {
         groups: &groups,
@@ -62,6 +63,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         docker: DockerSettings::default(),
         networks: None,
         host_updates: Default::default(),
+        prune: None,
     };
     let asked = SpecInputs {
         groups: &[("lab".to_owned(), group)].into(),

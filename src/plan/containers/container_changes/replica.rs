@@ -210,6 +210,8 @@ fn image_difference(
         None => {
             let service = builder.project.services.get(&planned.service);
             let local = service.and_then(|service| id_of_local_image(builder, service));
+            // The name of builds for several platforms has another id on each platform.
+            let local = local.map(|exact| id_of(&ImageName::parse(&exact)).unwrap_or(exact));
             local.or_else(|| id_of(&planned.image))
         }
     };

@@ -95,7 +95,7 @@ impl State {
             "ID": id, "Spec": node.spec,
             "Description": {
                 "Hostname": self.hostname(node),
-                "Platform": {"Architecture": "x86_64", "OS": "linux"},
+                "Platform": {"Architecture": self.hosts[node.host].architecture, "OS": "linux"},
                 "Resources": {"NanoCPUs": PROCESSORS * 1_000_000_000, "MemoryBytes": MEMORY, "GenericResources": offered},
                 "Engine": {"EngineVersion": api.engine(), "Plugins": [
                     {"Type": "Network", "Name": "bridge"}, {"Type": "Network", "Name": "overlay"},

@@ -1,0 +1,137 @@
+//! Tests `x-build`, `hoist image` and `x-pool.prune` on two hosts of different platforms.
+//!
+//! The engine of `old-1` runs with the personality of a 32-bit processor, so it reports `linux/386`.
+
+use std::time::Duration;
+
+use hoist_test_support::{LocalHost, Project, docker, inside, try_docker, wait_for};
+
+const AS_386: &str = "mkdir -p /etc/systemd/system/docker.service.d
+printf '[Service]\\nPersonality=x86\\n' > /etc/systemd/system/docker.service.d/personality.conf
+systemctl daemon-reload && systemctl restart docker";
+
+const DOCKERFILE: &str = "FROM scratch\nCOPY busybox version /\nCMD [\"/busybox\", \"sleep\", \"3600\"]\n";
+
+const SERVICES: &str = "
+services:
+  web: {build: ., x-build: {on: POOL}, stop_signal: SIGKILL, deploy: {mode: global}}
+  agent:
+    image: POOL-web
+    x-runtime: container
+    stop_signal: SIGKILL
+    deploy: {mode: global}
+";
+
+fn compose(project: &Project, services: &str) {
+    let hosts = "
+x-hosts: {lab: {local: {image: hoist-test-host}}, old: {local: {image: hoist-test-host}}}
+x-pool: {managers: 1, prune: {keep: 1, older_than: 0s}}";
+    project.compose(&format!("{hosts}\n{}", services.replace("POOL", project.pool())));
+}
+
+/// Returns the architecture of the image of a service's replica on a host, and its version.
+fn runs(host: &LocalHost, service: &str) -> String {
+    let running = host.running(service);
+    assert_eq!(running.len(), 1, "{service} on {}", host.name);
+    let image = host.docker(&["inspect", "-f", "{{.Image}}", &running[0]]);
+    let architecture = host.docker(&["inspect", "-f", "{{.Architecture}}", image.trim()]);
+    let version = host.docker(&["exec", &running[0], "/busybox", "cat", "/version"]);
+    format!("{} {}", architecture.trim(), version.trim())
+}
+
+fn ids(host: &LocalHost) -> Vec<String> {
+    let listed = host.docker(&["images", "-q", "--no-trunc"]);
+    listed.lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn mixed_pool_builds_runs_and_prunes_each_platform() {
+    let project = crate::empty_project("mixed");
+    compose(&project, "");
+    project.hoist(&["hosts", "up"]);
+    let mut hosts = project.hosts();
+    hosts.sort_by(|one, other| one.name.cmp(&other.name));
+    let [lab, old] = &hosts[..] else { panic!("two hosts") };
+    inside(&old.id, AS_386);
+    wait_for("a node of another platform", Duration::from_secs(90), || {
+        let format = "{{.Description.Platform.Architecture}} {{.Status.State}}";
+        let node = lab.docker(&["node", "inspect", "-f", format, &old.name]);
+        (node.trim() == "i686 ready").then_some(()).ok_or(node)
+    });
+    let container = docker(&["create", "busybox", "true"]);
+    let program = project.path("busybox").display().to_string();
+    docker(&["cp", &format!("{}:/bin/busybox", container.trim()), &program]);
+    docker(&["rm", container.trim()]);
+    project.write("Dockerfile", DOCKERFILE);
+
+    // An image of this machine, for one platform.
+    let local = format!("{}-local", project.pool());
+    project.cleanup.image(&local);
+    project.write("version", "0");
+    docker(&["build", "-q", "-t", &local, &project.folder().display().to_string()]);
+    compose(&project, "services: {web: {image: POOL-local}}");
+    let mismatch = "is for linux/amd64, but old-1 is linux/386";
+    project.run(&["up"]).fails(12, &[mismatch]);
+    project.run(&["image", "push", &local]).fails(31, &[mismatch]);
+    project.hoist(&["image", "push", "--host", "lab-1", &local]);
+    let listed = project.hoist_json(&["image", "ls", &local, "--format", "json"]);
+    assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
+    assert_eq!(
+        (&listed[0]["Host"], &listed[0]["InUse"]),
+        (&"lab-1".into(), &false.into())
+    );
+
+    compose(&project, SERVICES);
+    let image = format!("{}-web", project.pool());
+    let assert_version = |version: &str| {
+        for service in ["web", "agent"] {
+            assert_eq!(runs(lab, service), format!("amd64 {version}"));
+            assert_eq!(runs(old, service), format!("386 {version}"));
+        }
+    };
+    let deploy = |version: &str| {
+        project.write("version", version);
+        project.hoist(&["up", "--build"]);
+        assert_version(version);
+        old.docker(&["inspect", "-f", "{{.Id}}", &image]).trim().to_owned()
+    };
+    let first = deploy("1");
+    try_docker(&["image", "inspect", &image]).exits(1);
+    assert!(project.stderr_of(0, &["up"]).contains("nothing to change"));
+    let second = deploy("2");
+    project.hoist(&["rollback", "--to", "1"]);
+    assert_version("1");
+    project.run(&["image", "rm", &second]).fails(31, &["needs it on old-1"]);
+
+    // One builder for both platforms.
+    project.write("version", "3");
+    project.hoist(&["build", "--on", "lab-1"]);
+    project.hoist(&["up", "--on", "lab-1"]);
+    assert_version("3");
+    assert!(ids(old).contains(&first) && ids(old).contains(&second));
+
+    // Only revisions and ended replicas have kept the first two versions.
+    old.docker(&["container", "prune", "-f"]);
+    assert_eq!(project.hoist(&["image", "prune", "--host", "old-1"]), "");
+    old.docker(&["tag", &second, "backup"]);
+    project.hoist(&["history", "prune", "--keep", "1"]);
+    let planned = project.hoist(&["image", "prune", "--host", "old-1", "--dry-run"]);
+    assert!(
+        planned.starts_with(&format!("would remove {}", &first[7..19])),
+        "{planned}"
+    );
+    assert_eq!(planned.lines().count(), 1, "{planned}");
+    assert_eq!(project.hoist(&["image", "prune", "--older-than", "1h"]), "");
+    assert!(ids(old).contains(&first));
+    deploy("4");
+    assert!(!ids(old).contains(&first) && ids(old).contains(&second));
+
+    // Pruning has kept the pushed image, which belongs to no project.
+    assert_eq!(
+        project.hoist(&["image", "rm", &local]),
+        format!("removed {local} from lab-1\n")
+    );
+    project
+        .run(&["image", "rm", &local])
+        .fails(31, &["no selected host has it"]);
+}
