@@ -108,6 +108,11 @@ fn mixed_pool_builds_runs_and_prunes_each_platform() {
     project.hoist(&["build", "--on", "lab-1"]);
     project.hoist(&["up", "--on", "lab-1"]);
     assert_version("3");
+    assert!(
+        project
+            .stderr_of(0, &["up", "--on", "lab-1"])
+            .contains("nothing to change")
+    );
     assert!(ids(old).contains(&first) && ids(old).contains(&second));
 
     // Only revisions and ended replicas have kept the first two versions.
@@ -125,6 +130,28 @@ fn mixed_pool_builds_runs_and_prunes_each_platform() {
     assert!(ids(old).contains(&first));
     deploy("4");
     assert!(!ids(old).contains(&first) && ids(old).contains(&second));
+
+    // One platform, which both hosts can run. A rollback takes its image from a host that has it.
+    compose(
+        &project,
+        &SERVICES.replace("build: .", "build: {context: ., platforms: [linux/386]}"),
+    );
+    for version in ["5", "6"] {
+        project.write("version", version);
+        assert!(
+            project
+                .stderr_of(0, &["up", "--build"])
+                .contains("for linux/386 on old-1")
+        );
+        assert_eq!(runs(lab, "web"), format!("386 {version}"));
+    }
+    assert!(project.stderr_of(0, &["up"]).contains("nothing to change"));
+    let ended = lab.docker(&["ps", "-q", "-l", "--filter", "status=exited", "--filter", "name=_web"]);
+    let fifth = lab.docker(&["inspect", "-f", "{{.Image}}", ended.trim()]);
+    project.hoist(&["image", "rm", "--force", "--host", "lab-1", fifth.trim()]);
+    assert!(!ids(lab).contains(&fifth.trim().to_owned()));
+    project.hoist(&["rollback", "--to", "6"]);
+    assert_eq!([runs(lab, "web"), runs(lab, "agent")], ["386 5"; 2]);
 
     // Pruning has kept the pushed image, which belongs to no project.
     assert_eq!(

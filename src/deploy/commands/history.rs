@@ -15,6 +15,7 @@ use crate::plan::operations::revision::{
 };
 use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::{Intent, Plan};
+use hoist_compose::model::DeployMode;
 use hoist_compose::model::{FileObject, FileReference, FileSource};
 use hoist_compose::{Project, Service};
 use hoist_engine::{ImageName, labels, observe};
@@ -216,7 +217,14 @@ async fn former(
     }
     warn_of_changed_contents(&former, revision, operator)?;
     let services = &revision.applied.services;
-    let replicas = |(name, applied): (&String, &AppliedService)| Some((name.clone(), applied.replicas?));
+    // Revisions count the containers of global services too, but these cannot be scaled.
+    let is_global = |name: &String| {
+        let mode = former.services.get(name).map(|service| service.deploy.mode);
+        matches!(mode, Some(DeployMode::Global | DeployMode::GlobalJob))
+    };
+    let replicas = |(name, applied): (&String, &AppliedService)| {
+        Some((name.clone(), applied.replicas.filter(|_| !is_global(name))?))
+    };
     let image = |(name, applied): (&String, &AppliedService)| {
         let image = applied.image.as_deref()?;
         Some((name.clone(), ImageName::parse(image)))

@@ -33,7 +33,8 @@ pub fn select<'a>(
         // Each of these stands for one repository of one project.
         let own = image.tags.iter().filter(|tag| own_names::is_own(tag));
         let repositories: BTreeSet<&str> = own.filter_map(|tag| Some(tag.rsplit_once(':')?.0)).collect();
-        let mut is_recent = false;
+        // Without the latest build for a platform, the next `up` would build again.
+        let mut is_recent = image.tags.iter().any(|tag| own_names::is_of_platform(tag));
         for repository in repositories {
             let count = counts.entry(repository).or_default();
             is_recent |= *count < rule.keep;
@@ -53,11 +54,13 @@ mod tests {
     const DAY: Duration = Duration::from_secs(86_400);
 
     /// Returns an image with the marks of these projects and names.
-    fn image(id: &str, marks: &[(&str, &str)], tags: &[&str]) -> ListedImage {
+    fn image(label: &str, marks: &[(&str, &str)], tags: &[&str]) -> ListedImage {
+        let digits = crate::plan::digest::of(&label);
         let marks = marks.iter();
-        let marks = marks.map(|(project, name)| own_names::mark(project, &ImageName::parse(name), id).to_string());
+        let marks = marks.map(|(project, name)| own_names::mark(project, &ImageName::parse(name), &digits).to_string());
         ListedImage {
-            id: id.to_owned(),
+            id: digits.clone(),
+            digests: vec![label.to_owned()],
             tags: marks.chain(tags.iter().map(|tag| (*tag).to_owned())).collect(),
             ..ListedImage::default()
         }
@@ -75,7 +78,9 @@ mod tests {
 
     #[test]
     fn newest_young_and_needed_images_stay() {
+        let for_386 = own_names::of_platform("shop", &ImageName::parse("web:5"), "linux/386");
         let brought = [
+            (image("foreign", &[], &[for_386.as_str()]), 60 * DAY),
             (image("oldest", &[("shop", "web:1")], &[]), 30 * DAY),
             (image("newest", &[("shop", "web:5")], &[]), DAY),
             (image("needed", &[("shop", "web:2")], &[]), 20 * DAY),
@@ -88,10 +93,13 @@ mod tests {
             let older_than = days * DAY;
             let old = select(
                 &brought,
-                &["needed".to_owned()].into(),
+                &[crate::plan::digest::of(&"needed")].into(),
                 ImagePruning { keep, older_than },
             );
-            old.iter().map(|image| image.id.as_str()).collect::<Vec<_>>().join(" ")
+            old.iter()
+                .map(|image| image.digests[0].as_str())
+                .collect::<Vec<_>>()
+                .join(" ")
         };
         assert_eq!(removed(3, 7), "oldest");
         assert_eq!(removed(1, 7), "third oldest");

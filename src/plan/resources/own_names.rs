@@ -18,6 +18,12 @@ pub fn of_platform(project: &str, image: &ImageName, platform: &str) -> ImageNam
     generate(project, image, &component(platform))
 }
 
+/// Returns whether a name is a result of [`of_platform`]. The other names end with a digest.
+pub fn is_of_platform(name: &str) -> bool {
+    let suffix = name.rsplit('-').next().unwrap_or_default();
+    is_own(name) && !(suffix.len() >= 12 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
 /// Returns the name that stands for these builds together. On each host, it names the build for the
 /// platform of this host. Another build results in another name, so Swarm replaces the replicas.
 pub fn of_builds(project: &str, image: &ImageName, ids: &[&str]) -> ImageName {
