@@ -245,6 +245,7 @@ mod tests {
             docker: DockerSettings::default(),
             networks: None,
             host_updates: Default::default(),
+            prune: None,
         }
     }
 

@@ -44,7 +44,13 @@ const POOL: Object = closed(&[
     key("registry_mirror", Either(&[BOOLEAN.at_once(), In(&REGISTRY_MIRROR)])),
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),
+    key("prune", In(&PRUNE)),
 ]);
+
+const PRUNE: Object = closed(&[key("keep", INTEGER), key("older_than", TEXT)]);
+
+/// `x-build` of a service.
+pub const BUILDER: Syntax = In(&closed(&[key("on", TEXT)]).requires(&["on"]));
 
 const HOST_UPDATES: Object = closed(&[
     key("order", choice(&["workers-first", "as-listed"])),
