@@ -20,6 +20,7 @@ use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::digest_key;
 use super::steps::execute;
+use super::steps::image_aliases;
 use super::steps::mirror;
 use super::wait::address_probe::{self, ProbeOutcome};
 use super::wait::published;
@@ -143,7 +144,7 @@ impl<'a> DeploymentSession<'a> {
         loop {
             let mut observed = retry(SILENT_HOST, passes, observe).await?;
             observed.pulled.clone_from(&self.pulled);
-            observed.builds = self.builders.observed(self.project);
+            observed.builds.extend(self.builders.observed(self.project));
             if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
                 mirror::observe(engines, &self.project.name, &self.contents, &mut observed).await?;
                 return Ok(observed);
@@ -258,6 +259,7 @@ pub(super) async fn observe_project(
     let (mut observed, (configs, secrets)) = tokio::try_join!(observed, external)?;
     observed.external_configs = configs;
     observed.external_secrets = secrets;
+    image_aliases::observe(engines, project, builder, &mut observed).await?;
     Ok(observed)
 }
 

@@ -18,12 +18,15 @@ struct Pool {
 }
 
 impl Pool {
-    fn start(name: &str, settings: &str) -> Pool {
+    fn start(name: &str, settings: &str, in_containers: bool) -> Pool {
         let project = empty_project(name);
         let image = &project.name;
+        // Swarm services do not support `cpuset`.
+        let pinned = format!("  pinned: {{image: {image}, command: [sleep, 1d], stop_signal: SIGKILL, cpuset: '0'}}");
+        let more = if in_containers { pinned.as_str() } else { "" };
         project.compose(&format!(
             "{settings}\nservices:\n  app: {{image: {image}, command: [sleep, 1d], stop_signal: SIGKILL, \
-             deploy: {{mode: global, update_config: {{parallelism: 0}}}}}}\n"
+             deploy: {{mode: global, update_config: {{parallelism: 0}}}}}}\n{more}"
         ));
         let cleanup = Cleanup::default();
         cleanup.image(image);
@@ -77,10 +80,10 @@ impl Pool {
         println!("{}", result.stderr);
         let expected = docker(&["run", "--rm", "--network=none", &self.project.name, "md5sum", "/noise"]);
         for host in &self.hosts {
-            assert_eq!(
-                host.docker(&["exec", &host.running("app")[0], "md5sum", "/noise"]),
-                expected
-            );
+            assert_eq!(host.running("app").len(), 1);
+            for container in [host.running("app"), host.running("pinned")].concat() {
+                assert_eq!(host.docker(&["exec", &container, "md5sum", "/noise"]), expected);
+            }
         }
         self.assert_no_relay();
         megabytes
@@ -100,6 +103,7 @@ fn hosts_pass_an_image_on_to_each_other() {
     let pool = Pool::start(
         "relay",
         "x-hosts: {old: {count: 2, local: {image: hoist-test-host}}, new: {local: {image: 'hoist-test-host:13'}}}",
+        false,
     );
     pool.limit_link("16mbit");
     pool.grow(8);
@@ -112,6 +116,7 @@ fn relay_is_removed_and_replaced_after_faults() {
     let pool = Pool::start(
         "relay-faults",
         "x-hosts: {lab: {count: 3, local: {image: hoist-test-host}}}",
+        false,
     );
     pool.limit_link("16mbit");
     pool.grow(8);
@@ -150,15 +155,18 @@ fn both_image_stores_of_engine_28_get_only_missing_layers() {
                 "x-hosts: {{lab: {{count: 2, local: {{image: 'hoist-test-host:unstable'}}}}}}\n\
                  x-pool: {{docker: {{daemon: {{features: {{containerd-snapshotter: {in_containerd}}}}}}}}}"
             ),
+            true,
         );
         pool.limit_link("16mbit");
         pool.grow(16);
-        pool.up(&["--force-recreate"]);
+        pool.up(&[]);
         pool.grow(1);
-        let sent = pool.up(&["--force-recreate"]);
+        let sent = pool.up(&[]);
         // The containerd image store needs all layers in the archive of an engine before 25.
         let version = docker(&["version", "--format", "{{.Server.APIVersion}}"]);
         assert_eq!(sent > 16, in_containerd && version.as_str() < "1.44", "{sent} MB");
+
+        pool.project.run(&["plan", "--exit-code"]).exits(0);
 
         // A newer engine as the source.
         let engines = pool.hosts.iter().map(|host| engine(&pool.project, host));

@@ -125,8 +125,11 @@ pub async fn push(
         let mut failed = Vec::new();
         for (image, id) in sendable {
             let subject = format!("image `{image}`");
-            let sending = images::send(&deployment, &source, &image, &id, &hosts);
-            let error = operator.unless_interrupted(&subject, sending).await?.err();
+            let error = images::send(&deployment, &source, &image, &id, &hosts).await.err();
+            if operator.interrupt.is_cancelled() {
+                let unfinished = vec![subject];
+                return Err(DeployError::Interrupted { unfinished });
+            }
             failed.extend(error.map(|error| StepFailure { subject, error }));
         }
         if !failed.is_empty() {

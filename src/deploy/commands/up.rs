@@ -391,7 +391,7 @@ pub async fn plan(
         }
         observed
     };
-    observed.builds = builders.observed(project);
+    observed.builds.extend(builders.observed(project));
     mirror::observe(&engines, &project.name, &contents, &mut observed).await?;
     let restarting = survey.may_restart(&settings(project, operator));
     let pace = &project.pool.host_updates;

@@ -21,28 +21,25 @@ pub(in crate::deploy) async fn provide(
     hosts: &[String],
 ) -> Result<(), StepError> {
     let on_pool = deployment.engines.manager.is_some();
-    let work = async {
-        if let Some(builds) = deployment.builders.of(image).filter(|_| on_pool)
-            && let Some(exact) = &builds.exact
-        {
-            send_builds(deployment, image, builds, exact, hosts).await?;
-        } else if on_pool && is_only_on_hosts(deployment, image).await? {
-            copy_among_hosts(&deployment.engines, image, hosts)
-                .await
-                .map_err(|error| images::missing(image, service, &error))?;
-        } else {
-            return images::provide(deployment, image, service, hosts).await;
-        }
-        for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
-            deployment.events.emit(Event::Image {
-                image: image.to_string(),
-                progress: ImageProgress::Provided { host: host.clone() },
-            });
-        }
-        Ok(())
-    };
-    let outcome = deployment.interrupt.run_until_cancelled(Box::pin(work)).await;
-    outcome.unwrap_or(Err(StepError::Interrupted))
+    if let Some(builds) = deployment.builders.of(image).filter(|_| on_pool)
+        && let Some(exact) = &builds.exact
+    {
+        Box::pin(send_builds(deployment, image, builds, exact, hosts)).await?;
+    } else if on_pool && is_only_on_hosts(deployment, image).await? {
+        let copying = Box::pin(copy_among_hosts(&deployment.engines, image, hosts));
+        let copied = deployment.interrupt.run_until_cancelled(copying).await;
+        let copied = copied.ok_or(StepError::Interrupted)?;
+        copied.map_err(|error| images::missing(image, service, &error))?;
+    } else {
+        return Box::pin(images::provide(deployment, image, service, hosts)).await;
+    }
+    for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
+        deployment.events.emit(Event::Image {
+            image: image.to_string(),
+            progress: ImageProgress::Provided { host: host.clone() },
+        });
+    }
+    Ok(())
 }
 
 /// Returns whether an image of a revision can come only from a host that still has it.

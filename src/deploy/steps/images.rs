@@ -115,7 +115,6 @@ pub(in crate::deploy) async fn provide(
         .as_ref()
         .is_some_and(|found| built || by_id || (found.digest.is_none() && !always));
     if let (Some(builder), Some(found), true) = (&deployment.builder, here, from_here) {
-        // A transfer handles the interrupt itself, because it must remove its relay.
         return send(deployment, builder, image, &found.id, hosts).await;
     }
     let work = async {
@@ -147,7 +146,8 @@ fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {
         })
 }
 
-/// Streams a local image to the hosts and pins it to its id.
+/// Streams a local image to the hosts and pins it to its id. The caller must not cancel this: it ends
+/// by itself on an interrupt, after it has removed its relay.
 pub(in crate::deploy) async fn send(
     deployment: &Deployment,
     builder: &Engine,
@@ -185,10 +185,9 @@ pub(in crate::deploy) async fn send(
     )
     .await?;
     deployment.check_interrupt()?;
-    let mut same = true;
-    for outcome in arrived.into_values() {
-        same &= outcome? == id;
-    }
+    let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
+    let arrived = arrived.collect::<Result<_, EngineError>>()?;
+    let reference = super::image_aliases::reference(deployment, image, id, &arrived).await?;
     for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
         let progress = ImageProgress::Provided { host: host.clone() };
         deployment.events.emit(Event::Image {
@@ -196,8 +195,6 @@ pub(in crate::deploy) async fn send(
             progress,
         });
     }
-    // Engines with the containerd image store use other image ids. Refer to the image by name then.
-    let reference = if same { ImageName::parse(id) } else { image.clone() };
     remember(deployment, image, reference);
     Ok(())
 }
