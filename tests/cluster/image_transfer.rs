@@ -166,7 +166,8 @@ fn both_image_stores_of_engine_28_get_only_missing_layers() {
         let version = docker(&["version", "--format", "{{.Server.APIVersion}}"]);
         assert_eq!(sent > 16, in_containerd && version.as_str() < "1.44", "{sent} MB");
 
-        pool.project.run(&["plan", "--exit-code"]).exits(0);
+        let plan = pool.project.hoist(&["plan"]);
+        assert!(plan.contains("nothing to do"), "{plan}");
 
         // A newer engine as the source.
         let engines = pool.hosts.iter().map(|host| engine(&pool.project, host));

@@ -43,6 +43,8 @@ async fn only_missing_layers_are_sent() {
     let renamed = build("renamed", &small, "ENV SIGNS='<&>'\n");
     assert!(copy(&renamed, &here, &there).await.unwrap() < 10_000);
     let large = build("large", &small, &noise("large", 35));
+    let missing = transfer::missing_bytes(&here, &there, &ImageName::parse(&large)).await;
+    assert_eq!(missing.unwrap(), 35 * MEGABYTE);
     let sent = copy(&large, &here, &there).await.unwrap();
     assert!((35 * MEGABYTE..35 * MEGABYTE + 200_000).contains(&sent), "{sent}");
 

@@ -22,13 +22,13 @@ fn web(attributes: &str) -> String {
 }
 
 /// Returns the notes or the errors if the hosts print `outputs`. The image has 900 MiB, and the
-/// hosts have another one with 300 MiB.
+/// hosts have 300 MiB of its layers.
 fn check(text: &str, platform: &str, outputs: [&str; 2]) -> Result<String, String> {
     let (project, observed) = (project(text), pool());
     let mut reports = Reports::default();
     for (host, output) in ["lab-1", "lab-2"].into_iter().zip(outputs) {
         let mut report = HostReport::parse(output);
-        report.largest_image = Some(300 << 20);
+        report.missing_bytes.insert(ImageName::parse("web"), 600 << 20);
         reports.hosts.insert(host.to_owned(), report);
     }
     let image = ImageProperties {
@@ -92,7 +92,7 @@ fn image_is_refused_only_if_it_cannot_fit_on_the_disk() {
         "service `web`: disk space is low for its image `web` (900 MiB): lab-1 has 599 MiB free"
     );
     assert!(check(600).unwrap().contains("600 MiB free"));
-    assert_eq!(check(900).unwrap(), "");
+    assert_eq!(check(1200).unwrap(), "");
 }
 
 #[test]

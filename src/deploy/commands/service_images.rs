@@ -20,8 +20,8 @@ use crate::deploy::steps::{builds, platform_builds};
 use crate::plan::order;
 use crate::plan::resources::{builders, images};
 use hoist_compose::model::{Project, PullPolicy, Service};
-use hoist_engine::ImageName;
 use hoist_engine::error::cause_chain;
+use hoist_engine::{Engine, ImageName};
 
 /// Returns the named services, or all if there are no names.
 ///

@@ -18,6 +18,7 @@ use crate::plan::preflight::hosts::{self, HostReport, Reports};
 use crate::plan::preflight::requirements::{RequiredImage, Requirements};
 use hoist_compose::Project;
 use hoist_engine::images::ImageProperties;
+use hoist_engine::transfer::missing_bytes;
 use hoist_engine::{Engine, Engines, Observation};
 
 const USAGE: &str = include_str!("../../../provision/usage.sh");
@@ -64,10 +65,24 @@ impl Preflight<'_> {
             .into_values()
             .map(|one| async move { Some((one.image.clone(), self.image(one).await?)) });
         let (hosts, images) = tokio::join!(join_all(hosts), join_all(images));
-        Reports {
+        let mut reports = Reports {
             hosts: hosts.into_iter().flatten().collect(),
             images: images.into_iter().flatten().collect(),
-        }
+        };
+        let images = &reports.images;
+        let layers = reports.hosts.iter_mut().map(|(host, report)| async move {
+            for RequiredImage { image, .. } in required.images.iter().filter(|one| one.copied) {
+                let size = images.get(image).and_then(|found| found.size).unwrap_or(0);
+                if report.free_disk.is_some_and(|free| free < 2 * size)
+                    && let (Some(from), Some(to)) = (self.builder, self.engines.hosts.get(host))
+                    && let Some(bytes) = answer(missing_bytes(from, to, image)).await
+                {
+                    report.missing_bytes.insert(image.clone(), bytes);
+                }
+            }
+        });
+        join_all(layers).await;
+        reports
     }
 
     async fn host(&self, name: &str, required: &Requirements) -> Option<HostReport> {
@@ -75,9 +90,6 @@ impl Preflight<'_> {
         let mut report = HostReport::parse(&self.usage(name, engine).await.unwrap_or_default());
         if !required.ports.is_empty() {
             report.containers = answer(engine.containers(&[])).await.unwrap_or_default();
-        }
-        if report.free_disk.is_some() && required.images.iter().any(|image| image.copied) {
-            report.largest_image = answer(engine.largest_image()).await;
         }
         Some(report)
     }

@@ -13,6 +13,7 @@ pub mod execute;
 pub(in crate::deploy) mod glance;
 pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;
+pub(in crate::deploy) mod image_aliases;
 pub mod image_removal;
 pub(in crate::deploy) mod images;
 pub(in crate::deploy) mod ingress;

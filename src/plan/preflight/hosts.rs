@@ -184,11 +184,11 @@ fn platform(wanted: &RequiredImage, observed: &Observation, reports: &Reports) -
 fn disk(wanted: &RequiredImage, reports: &Reports) -> Option<HostFinding> {
     let size = reports.images.get(&wanted.image).and_then(|image| image.size);
     let short = reports.of(&wanted.hosts).filter_map(|(host, report)| {
-        let free = report.free_disk.filter(|free| *free < size.unwrap_or(USUAL_IMAGE))?;
-        // The image may share all layers of an image that the host has.
-        let least = size
-            .unwrap_or(0)
-            .saturating_sub(report.largest_image.unwrap_or(u64::MAX));
+        let missing = report.missing_bytes.get(&wanted.image).copied();
+        // An engine keeps the archive until it has unpacked all layers.
+        let needed = missing.or(size).map_or(USUAL_IMAGE, |bytes| 2 * bytes).max(MEBIBYTE);
+        let free = report.free_disk.filter(|free| *free < needed)?;
+        let least = missing.unwrap_or(0);
         Some((
             format!("{host} has {} MiB free", free / MEBIBYTE),
             free < least.max(MEBIBYTE),

@@ -83,17 +83,6 @@ impl Engine {
         })
     }
 
-    /// Returns the size of the engine's largest image in bytes, or 0 if it has none.
-    pub async fn largest_image(&self) -> Result<u64, EngineError> {
-        let listed = self.docker.list_images(None::<ListImagesOptions>).await;
-        let listed = listed.map_err(self.failed("list images"))?;
-        Ok(listed
-            .iter()
-            .filter_map(|image| u64::try_from(image.size).ok())
-            .max()
-            .unwrap_or(0))
-    }
-
     /// Returns the image with this name or id; `None` if the engine does not have it. Accepts
     /// shortened ids.
     pub async fn image(&self, name: &str) -> Result<Option<ObservedImage>, EngineError> {

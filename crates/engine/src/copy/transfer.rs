@@ -83,15 +83,15 @@ pub async fn transfer_with(
     options: &TransferOptions,
     progress: impl Fn(&str, u64) + Sync,
 ) -> Result<TransferResults, EngineError> {
-    let transfer = Transfer {
-        from,
-        image,
-        original: from.inspect_image(image.as_str()).await?,
-        options,
-        progress: &progress,
-        received: Mutex::default(),
-    };
+    let transfer = Transfer::new(from, image, options, &progress).await?;
     Ok(Box::pin(transfer.run(to)).await)
+}
+
+/// Returns about how many bytes the layers have that a transfer would send to `to`.
+pub async fn missing_bytes(from: &Engine, to: &Engine, image: &ImageName) -> Result<u64, EngineError> {
+    let options = TransferOptions::default();
+    let transfer = Transfer::new(from, image, &options, &|_, _| ()).await?;
+    Ok(transfer.missing_bytes(transfer.ask_for_layers(to).await?))
 }
 
 /// One call of [`transfer_with`].
@@ -158,6 +158,22 @@ impl Failure {
 }
 
 impl<'a> Transfer<'a> {
+    async fn new(
+        from: &'a Engine,
+        image: &'a ImageName,
+        options: &'a TransferOptions,
+        progress: &'a (dyn Fn(&str, u64) + Sync),
+    ) -> Result<Self, EngineError> {
+        Ok(Transfer {
+            from,
+            image,
+            original: from.inspect_image(image.as_str()).await?,
+            options,
+            progress,
+            received: Mutex::default(),
+        })
+    }
+
     async fn run(&self, to: &'a [Engine]) -> TransferResults {
         let target = |engine| Target {
             engine,

@@ -1,8 +1,10 @@
 //! Defines what a host reports before a change, and parses the output of `provision/usage.sh`.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use hoist_compose::model::Cidr;
+use hoist_engine::ImageName;
 use hoist_engine::observation::ObservedContainer;
 
 /// Programs that listen on ports for containers and services. The engine reports those owners by
@@ -16,8 +18,8 @@ const SHORTEST_PREFIX: u8 = 8;
 pub struct HostReport {
     /// Containers of all projects.
     pub containers: Vec<ObservedContainer>,
-    /// Size of the host's largest image, in bytes.
-    pub largest_image: Option<u64>,
+    /// The size in bytes of the layers that the host lacks, for copied images that may not fit.
+    pub missing_bytes: BTreeMap<ImageName, u64>,
     /// Free bytes for the engine's data.
     pub free_disk: Option<u64>,
     pub(super) sockets: Vec<Socket>,

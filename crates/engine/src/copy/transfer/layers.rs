@@ -75,7 +75,7 @@ impl Transfer<'_> {
         bytes(self.original.size.unwrap_or(0)).saturating_sub(shared.bytes)
     }
 
-    async fn ask_for_layers(&self, target: &Engine) -> Result<SharedLayers, EngineError> {
+    pub(super) async fn ask_for_layers(&self, target: &Engine) -> Result<SharedLayers, EngineError> {
         let Some((count, other)) = self.closest_image(target).await? else {
             return Ok(SharedLayers::default());
         };
