@@ -340,7 +340,7 @@ fn of_engine(error: &EngineError) -> u8 {
         | EngineError::NoQuorum { .. } => 35,
         EngineError::Call { .. } => 36,
         EngineError::Image { .. } => 30,
-        EngineError::Build { .. } | EngineError::BuildContext { .. } => 31,
+        EngineError::Build { .. } | EngineError::BuildRefused { .. } | EngineError::BuildContext { .. } => 31,
     }
 }
 

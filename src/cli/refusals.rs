@@ -24,9 +24,9 @@ pub const REFUSALS: &[UnsupportedUsage] = &[
     },
     UnsupportedUsage {
         command: "build",
-        options: &["--builder", "--check", "--print", "--provenance", "--sbom", "--ssh"],
-        reason: "it needs BuildKit, and Hoist uses the classic builder",
-        hint: "build with `docker compose build`; `hoist up` then deploys these images",
+        options: &["--builder"],
+        reason: "Hoist uses the BuildKit of a Docker Engine, not the builders of Buildx",
+        hint: "choose the engine with `docker context use`, or build with `docker compose build`",
     },
     UnsupportedUsage {
         command: "publish",

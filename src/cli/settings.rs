@@ -247,6 +247,13 @@ impl Settings {
             runtime: self.runtime.clone(),
             context: self.context.resolve().map_err(Arc::new),
             credentials: Arc::new(self.logins(events.clone())),
+            build_environment: hoist_engine::BuildEnvironment {
+                classic: self
+                    .environment
+                    .get("DOCKER_BUILDKIT")
+                    .is_some_and(|value| !is_true(value)),
+                ssh_agent: self.environment.get("SSH_AUTH_SOCK").map(PathBuf::from),
+            },
             unknown_host_keys: match self.accept_new_host_keys {
                 true => UnknownHostKeys::Accept(events.warnings()),
                 false => UnknownHostKeys::Refuse,

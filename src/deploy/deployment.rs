@@ -14,7 +14,7 @@ use super::state::revisions::Revisions;
 use super::steps::hooks::definitions::Definitions;
 use crate::plan::placement;
 use hoist_compose::{Project, Service};
-use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
+use hoist_engine::{BuildEnvironment, Engine, EngineError, Engines, ImageName, Logins};
 
 /// The shared context of all steps. Clones share the same state.
 #[derive(Clone)]
@@ -24,6 +24,7 @@ pub struct Deployment {
     /// The operator's own engine, if it answers.
     pub builder: Option<Engine>,
     pub credentials: Arc<Logins>,
+    pub build_environment: BuildEnvironment,
     pub contents: Arc<Contents>,
     pub events: Events,
     pub interrupt: CancellationToken,
@@ -58,6 +59,7 @@ impl Deployment {
             engines,
             builder,
             credentials: Arc::clone(&operator.credentials),
+            build_environment: operator.build_environment.clone(),
             contents,
             events: operator.events.clone(),
             interrupt: operator.interrupt.clone(),

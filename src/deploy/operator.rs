@@ -17,7 +17,7 @@ use crate::hosts::openstack::CloudInputs;
 use crate::plan::digest;
 use crate::plan::resources::images::ImageOptions;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Endpoint, Engine, EngineError, Logins};
+use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins};
 
 /// The operator's settings for a deployment.
 #[derive(Clone)]
@@ -34,6 +34,7 @@ pub struct Operator {
     /// Name and endpoint of the current Docker context's engine, or the reason why there is none.
     pub context: Result<(String, Endpoint), Arc<EngineError>>,
     pub credentials: Arc<Logins>,
+    pub build_environment: BuildEnvironment,
     pub unknown_host_keys: UnknownHostKeys,
     /// Take over hosts, a CA or a cluster that this machine does not know as the pool's.
     pub adopt: bool,

@@ -307,11 +307,16 @@ fn image_line(image: &str, progress: &ImageProgress) -> Option<StatusLine> {
 }
 
 /// Returns `3/8 RUN apt-get update …` for the builder's line
-/// `Step 3/8 : RUN apt-get update     && …`; `None` for other lines.
+/// `Step 3/8 : RUN apt-get update     && …`, or BuildKit's `#5 [3/8] RUN …`; `None` for other lines.
 fn build_step(line: &str) -> Option<String> {
     // The builder colours its own lines.
     let line = text::one_line(&anstream::adapter::strip_str(line).to_string());
-    let (number, instruction) = line.strip_prefix("Step ")?.split_once(" : ")?;
+    let (number, instruction) = match line.strip_prefix('#') {
+        Some(line) => line.split_once(' ')?.1.strip_prefix('[')?.split_once("] "),
+        None => line.strip_prefix("Step ")?.split_once(" : "),
+    }
+    .filter(|(number, _)| number.contains('/'))?;
+    let number = number.trim_start();
     let words: Vec<&str> = instruction.split_whitespace().collect();
     Some(text::cut(&format!("{number} {}", words.join(" ")), LONGEST_STEP))
 }

@@ -21,12 +21,15 @@ fn images_are_built_after_their_contexts() {
     assert_eq!(project.hoist(&["build", "--dry-run", "app"]).lines().count(), 2);
     try_docker(&["image", "inspect", &image]).exits(1);
     let built = project.run_with(&[("WORD", "plum")], &["build", "--build-arg", "WORD", "app"]);
-    assert!(built.succeeds().stdout.contains("ARG WORD"), "{built}");
+    assert!(
+        built.succeeds().stdout.contains("FROM docker.io/library/busybox"),
+        "{built}"
+    );
     assert!(docker(&["image", "inspect", &image]).contains("WORD=plum"));
     assert_eq!(
         project
             .run(&["build", "--quiet", "broken"])
-            .fails(1, &["COPY failed"])
+            .fails(1, &["COPY absent"])
             .stdout,
         ""
     );

@@ -1,6 +1,7 @@
 //! Runs the commands that Hoist shares with Docker Compose, on one engine and on three hosts.
 
 mod attached;
+mod buildkit;
 mod builds;
 mod cp;
 mod docker_client;

@@ -183,6 +183,7 @@ fn operator() -> Operator {
         credentials: Arc::new(Logins::new(nowhere.join("config.json"), None, |problem| {
             panic!("{problem}")
         })),
+        build_environment: Default::default(),
         unknown_host_keys: UnknownHostKeys::Refuse,
         adopt: false,
         ca_access: Default::default(),

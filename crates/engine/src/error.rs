@@ -74,6 +74,16 @@ pub enum EngineError {
         /// The last lines of the build's output, at most 20.
         output: Vec<String>,
     },
+    /// A build needs something that the engine or this machine lacks.
+    #[error("`{image}` cannot be built: {reason}")]
+    BuildRefused {
+        /// The name of the image to build.
+        image: String,
+        /// The setting, and what it needs.
+        reason: String,
+        /// What to do.
+        hint: &'static str,
+    },
     /// The build context cannot be read.
     #[error("the build context {} cannot be read", path.display())]
     BuildContext {
@@ -155,6 +165,7 @@ impl EngineError {
                  machine (Hoist copies local images to the hosts)".into()
             }
             EngineError::Build { .. } => "fix the Dockerfile and run the same command again".into(),
+            EngineError::BuildRefused { hint, .. } => (*hint).into(),
             EngineError::BuildContext { .. } => "check `build.context` of the service".into(),
             EngineError::Call { .. } => return None,
         })

@@ -13,7 +13,7 @@ use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::{audit, command_text};
 use crate::deploy::steps;
-use crate::deploy::steps::builds;
+use crate::deploy::steps::{build_inputs, builds};
 use crate::plan::order;
 use crate::plan::resources::images;
 use hoist_compose::model::{Project, PullPolicy, Service};
@@ -60,6 +60,30 @@ pub async fn build(project: &Arc<Project>, services: &[&Service], operator: &Ope
     builds::in_order(project, operator, builder.as_ref(), services)
         .await
         .map(drop)
+}
+
+/// Runs the build checks of BuildKit on the Dockerfiles of these services.
+///
+/// # Errors
+///
+/// Names the images whose Dockerfiles do not pass.
+pub async fn check(project: &Project, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
+    let engine = &operator.local_engine()?;
+    let checks = services.iter().map(|service| async move {
+        let (image, build) = (
+            images::name(project, service),
+            build_inputs::settings(project, service)?,
+        );
+        let checking = async {
+            let (logins, environment) = (&operator.credentials, &operator.build_environment);
+            let inputs = build_inputs::read(project, &image, &build, logins, environment).await?;
+            let report = build_inputs::reporter(&operator.events, &image);
+            engine.check_build(image.as_str(), &build, &inputs, report).await
+        };
+        let error = checking.await.err()?;
+        failure(operator, &image, error, false)
+    });
+    run_all(operator, checks).await
 }
 
 /// Returns the names under which built images are pushed. A service without `image` has none.

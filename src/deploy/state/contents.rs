@@ -109,7 +109,12 @@ impl Contents {
     }
 }
 
-fn content_of(kind: &'static str, key: &str, object: &FileObject) -> Result<Option<Vec<u8>>, DeployError> {
+/// Reads a config or secret; `None` if it is external.
+pub(in crate::deploy) fn content_of(
+    kind: &'static str,
+    key: &str,
+    object: &FileObject,
+) -> Result<Option<Vec<u8>>, DeployError> {
     let fail = |reason: String| DeployError::Content {
         kind,
         key: key.to_owned(),

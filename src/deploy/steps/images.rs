@@ -6,12 +6,13 @@
 
 use futures_util::future::try_join_all;
 
+use super::build_inputs;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ImageProgress};
 use crate::plan::resources::images;
 use crate::plan::swarm::runtime::{self, Runtime};
-use hoist_compose::model::{NamedContext, PullPolicy};
+use hoist_compose::model::PullPolicy;
 use hoist_engine::error::cause_chain;
 use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
@@ -34,21 +35,15 @@ pub(in crate::deploy) async fn build(
             progress,
         })
     };
-    let Some(build) = &service.build else { return Ok(()) };
-    let mut build = build.clone();
-    if let (true, Some(platform)) = (build.platforms.is_empty(), &service.platform) {
-        build.platforms.push(platform.clone());
-    }
     let project = &deployment.project;
-    for context in build.additional_contexts.values_mut() {
-        if let NamedContext::Service(name) = context
-            && let Some(other) = project.services.get(name.as_str())
-        {
-            *context = NamedContext::Image(other.image_name(&project.name));
-            // Disable pulling: the builder would pull all base images, and this one is in no
-            // registry.
-            build.pull = false;
-        }
+    let Some(mut build) = build_inputs::settings(project, service) else {
+        return Ok(());
+    };
+    if build.pull && !images::context_services(service).is_empty() {
+        build.pull = false;
+        let message =
+            format!("image `{image}`: `pull` has no effect: the builder would try to pull its `service:` contexts");
+        deployment.events.emit(Event::Warning { message, hint: None });
     }
     // The labels change the id of an image. On a pool, that would replace replicas whenever another
     // project builds an image of the same name.
@@ -56,11 +51,14 @@ pub(in crate::deploy) async fn build(
         build.labels.insert(labels::PROJECT.to_owned(), project.name.clone());
         build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
     }
-    let tell_line = |line: &str| report_progress(ImageProgress::Output { line: line.to_owned() });
     report_progress(ImageProgress::Building { line: String::new() });
     let building = async {
-        let credentials = deployment.credentials.for_build().await;
-        builder.build(image.as_str(), &build, &credentials, tell_line).await
+        let (logins, environment) = (&deployment.credentials, &deployment.build_environment);
+        let inputs = build_inputs::read(project, image, &build, logins, environment).await?;
+        let report = build_inputs::reporter(&deployment.events, image);
+        builder
+            .build_service_image(image.as_str(), &build, &inputs, report)
+            .await
     };
     tokio::select! {
         () = deployment.interrupt.cancelled() => return Err(StepError::Interrupted),

@@ -1,6 +1,7 @@
 //! Carries out the steps of a plan, one module per kind of change.
 
 pub(in crate::deploy) mod batches;
+pub(in crate::deploy) mod build_inputs;
 pub(in crate::deploy) mod builds;
 pub(in crate::deploy) mod carried_volumes;
 pub(in crate::deploy) mod container_files;

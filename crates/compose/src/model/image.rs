@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use indexmap::IndexMap;
 
+use super::Ulimit;
+
 /// Build settings (Compose Specification, *build*). Each field has the name of its attribute.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Build {
@@ -39,10 +41,37 @@ pub struct Build {
     pub platforms: Vec<String>,
     /// Images or other sources whose layers the builder can reuse.
     pub cache_from: Vec<String>,
-    /// Images by the name that they have in the Dockerfile.
+    /// Where the builder exports its cache, such as `type=inline`.
+    pub cache_to: Vec<String>,
+    /// Images and files by the name that they have in the Dockerfile.
     pub additional_contexts: IndexMap<String, NamedContext>,
+    /// Keys of [`Project::secrets`](super::Project::secrets), by their id in the Dockerfile.
+    pub secrets: IndexMap<String, String>,
+    /// The absolute path of an SSH key or of an agent's socket, by its id in the Dockerfile.
+    /// `None`: the agent of the environment.
+    pub ssh: IndexMap<String, Option<PathBuf>>,
+    /// What `RUN` instructions may do, such as `network.host`. Contains `security.insecure` if the
+    /// build is `privileged`.
+    pub entitlements: Vec<String>,
+    /// The limits of `RUN` instructions.
+    pub ulimits: IndexMap<String, Ulimit>,
+    /// The options of the provenance attestation, such as `mode=max`. `None`: no attestation.
+    pub provenance: Option<String>,
+    /// The options of the SBOM attestation. `None`: no attestation.
+    pub sbom: Option<String>,
     /// The memory limit of `RUN` instructions in bytes. Only the command line sets it.
     pub memory: Option<u64>,
+}
+
+impl Build {
+    /// Converts a value of `provenance` or `sbom`, which is a boolean or a list of options.
+    pub fn attestation(value: &str) -> Option<String> {
+        match value.to_ascii_lowercase().as_str() {
+            "" | "false" | "0" => None,
+            "true" | "1" => Some(String::new()),
+            _ => Some(value.to_owned()),
+        }
+    }
 }
 
 /// A value of `additional_contexts`.
@@ -52,6 +81,8 @@ pub enum NamedContext {
     Service(String),
     /// `docker-image://NAME`.
     Image(String),
+    /// The absolute path of a folder, or the URL of a Git repository or an archive.
+    Files(PathBuf),
 }
 
 /// When an image is pulled (Compose Specification, *pull_policy*).

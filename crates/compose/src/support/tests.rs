@@ -107,9 +107,10 @@ fn approximated_attributes_cause_one_warning_each() {
     image: x
     attach: true
     develop: {watch: [{path: ., action: rebuild}]}
-  b: {image: x, build: {context: ., sbom: true, labels: {a: b}}}
+  b: {image: x, build: {context: ., secrets: [{source: s, uid: '1'}], labels: {a: b}}}
+secrets: {s: {file: s}}
 ";
-    let expected = ["6:37 `sbom` has no effect: the builder creates no SBOM"];
+    let expected = ["6:59 `uid` has no effect: set it in `RUN --mount=type=secret`"];
     assert_eq!(warnings(text), expected);
 }
 

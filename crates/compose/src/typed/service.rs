@@ -125,6 +125,18 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
 }
 
 fn build(node: &Node, findings: &mut Findings) -> Build {
+    let mut entitlements = texts(node, "entitlements");
+    if flag(node, "privileged") {
+        entitlements.push("security.insecure".to_owned());
+    }
+    let secrets = list(node, "secrets").iter().filter_map(|item| {
+        let source = text(item, "source")?;
+        Some((text(item, "target").unwrap_or_else(|| source.clone()), source))
+    });
+    let ssh = entries(node, "ssh").map(|(id, entry)| {
+        let path = entry.value.as_text().filter(|path| !path.is_empty());
+        (id.clone(), path.map(PathBuf::from))
+    });
     Build {
         context: text(node, "context").map(PathBuf::from).unwrap_or_default(),
         dockerfile: text(node, "dockerfile"),
@@ -143,6 +155,15 @@ fn build(node: &Node, findings: &mut Findings) -> Build {
         additional_contexts: entries(node, "additional_contexts")
             .filter_map(|(name, entry)| Some((name.clone(), named_context(&entry.value, findings)?)))
             .collect(),
+        cache_to: texts(node, "cache_to"),
+        secrets: secrets.collect(),
+        ssh: ssh.collect(),
+        entitlements,
+        ulimits: entries(node, "ulimits")
+            .filter_map(|(key, entry)| Some((key.clone(), ulimit(&entry.value, findings)?)))
+            .collect(),
+        provenance: text(node, "provenance").and_then(|value| Build::attestation(&value)),
+        sbom: text(node, "sbom").and_then(|value| Build::attestation(&value)),
         memory: None,
     }
 }
@@ -152,14 +173,17 @@ fn named_context(node: &Node, findings: &mut Findings) -> Option<NamedContext> {
     if let Some(service) = text.strip_prefix("service:") {
         return Some(NamedContext::Service(service.to_owned()));
     }
-    let image = text.strip_prefix("docker-image://");
-    if image.is_none() {
+    if text.starts_with("oci-layout://") {
         findings.refuse(
-            "additional contexts other than `service:` and `docker-image://` are not supported",
+            "additional contexts with `oci-layout://` are not supported",
             &node.place,
         );
+        return None;
     }
-    image.map(|image| NamedContext::Image(image.to_owned()))
+    Some(match text.strip_prefix("docker-image://") {
+        Some(image) => NamedContext::Image(image.to_owned()),
+        None => NamedContext::Files(text.into()),
+    })
 }
 
 fn pull_policy(service: &Node, findings: &mut Findings) -> Option<PullPolicy> {

@@ -43,21 +43,9 @@ impl ContextPlan {
     /// `DOCKERFILE.dockerignore` takes precedence over `.dockerignore`.
     pub(super) fn new(build: &Build) -> Result<ContextPlan, EngineError> {
         let folder = build.context.clone();
-        if !fs::metadata(&folder)
-            .map_err(|source| unreadable(&folder, source))?
-            .is_dir()
-        {
-            return Err(unreadable(
-                &folder,
-                io::Error::new(io::ErrorKind::NotADirectory, "it is not a folder"),
-            ));
-        }
-        let wanted = build.dockerfile.as_deref().unwrap_or("Dockerfile");
-        let path = folder.join(wanted);
-        let (own_ignore, foreign) = match &build.dockerfile_inline {
-            Some(text) => (None, Some(text.clone().into_bytes())),
-            None => (Some(sibling(&path)), None),
-        };
+        check_folder(&folder)?;
+        let path = dockerfile_path(build);
+        let foreign = build.dockerfile_inline.clone().map(String::into_bytes);
         let inside = relative(&folder, &path);
         let foreign = match (&inside, foreign) {
             (_, Some(text)) => Some(text),
@@ -69,15 +57,7 @@ impl ContextPlan {
             (_, None) => Some(fs::read(&path).map_err(|source| unreadable(&path, source))?),
         };
         let foreign = foreign.map(|text| super::named_contexts::replace(text, &build.additional_contexts));
-        let own = own_ignore.filter(|path| path.is_file());
-        let ignore_path = own.unwrap_or_else(|| folder.join(IGNORE_FILE));
-        let ignore_text = match fs::read_to_string(&ignore_path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-            Err(error) => return Err(unreadable(&ignore_path, error)),
-        };
-        let ignore = Ignore::parse(&ignore_text)
-            .map_err(|reason| unreadable(&ignore_path, io::Error::new(io::ErrorKind::InvalidData, reason)))?;
+        let (ignore_text, ignore) = read_ignore(&folder, own_ignore_file(build))?;
         let mut plan = ContextPlan {
             folder,
             ignore,
@@ -229,11 +209,55 @@ pub(crate) fn unreadable(path: &Path, source: io::Error) -> EngineError {
     }
 }
 
-/// Returns the path of `DOCKERFILE.dockerignore` in the folder of a Dockerfile.
-fn sibling(dockerfile: &Path) -> PathBuf {
-    let mut name = dockerfile.file_name().unwrap_or_default().to_os_string();
-    name.push(".dockerignore");
-    dockerfile.with_file_name(name)
+/// Returns whether the engine fetches a context itself: a Git repository or an archive.
+pub(super) fn is_remote(context: &Path) -> bool {
+    let context = context.to_string_lossy();
+    ["http://", "https://", "git://", "ssh://", "git@", "github.com/"]
+        .iter()
+        .any(|prefix| context.starts_with(prefix))
+}
+
+/// Returns the metadata of a context, and fails if it is not a folder.
+pub(super) fn check_folder(folder: &Path) -> Result<fs::Metadata, EngineError> {
+    let metadata = fs::metadata(folder).and_then(|metadata| match metadata.is_dir() {
+        true => Ok(metadata),
+        false => Err(io::Error::new(io::ErrorKind::NotADirectory, "it is not a folder")),
+    });
+    metadata.map_err(|source| unreadable(folder, source))
+}
+
+fn dockerfile_path(build: &Build) -> PathBuf {
+    build.context.join(build.dockerfile.as_deref().unwrap_or("Dockerfile"))
+}
+
+/// Returns the Dockerfile; `None` if it is in a remote context.
+pub(super) fn read_dockerfile(build: &Build) -> Result<Option<Vec<u8>>, EngineError> {
+    let path = dockerfile_path(build);
+    match &build.dockerfile_inline {
+        Some(text) => Ok(Some(text.clone().into_bytes())),
+        None if is_remote(&build.context) => Ok(None),
+        None => fs::read(&path).map(Some).map_err(|source| unreadable(&path, source)),
+    }
+}
+
+/// Returns the path of `DOCKERFILE.dockerignore` in the folder of the Dockerfile, if it exists.
+pub(super) fn own_ignore_file(build: &Build) -> Option<PathBuf> {
+    let mut path = dockerfile_path(build).into_os_string();
+    path.push(IGNORE_FILE);
+    Some(PathBuf::from(path)).filter(|path| build.dockerfile_inline.is_none() && path.is_file())
+}
+
+/// Returns the text and the patterns of the file `own`, or else of the folder's `.dockerignore`.
+pub(super) fn read_ignore(folder: &Path, own: Option<PathBuf>) -> Result<(String, Ignore), EngineError> {
+    let path = own.unwrap_or_else(|| folder.join(IGNORE_FILE));
+    let text = match fs::read_to_string(&path) {
+        Ok(text) => text,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        Err(error) => return Err(unreadable(&path, error)),
+    };
+    let ignore =
+        Ignore::parse(&text).map_err(|reason| unreadable(&path, io::Error::new(io::ErrorKind::InvalidData, reason)))?;
+    Ok((text, ignore))
 }
 
 /// Returns `path` relative to `folder`; `None` if it is outside. Does not resolve symbolic links.

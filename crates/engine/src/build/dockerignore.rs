@@ -27,12 +27,15 @@ impl Ignore {
     ///
     /// A pattern is invalid. The message contains its line number.
     pub fn parse(text: &str) -> Result<Ignore, String> {
+        let lines = text.trim_start_matches('\u{feff}').lines();
+        // Only a `#` in the first column starts a comment.
+        Ignore::of(lines.map(|line| if line.starts_with('#') { "" } else { line }))
+    }
+
+    pub(super) fn of<'a>(lines: impl Iterator<Item = &'a str>) -> Result<Ignore, String> {
         let mut patterns = Vec::new();
-        for (number, line) in text.trim_start_matches('\u{feff}').lines().enumerate() {
+        for (number, line) in lines.enumerate() {
             let line = line.trim();
-            if line.is_empty() || line.starts_with('#') {
-                continue;
-            }
             let (exception, pattern) = match line.strip_prefix('!') {
                 Some(pattern) => (true, pattern.trim()),
                 None => (false, line),
@@ -41,12 +44,7 @@ impl Ignore {
             if pattern.is_empty() {
                 continue;
             }
-            let matcher = GlobBuilder::new(&translate(&pattern))
-                .literal_separator(true)
-                .backslash_escape(true)
-                .build()
-                .map_err(|error| format!("line {}: {}", number + 1, error.kind()))?
-                .compile_matcher();
+            let matcher = matcher(&pattern).map_err(|error| format!("line {}: {}", number + 1, error.kind()))?;
             let literal = pattern
                 .split('/')
                 .take_while(|part| !part.contains(['*', '?', '[', '\\']))
@@ -93,6 +91,17 @@ impl Pattern {
     }
 }
 
+/// Compiles a pattern in Go's syntax.
+pub(super) fn matcher(pattern: &str) -> Result<GlobMatcher, globset::Error> {
+    let pattern = translate(pattern);
+    let mut glob = GlobBuilder::new(&pattern);
+    Ok(glob
+        .literal_separator(true)
+        .backslash_escape(true)
+        .build()?
+        .compile_matcher())
+}
+
 /// Normalizes a pattern like Go's `filepath.Clean`, and removes slashes at the start.
 fn clean(pattern: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
@@ -102,7 +111,7 @@ fn clean(pattern: &str) -> String {
             ".." if parts.last().is_some_and(|last| *last != "..") => {
                 parts.pop();
             }
-            ".." => {}
+            ".." if pattern.starts_with('/') => {}
             other => parts.push(other),
         }
     }
@@ -164,6 +173,8 @@ mod tests {
     #[test]
     fn comments_blank_lines_and_root_patterns_are_ignored() {
         assert!(excluded("# a.md\n\n.\n/\n  \n", &["a.md"]).is_empty());
+        assert!(excluded("../a.md", &["a.md"]).is_empty());
+        assert_eq!(excluded("#a\n #b", &["#a", "#b"]), ["#b"]);
         assert_eq!(excluded("\u{feff}  a.md  ", &["a.md"]), ["a.md"]);
     }
 

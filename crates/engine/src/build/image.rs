@@ -1,7 +1,4 @@
 //! Builds an image on one engine with the classic builder.
-//!
-//! BuildKit is not used: its session needs a gRPC server in the client, and not every engine
-//! supports it. A Dockerfile with `RUN --mount` therefore fails with the engine's own message.
 
 use std::collections::VecDeque;
 use std::io;
@@ -16,9 +13,11 @@ use http_body_util::{BodyExt, Either, StreamBody};
 use hyper::body::{Frame, Incoming};
 use indexmap::IndexMap;
 use serde::Deserialize;
+use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::context::{ChunkReceiver, ContextPlan};
+use super::cache::Cache;
+use super::context::{ChunkReceiver, ContextPlan, is_remote};
 use crate::client_config::credentials::Credentials;
 use crate::error::EngineError;
 use crate::transport::connection::Engine;
@@ -30,7 +29,7 @@ use hoist_compose::model::Build;
 /// whole context.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 /// Number of output lines that an error contains.
-const KEPT_LINES: usize = 20;
+pub(super) const KEPT_LINES: usize = 20;
 
 /// One message of the builder.
 #[derive(Deserialize)]
@@ -51,7 +50,8 @@ struct Aux {
 
 impl Engine {
     /// Builds an image, tags it with `image` and `build.tags`, and returns its id. Calls `line` for
-    /// each line of output.
+    /// each line of output. This is the classic builder, for the images of Hoist itself. It ignores
+    /// the settings that need BuildKit; [`Self::build_service_image`] does not.
     ///
     /// # Errors
     ///
@@ -69,21 +69,8 @@ impl Engine {
             reason,
             output,
         };
-        if build.platforms.len() > 1 {
-            let platforms = build.platforms.join(", ");
-            return Err(failed(
-                format!("a build supports only one platform, not {platforms}"),
-                Vec::new(),
-            ));
-        }
         let context = build.context.to_string_lossy();
-        if is_remote(&context) && !build.additional_contexts.is_empty() {
-            return Err(failed(
-                "`additional_contexts` needs a local `context`".to_owned(),
-                Vec::new(),
-            ));
-        }
-        let (target, body, packing) = if is_remote(&context) {
+        let (target, body, packing) = if is_remote(&build.context) {
             let dockerfile = build.dockerfile.as_deref().unwrap_or("Dockerfile");
             (
                 target(image, build, dockerfile).with("remote", &context),
@@ -140,7 +127,10 @@ fn target(image: &str, build: &Build, dockerfile: &str) -> RequestTarget {
         .iter()
         .map(|(name, address)| format!("{name}:{address}"))
         .collect();
-    let cache: Vec<&String> = build.cache_from.iter().collect();
+    let cache = build.cache_from.iter().filter_map(|text| Cache::parse(text).image());
+    let cache: Vec<String> = cache.collect();
+    let limits = build.ulimits.iter();
+    let limits = limits.map(|(name, limit)| json!({"Name": name, "Soft": limit.soft, "Hard": limit.hard}));
     RequestTarget::new("/build")
         .with("t", image)
         .with_all("t", build.tags.iter().map(String::as_str))
@@ -152,20 +142,13 @@ fn target(image: &str, build: &Build, dockerfile: &str) -> RequestTarget {
         .with("buildargs", &serde_json::to_string(&arguments).unwrap_or_default())
         .with("labels", &serde_json::to_string(&build.labels).unwrap_or_default())
         .with("cachefrom", &serde_json::to_string(&cache).unwrap_or_default())
+        .with("ulimits", &Value::from_iter(limits).to_string())
         .with_all("extrahosts", hosts.iter().map(String::as_str))
         .with_some("target", build.target.as_deref())
         .with_some("memory", build.memory.map(|bytes| bytes.to_string()).as_deref())
         .with_some("networkmode", build.network.as_deref())
         .with_some("shmsize", build.shm_size.map(|bytes| bytes.to_string()).as_deref())
         .with_some("platform", build.platforms.first().map(String::as_str))
-}
-
-/// Returns whether the engine fetches the context itself (Compose Specification, `build.context`:
-/// the URL of a Git repository).
-fn is_remote(context: &str) -> bool {
-    ["http://", "https://", "git://", "git@", "github.com/"]
-        .iter()
-        .any(|prefix| context.starts_with(prefix))
 }
 
 fn body_of(chunks: ChunkReceiver) -> Body {

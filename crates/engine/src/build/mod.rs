@@ -1,6 +1,10 @@
-//! Builds images: packs the build context and sends it to an engine.
+//! Builds images with BuildKit or with the classic builder of an engine.
 
+mod buildkit;
+mod cache;
+mod choice;
 pub(crate) mod context;
 pub(crate) mod dockerignore;
 mod image;
 mod named_contexts;
+pub(crate) mod service_image;

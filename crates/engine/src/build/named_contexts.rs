@@ -1,11 +1,51 @@
-//! Puts the images of `additional_contexts` into a Dockerfile. The classic builder has only one
-//! context.
+//! Puts the images of `additional_contexts` into a Dockerfile. The classic builder and the BuildKit
+//! of engine 20.10 have only one context.
 
-use hoist_compose::model::NamedContext;
+use std::path::Path;
+
+use hoist_compose::model::{Build, NamedContext};
 use indexmap::IndexMap;
+use sha2::{Digest, Sha256};
 
-/// Replaces the names of images in `FROM NAME` and `COPY --from=NAME`. The caller has replaced
-/// services with their images.
+use super::context::read_dockerfile;
+
+/// Returns the source of a context that Hoist must copy into an image. That includes archives on
+/// all engines: as a named context, engine 26 does not unpack them, and engine 28 refuses them.
+pub(super) fn to_copy(context: &NamedContext, has_named_contexts: bool) -> Option<&Path> {
+    let NamedContext::Files(source) = context else {
+        return None;
+    };
+    let text = source.to_string_lossy();
+    let url = text.split_once('#').map_or(&*text, |(url, _)| url);
+    let is_archive = (url.starts_with("http://") || url.starts_with("https://")) && !url.ends_with(".git");
+    (is_archive || !has_named_contexts).then_some(source)
+}
+
+/// Returns the name of the image that holds the files of a context while `image` is built.
+pub(super) fn image_name(image: &str, context: &str) -> String {
+    let digest = Sha256::digest(format!("{image} {context}"));
+    format!("hoist-build-context:{}", short_digest(&digest))
+}
+
+pub(super) fn short_digest(digest: &[u8]) -> String {
+    digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns the additional contexts whose names [`replace`] does not find in the Dockerfile.
+pub(super) fn unused(build: &Build) -> Vec<&String> {
+    // The build reports a Dockerfile that cannot be read.
+    let Ok(Some(dockerfile)) = read_dockerfile(build) else {
+        return Vec::new();
+    };
+    let is_unused = |name: &&String| {
+        let alone = IndexMap::from([((*name).clone(), NamedContext::Image(String::new()))]);
+        replace(dockerfile.clone(), &alone) == dockerfile
+    };
+    build.additional_contexts.keys().filter(is_unused).collect()
+}
+
+/// Replaces the names of images in `FROM NAME`, `COPY --from=NAME` and `RUN --mount=from=NAME`. The
+/// caller has replaced services and files with images.
 pub(super) fn replace(dockerfile: Vec<u8>, contexts: &IndexMap<String, NamedContext>) -> Vec<u8> {
     if contexts.is_empty() {
         return dockerfile;
@@ -25,17 +65,14 @@ pub(super) fn replace(dockerfile: Vec<u8>, contexts: &IndexMap<String, NamedCont
             match word {
                 "" | "\\" => {}
                 _ if std::mem::take(&mut is_start) => instruction = word.to_uppercase(),
-                _ if word.starts_with("--") => name = word.strip_prefix("--from=").filter(|_| instruction == "COPY"),
-                _ => name = (std::mem::take(&mut instruction) == "FROM").then_some(word),
+                _ if word.starts_with("--") => name = source_in_option(&instruction, word),
+                _ => name = (std::mem::take(&mut instruction) == "FROM").then_some((0, word)),
             }
-            match name.and_then(|name| {
-                Some((
-                    name,
-                    contexts.get(name.trim_end_matches(":latest")).or(contexts.get(name))?,
-                ))
-            }) {
-                Some((name, NamedContext::Image(image))) => {
-                    result.extend([&word[..word.len() - name.len()], image.as_str(), &piece[word.len()..]]);
+            let context =
+                name.and_then(|(_, name)| contexts.get(name.trim_end_matches(":latest")).or(contexts.get(name)));
+            match name.zip(context) {
+                Some(((start, name), NamedContext::Image(image))) => {
+                    result.extend([&piece[..start], image.as_str(), &piece[start + name.len()..]]);
                 }
                 _ => result.push_str(piece),
             }
@@ -45,6 +82,19 @@ pub(super) fn replace(dockerfile: Vec<u8>, contexts: &IndexMap<String, NamedCont
     result.into_bytes()
 }
 
+/// Returns the position and the name of the image or stage that an option reads from.
+fn source_in_option<'a>(instruction: &str, option: &'a str) -> Option<(usize, &'a str)> {
+    let before = match instruction {
+        "COPY" => ["--from="].as_slice(),
+        "RUN" => &["--mount=from=", ",from="],
+        _ => &[],
+    };
+    let start = before
+        .iter()
+        .find_map(|before| Some(option.find(before)? + before.len()))?;
+    Some((start, option[start..].split(',').next()?))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,7 +102,8 @@ mod tests {
     #[test]
     fn only_names_of_images_are_replaced() {
         let contexts = IndexMap::from([("base".to_owned(), NamedContext::Image("shop-base".to_owned()))]);
-        let text = "# FROM base\nfrom --platform=a NAME AS b\nCOPY \\\n --from=NAME base /\nRUN echo \\\n FROM base\n";
+        let text = "# FROM base\nfrom --platform=a NAME AS b\nCOPY \\\n --from=NAME base /\nRUN echo \\\n FROM base\n\
+            RUN --mount=from=NAME,target=/a --mount=type=bind,from=NAME ls --from=base\n";
         let replaced = replace(text.replace("NAME", "base").into_bytes(), &contexts);
         assert_eq!(String::from_utf8(replaced).unwrap(), text.replace("NAME", "shop-base"));
     }

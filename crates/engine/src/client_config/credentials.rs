@@ -7,7 +7,7 @@ use bollard::auth::DockerCredentials;
 use crate::api::image_name::ImageName;
 
 /// The name of Docker Hub in `config.json` and for credential helpers.
-pub(super) const DOCKER_HUB: &str = "https://index.docker.io/v1/";
+pub(crate) const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 
 /// Credentials by registry. [`Logins`](super::logins::Logins) finds them.
 #[derive(Clone, Default)]

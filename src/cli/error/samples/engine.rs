@@ -51,6 +51,11 @@ pub fn calls() -> Vec<Sample> {
                 "make: *** No targets specified and no makefile found.  Stop."
             ]),
         },
+        BuildRefused {
+            image: "shop-web".into(),
+            reason: "`--check` needs Docker Engine 27 or later (engine `default` has version 26.1.5)".into(),
+            hint: "check the Dockerfile on a newer engine",
+        },
         BuildContext {
             path: "/home/ann/shop/web".into(),
             source: denied()

@@ -8,6 +8,14 @@ services:
       args: {A: b}
       labels: {a: b}
       cache_from: [cache]
+      cache_to: [type=inline]
+      entitlements: [network.host]
+      privileged: true
+      provenance: mode=max
+      sbom: true
+      secrets: [{source: file, target: token}]
+      ssh: [default]
+      ulimits: {nofile: {soft: 100, hard: 200}}
       no_cache: true
       pull: true
       extra_hosts: [a=10.0.0.1]

@@ -1,0 +1,108 @@
+//! Builds an image with the BuildKit of an engine.
+//!
+//! A build has two connections, which both start as HTTP requests and then carry gRPC. On `/grpc`,
+//! Hoist starts the build and reads its progress. On `/session`, the roles are reversed: the engine
+//! asks Hoist for files, secrets, logins and SSH agents.
+
+mod check;
+mod control;
+mod file_sync;
+mod folders;
+mod progress;
+mod request;
+mod session;
+mod ssh;
+
+use std::pin::pin;
+use std::time::Duration;
+
+use bollard_buildkit_proto::moby::buildkit::v1::{SolveResponse, StatusRequest, StatusResponse};
+use hoist_compose::model::Build;
+use tonic::{Request, Status};
+
+use self::progress::Progress;
+use self::session::Session;
+use super::service_image::{BuildEvent, BuildInputs, Report};
+use crate::error::EngineError;
+use crate::transport::connection::Engine;
+
+pub(super) use self::control::Control;
+
+const SOLVE: &str = "/moby.buildkit.v1.Control/Solve";
+const STATUS: &str = "/moby.buildkit.v1.Control/Status";
+/// How long the progress may continue after the build. If the engine refuses a build, the request
+/// for its progress waits for several seconds.
+const LAST_PROGRESS: Duration = Duration::from_secs(2);
+
+/// One build on one engine.
+#[derive(Clone, Copy)]
+pub(super) struct Job<'a> {
+    pub(super) engine: &'a Engine,
+    pub(super) image: &'a str,
+    pub(super) build: &'a Build,
+    pub(super) inputs: &'a BuildInputs,
+    /// Whether the builder has named contexts. Otherwise Hoist changes the Dockerfile.
+    pub(super) named_contexts: bool,
+    pub(super) report: Report<'a>,
+}
+
+impl Job<'_> {
+    /// Builds the image and returns its id.
+    pub(super) async fn build(self, control: &Control) -> Result<String, EngineError> {
+        let session = Session::open(self).await?;
+        let request = request::solve(self, &session.id, self.frontend_options(control).await?);
+        let mut progress = Progress::new(self.inputs.secrets.values(), |line| {
+            (self.report)(BuildEvent::Line(line));
+        });
+        let solved = {
+            let mut solving = pin!(control.call::<_, SolveResponse>(SOLVE, Request::new(request)));
+            let mut following = pin!(async {
+                let r#ref = session.id.clone();
+                let mut updates = control
+                    .follow::<_, StatusResponse>(STATUS, StatusRequest { r#ref })
+                    .await?;
+                while let Some(update) = updates.message().await? {
+                    progress.update(&update);
+                }
+                Ok::<_, Status>(())
+            });
+            // Only the build itself decides the result.
+            tokio::select! {
+                _ = &mut following => solving.await,
+                solved = &mut solving => {
+                    let _incomplete = tokio::time::timeout(LAST_PROGRESS, following).await;
+                    solved
+                }
+            }
+        };
+        let output = progress.finish();
+        match solved {
+            Ok(mut answer) => {
+                let id = answer.exporter_response.remove("containerimage.digest");
+                id.ok_or_else(|| self.failed("the builder returned no image", output))
+            }
+            Err(status) => Err(self.failure(status, output)),
+        }
+    }
+
+    fn failure(self, status: Status, output: Vec<String>) -> EngineError {
+        // An answer of the engine has no cause, unlike a failure of the connection.
+        match std::error::Error::source(&status) {
+            Some(cause) => self.engine.unreachable(crate::error::cause_chain(cause)),
+            None if status.message().contains("unknown scheme git") => EngineError::BuildRefused {
+                image: self.image.to_owned(),
+                reason: format!("engine `{}` cannot fetch Git repositories", self.engine.name),
+                hint: "install `git` on the host of the engine, and restart the engine",
+            },
+            None => self.failed(progress::plain_reason(status.message()), output),
+        }
+    }
+
+    fn failed(self, reason: impl Into<String>, output: Vec<String>) -> EngineError {
+        EngineError::Build {
+            image: self.image.to_owned(),
+            reason: reason.into(),
+            output,
+        }
+    }
+}
