@@ -17,7 +17,7 @@ use crate::hosts::openstack::{Caller, CloudInputs};
 use crate::plan::digest;
 use crate::plan::resources::images::ImageOptions;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Endpoint, Engine, EngineError, Logins};
+use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins};
 
 /// The operator's settings for a deployment.
 #[derive(Clone)]
@@ -36,6 +36,7 @@ pub struct Operator {
     /// The folder with the Docker contexts that `x-build` can name.
     pub docker_config: PathBuf,
     pub credentials: Arc<Logins>,
+    pub build_environment: BuildEnvironment,
     pub unknown_host_keys: UnknownHostKeys,
     /// Take over hosts, a CA or a cluster that this machine does not know as the pool's.
     pub adopt: bool,

@@ -202,6 +202,7 @@ fn operator() -> Operator {
         credentials: Arc::new(Logins::new(nowhere.join("config.json"), None, |problem| {
             panic!("{problem}")
         })),
+        build_environment: Default::default(),
         unknown_host_keys: UnknownHostKeys::Refuse,
         adopt: false,
         relay: false,

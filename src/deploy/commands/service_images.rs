@@ -16,7 +16,7 @@ use crate::deploy::operator::Operator;
 use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::{audit, command_text};
 use crate::deploy::steps;
-use crate::deploy::steps::{builds, platform_builds};
+use crate::deploy::steps::{build_inputs, builds, platform_builds};
 use crate::plan::order;
 use crate::plan::resources::{builders, images};
 use hoist_compose::model::{Project, PullPolicy, Service};
@@ -108,6 +108,30 @@ async fn builders_to_push_from(
         engines.extend(to_push(&[service]).into_iter().map(|name| (name, engine.clone())));
     }
     Ok((engines, Some(pool)))
+}
+
+/// Runs the build checks of BuildKit on the Dockerfiles of these services.
+///
+/// # Errors
+///
+/// Names the images whose Dockerfiles do not pass.
+pub async fn check(project: &Project, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
+    let engine = &operator.local_engine()?;
+    let checks = services.iter().map(|service| async move {
+        let (image, build) = (
+            images::name(project, service),
+            build_inputs::settings(project, service)?,
+        );
+        let checking = async {
+            let (logins, environment) = (&operator.credentials, &operator.build_environment);
+            let inputs = build_inputs::read(project, &image, &build, logins, environment).await?;
+            let report = build_inputs::reporter(&operator.events, &image);
+            engine.check_build(image.as_str(), &build, &inputs, report).await
+        };
+        let error = checking.await.err()?;
+        failure(operator, &image, error, false)
+    });
+    run_all(operator, checks).await
 }
 
 /// Returns the names under which built images are pushed. A service without `image` has none.
