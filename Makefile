@@ -143,7 +143,7 @@ test-all-attributes: ## deploy and change all attributes on the engines of Debia
 	@setup/run-tests all-attributes
 
 .PHONY: test-image-stores
-test-image-stores: ## copy changed images to engine 28, with the classic and the containerd image store
+test-image-stores: ## build and copy images on engine 28, with the classic and the containerd image store
 	@setup/packages
 	@setup/engine
 	@setup/run-tests image-stores

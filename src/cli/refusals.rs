@@ -26,7 +26,7 @@ pub const REFUSALS: &[UnsupportedUsage] = &[
         command: "build",
         options: &["--builder"],
         reason: "Hoist uses the BuildKit of a Docker Engine, not the builders of Buildx",
-        hint: "choose the engine with `docker context use`, or build with `docker compose build`",
+        hint: "choose a host or a Docker context with `--on`, or build with `docker compose build`",
     },
     UnsupportedUsage {
         command: "publish",

@@ -262,7 +262,7 @@ fn buildkit_of_engine_26_applies_the_settings() {
 }
 
 #[test]
-#[ignore = "run `setup/test-host-image unstable`, then this test with `--ignored`"]
+#[ignore = "needs the engine of Debian unstable: `make test-image-stores`"]
 fn containerd_store_has_platforms_and_attestations() {
     on_host("unstable", true, |project| {
         let build = "platforms: [linux/amd64, linux/arm64], provenance: mode=max";

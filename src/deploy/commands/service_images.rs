@@ -129,7 +129,7 @@ pub async fn check(project: &Project, services: &[&Service], operator: &Operator
             engine.check_build(image.as_str(), &build, &inputs, report).await
         };
         let error = checking.await.err()?;
-        failure(operator, &image, error, false)
+        failure(operator, &image, error.into(), false)
     });
     run_all(operator, checks).await
 }
