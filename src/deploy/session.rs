@@ -20,7 +20,7 @@ use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::digest_key;
 use super::steps::execute;
-use super::steps::image_aliases;
+use super::steps::images::aliases;
 use super::steps::mirror;
 use super::wait::address_probe::{self, ProbeOutcome};
 use super::wait::published;
@@ -259,7 +259,7 @@ pub(super) async fn observe_project(
     let (mut observed, (configs, secrets)) = tokio::try_join!(observed, external)?;
     observed.external_configs = configs;
     observed.external_secrets = secrets;
-    image_aliases::observe(engines, project, builder, &mut observed).await?;
+    aliases::observe(engines, project, builder, &mut observed).await?;
     Ok(observed)
 }
 

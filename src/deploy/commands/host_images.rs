@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-pub use crate::deploy::steps::image_removal::Pruned;
+pub use crate::deploy::steps::images::pruning::Pruned;
 
 use super::selection::{Selection, unless_failed};
 use crate::deploy::deployment::{Deployment, engine_of};
@@ -13,8 +13,8 @@ use crate::deploy::error::{DeployError, StepFailure};
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
 use crate::deploy::state::{audit, brought_images, command_text, lock};
-use crate::deploy::steps::image_removal::{self, NeededImages};
 use crate::deploy::steps::images;
+use crate::deploy::steps::images::pruning::{self, NeededImages};
 use crate::plan::resources::platforms;
 use hoist_compose::model::ImagePruning;
 use hoist_engine::image_list::ListedImage;
@@ -274,7 +274,7 @@ pub async fn prune(
         "image prune",
         dry_run,
         async |engines, failures, operator| {
-            let mut pruned = image_removal::prune(&selection.project, operator, engines, rule, dry_run).await?;
+            let mut pruned = pruning::prune(&selection.project, operator, engines, rule, dry_run).await?;
             pruned.failures.extend(failures);
             Ok(pruned)
         },

@@ -3,7 +3,7 @@
 use crate::deploy::builders::Builders;
 use crate::deploy::error::DeployError;
 use crate::deploy::operator::Operator;
-use crate::deploy::steps::platform_builds;
+use crate::deploy::steps::builds::per_platform;
 use crate::plan::resources::{builders, images};
 use crate::plan::{self, Intent};
 use hoist_compose::{Project, Service};
@@ -51,6 +51,6 @@ pub(super) async fn on_builders(
         return Ok((found, built));
     }
     let operator = &operator.with_image_progress(intent.images());
-    built.extend(platform_builds::build(project, operator, &found, &services).await?);
+    built.extend(per_platform::build(project, operator, &found, &services).await?);
     Ok((Builders::find(project, operator, engines).await?, built))
 }

@@ -18,7 +18,7 @@ use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::lock;
-use crate::deploy::steps::built_images;
+use crate::deploy::steps::images::from_hosts;
 use crate::deploy::wait::condition::{all_run_once, is_alive};
 use crate::plan::Intent;
 use crate::plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
@@ -229,7 +229,7 @@ async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMo
 async fn copy_image_to_target(engines: &Engines, one: &ReplicaMove, found: &ObservedService) -> Result<(), StepError> {
     let image = images::image_of(found).filter(images::is_in_no_registry);
     if let Some(image) = image.as_ref().filter(|image| !image.is_id()) {
-        return Ok(built_images::copy_among_hosts(engines, image, std::slice::from_ref(&one.to)).await?);
+        return Ok(from_hosts::copy_among_hosts(engines, image, std::slice::from_ref(&one.to)).await?);
     }
     let (Some(image), Some(from), Some(to)) = (image, engines.hosts.get(&one.from), engines.hosts.get(&one.to)) else {
         return Ok(());

@@ -19,7 +19,7 @@ use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
-use crate::deploy::steps::image_removal;
+use crate::deploy::steps::images::pruning;
 use crate::deploy::steps::{ingress, scale_running};
 use crate::plan::operations::rolling::{self, Rolling, Scales, UpgradeRequest};
 use crate::plan::replacement::Replacement;
@@ -116,7 +116,7 @@ async fn change(
         observed = session.observe().await?;
         let taken = |service: &Service| service.name == request.upgrade.new;
         session.keep_revision(words, &observed, &taken).await;
-        image_removal::after_deployment(project, operator, &pool.engines).await;
+        pruning::after_deployment(project, operator, &pool.engines).await;
     }
     session.report_addresses(&observed).await;
     operator.events.emit(Event::Finished {

@@ -16,7 +16,7 @@ use crate::deploy::operator::Operator;
 use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::{audit, command_text};
 use crate::deploy::steps;
-use crate::deploy::steps::{build_inputs, builds, platform_builds};
+use crate::deploy::steps::builds::{self, inputs, per_platform};
 use crate::plan::order;
 use crate::plan::resources::{builders, images};
 use hoist_compose::model::{Project, PullPolicy, Service};
@@ -71,7 +71,7 @@ pub async fn build(project: &Arc<Project>, services: &[&Service], operator: &Ope
         let pool = pool::reached(project, operator).await?;
         let found = Builders::find(project, operator, &pool.engines).await?;
         let images_before = ImagesBefore::list(project, &pool.engines).await;
-        let built = platform_builds::build(project, operator, &found, &elsewhere).await;
+        let built = per_platform::build(project, operator, &found, &elsewhere).await;
         images_before.mark_new(project, operator, &pool.engines).await;
         built.map(drop)
     };
@@ -104,7 +104,7 @@ async fn builders_to_push_from(
                 hint: "`hoist up` sends the builds to the hosts without a registry; to push one, set `platform`",
             });
         };
-        let engine = platform_builds::engine_of(&image, part)?;
+        let engine = per_platform::engine_of(&image, part)?;
         engines.extend(to_push(&[service]).into_iter().map(|name| (name, engine.clone())));
     }
     Ok((engines, Some(pool)))
@@ -118,14 +118,11 @@ async fn builders_to_push_from(
 pub async fn check(project: &Project, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
     let engine = &operator.local_engine()?;
     let checks = services.iter().map(|service| async move {
-        let (image, build) = (
-            images::name(project, service),
-            build_inputs::settings(project, service)?,
-        );
+        let (image, build) = (images::name(project, service), inputs::settings(project, service)?);
         let checking = async {
             let (logins, environment) = (&operator.credentials, &operator.build_environment);
-            let inputs = build_inputs::read(project, &image, &build, logins, environment).await?;
-            let report = build_inputs::reporter(&operator.events, &image);
+            let inputs = inputs::read(project, &image, &build, logins, environment).await?;
+            let report = inputs::reporter(&operator.events, &image);
             engine.check_build(image.as_str(), &build, &inputs, report).await
         };
         let error = checking.await.err()?;
@@ -237,7 +234,7 @@ pub async fn pull(
                     return None;
                 }
                 let pulled = match service.glance_image() {
-                    Some(_) => steps::glance::provide(deployment, service, &[engine], true)
+                    Some(_) => steps::images::glance::provide(deployment, service, &[engine], true)
                         .await
                         .map(drop),
                     None => {

@@ -22,7 +22,7 @@ use crate::deploy::state::lock::{self, Acquisition, Lock};
 use crate::deploy::state::{command_text, digest_key, known_projects};
 use crate::deploy::steps::builds;
 use crate::deploy::steps::execute;
-use crate::deploy::steps::image_removal;
+use crate::deploy::steps::images::pruning;
 use crate::deploy::steps::mirror;
 use crate::plan::operations::rolling;
 use crate::plan::resources::{builders, images};
@@ -172,7 +172,7 @@ pub(in crate::deploy) async fn change(
         images_before.mark_new(project, operator, &pool.engines).await;
     }
     if matches!(outcome, Ok(1..)) && failed.is_empty() {
-        image_removal::after_deployment(project, operator, &pool.engines).await;
+        pruning::after_deployment(project, operator, &pool.engines).await;
     }
     let done = match outcome {
         outcome if failed.is_empty() => outcome?,

@@ -26,7 +26,7 @@ use crate::bootstrap::BootstrapError;
 use crate::deploy::error::HostFailureCause;
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
-use crate::deploy::steps::built_images;
+use crate::deploy::steps::images::from_hosts;
 use crate::deploy::wait::task_watch::TaskWatch;
 use crate::plan::operations::draining::{Draining, ServiceMove, draining};
 use crate::plan::swarm::replicas::Replicas;
@@ -348,7 +348,7 @@ async fn provide_images(host: &str, moves: &[ServiceMove], engines: &Engines) ->
     for one in moves {
         let Some(image) = &one.image else { continue };
         if !image.is_id() {
-            built_images::copy_among_hosts(engines, image, &one.onto).await?;
+            from_hosts::copy_among_hosts(engines, image, &one.onto).await?;
             continue;
         }
         let names = one.onto.iter().filter_map(|name| engines.hosts.get(name));

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 
 use super::DeploymentSession;
 use crate::deploy::error::{DeployError, StepError};
-use crate::deploy::steps::glance;
+use crate::deploy::steps::images::glance;
 use crate::deploy::steps::images::{missing, pull};
 use crate::plan::Intent;
 use crate::plan::resources::images;

@@ -1,5 +1,8 @@
 //! Builds the images of several services, base images first.
 
+pub(in crate::deploy) mod inputs;
+pub(in crate::deploy) mod per_platform;
+
 use std::sync::Arc;
 
 use indexmap::IndexMap;

@@ -185,7 +185,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
         | Action::ChangeResource { .. } => Ok(()),
         Action::BuildImage { image, service } => images::build(deployment, &image, &service).await,
         Action::ProvideImage { image, service, hosts } => {
-            super::built_images::provide(deployment, &image, &service, &hosts).await
+            super::images::from_hosts::provide(deployment, &image, &service, &hosts).await
         }
         Action::CreateNetwork { network } => {
             resource(ResourceKind::Network, &network.name, ResourceProgress::Creating);

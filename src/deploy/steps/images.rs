@@ -4,9 +4,14 @@
 //! An image that exists only on this machine is streamed to the hosts, without a registry or a
 //! temporary file. Any other image comes from its registry and is pinned to its current digest.
 
+pub(in crate::deploy) mod aliases;
+pub(in crate::deploy) mod from_hosts;
+pub(in crate::deploy) mod glance;
+pub mod pruning;
+
 use futures_util::future::try_join_all;
 
-use super::build_inputs;
+use super::builds::inputs;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ImageProgress};
@@ -36,7 +41,7 @@ pub(in crate::deploy) async fn build(
         })
     };
     let project = &deployment.project;
-    let Some(mut build) = build_inputs::settings(project, service) else {
+    let Some(mut build) = inputs::settings(project, service) else {
         return Ok(());
     };
     if build.pull && !images::context_services(service).is_empty() {
@@ -54,8 +59,8 @@ pub(in crate::deploy) async fn build(
     report_progress(ImageProgress::Building { line: String::new() });
     let building = async {
         let (logins, environment) = (&deployment.credentials, &deployment.operator.build_environment);
-        let inputs = build_inputs::read(project, image, &build, logins, environment).await?;
-        let report = build_inputs::reporter(&deployment.events, image);
+        let inputs = inputs::read(project, image, &build, logins, environment).await?;
+        let report = inputs::reporter(&deployment.events, image);
         builder
             .build_service_image(image.as_str(), &build, &inputs, report)
             .await
@@ -84,12 +89,12 @@ pub(in crate::deploy) async fn provide(
     service: &str,
     hosts: &[String],
 ) -> Result<(), StepError> {
-    if let Some(own) = super::glance::service_of(deployment, image) {
+    if let Some(own) = glance::service_of(deployment, image) {
         let mut engines: Vec<&Engine> = hosts.iter().filter_map(|host| deployment.engine(host).ok()).collect();
         if runs_in_swarm_service(deployment, image) {
             engines.extend(deployment.engines_for(own).await?);
         }
-        let exact = super::glance::provide(deployment, own, &engines, false).await?;
+        let exact = glance::provide(deployment, own, &engines, false).await?;
         remember(deployment, image, exact);
         return Ok(());
     }
@@ -185,7 +190,7 @@ pub(in crate::deploy) async fn send(
     deployment.check_interrupt()?;
     let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
     let arrived = arrived.collect::<Result<_, EngineError>>()?;
-    let reference = super::image_aliases::reference(deployment, image, id, &arrived).await?;
+    let reference = aliases::reference(deployment, image, id, &arrived).await?;
     for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
         let progress = ImageProgress::Provided { host: host.clone() };
         deployment.events.emit(Event::Image {

@@ -1,9 +1,7 @@
 //! Carries out the steps of a plan, one module per kind of change.
 
 pub(in crate::deploy) mod batches;
-pub(in crate::deploy) mod build_inputs;
 pub(in crate::deploy) mod builds;
-pub(in crate::deploy) mod built_images;
 pub(in crate::deploy) mod carried_volumes;
 pub(in crate::deploy) mod container_files;
 mod container_request;
@@ -11,17 +9,13 @@ pub(in crate::deploy) mod containers;
 pub(in crate::deploy) mod dependencies;
 mod endpoints;
 pub mod execute;
-pub(in crate::deploy) mod glance;
 pub(in crate::deploy) mod hooks;
 pub(in crate::deploy) mod host_paths;
-pub(in crate::deploy) mod image_aliases;
-pub mod image_removal;
-pub(in crate::deploy) mod images;
+pub mod images;
 pub(in crate::deploy) mod ingress;
 pub(in crate::deploy) mod mirror;
 pub(in crate::deploy) mod networks;
 pub(in crate::deploy) mod object_ids;
-pub(in crate::deploy) mod platform_builds;
 pub(in crate::deploy) mod previous_containers;
 pub(in crate::deploy) mod previous_version;
 mod registry_mirror;

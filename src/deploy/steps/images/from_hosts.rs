@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join_all, try_join_all};
 
-use super::images;
 use crate::deploy::builders::{self, PlatformBuild, PlatformBuilds};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{Event, ImageProgress};
+use crate::deploy::steps::images;
 use crate::plan::resources::own_names;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, transfer};
 

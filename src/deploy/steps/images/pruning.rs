@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use jiff::Timestamp;
 
-use super::previous_version;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
 use crate::deploy::state::revisions::Revisions;
+use crate::deploy::steps::previous_version;
 use crate::plan::resources::{images, old_images, own_names};
 use hoist_compose::Project;
 use hoist_compose::model::ImagePruning;

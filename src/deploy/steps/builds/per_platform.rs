@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use super::builds;
 use crate::deploy::builders::{self, Builders, PlatformBuild};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::operator::Operator;
+use crate::deploy::steps::builds;
 use crate::plan::order;
 use crate::plan::resources::{images, own_names};
 use hoist_compose::{Project, Service};
