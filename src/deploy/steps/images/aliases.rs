@@ -15,7 +15,7 @@ use hoist_engine::error::unless_missing;
 use hoist_engine::observation::ObservedBuild;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation};
 
-/// Returns the reference for an image that has arrived on hosts: its id if all know it by that,
+/// Returns how services name an image that has arrived on hosts: its id if all know it by that,
 /// otherwise an alias, which this adds on all hosts that have the image. `arrived` has the id on
 /// each host of this run.
 pub(super) async fn reference(
