@@ -87,9 +87,15 @@ fn pool_pulls_from_a_registry_with_a_password() {
     rate_limit_is_named(&project, &registry);
 }
 
+/// Sets the shortest interval and lets it pass. Commands can take less time than that.
+fn make_pull_due(project: &Project, registry: &Registry) {
+    project.compose(&compose(registry, "every_1s", ""));
+    std::thread::sleep(std::time::Duration::from_millis(1100));
+}
+
 fn intervals_are_kept(project: &Project, registry: &Registry, host: &LocalHost) {
     let first = host.running("app");
-    project.compose(&compose(registry, "every_1s", ""));
+    make_pull_due(project, registry);
     registry.requests();
     project.hoist(&["up"]);
     assert_ne!(registry.requests(), [""; 0]);
@@ -99,7 +105,7 @@ fn intervals_are_kept(project: &Project, registry: &Registry, host: &LocalHost) 
     project.compose(&compose(registry, "daily", ""));
     project.hoist(&["up"]);
     assert_eq!((registry.requests(), host.running("app")), (vec![], first));
-    project.compose(&compose(registry, "every_1s", ""));
+    make_pull_due(project, registry);
     project.hoist(&["up"]);
     assert_eq!(version(host), "app2");
 }
@@ -114,6 +120,7 @@ fn rate_limit_is_named(project: &Project, registry: &Registry) {
     let requests = registry.requests();
     let manifests = requests.iter().filter(|line| line.starts_with("GET /v2/app/manifests"));
     assert_eq!(manifests.count(), 1, "{requests:?}");
+    make_pull_due(project, registry);
     project.run(&["up"]).fails(30, &expected);
     // The manager asks for the digest of a new service's image.
     project.compose(&compose(
