@@ -243,11 +243,16 @@ proptest! {
     fn interpolation_without_variables_changes_nothing(text in projects()) {
         prop_assert_eq!(shown(&loaded(&[&text], true)), shown(&loaded(&[&text], false)), "{}", text);
     }
+}
 
-    #[test]
-    fn most_generated_projects_load(texts in prop::collection::vec(projects(), 20)) {
-        let load = |text: &String| loaded(&[text], true);
-        let failed: Vec<String> = texts.iter().filter_map(|text| load(text).err()).collect();
-        prop_assert!(failed.len() < 10, "{}", failed.join("\n\n"));
-    }
+/// Uses one large sample with a fixed seed. Of many small ones, some have too many invalid projects
+/// by chance.
+#[test]
+fn most_generated_projects_load() {
+    use proptest::strategy::ValueTree;
+    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    let texts = prop::collection::vec(projects(), 1000).new_tree(&mut runner).unwrap();
+    let load = |text: &String| loaded(&[text], true);
+    let failed: Vec<String> = texts.current().iter().filter_map(|text| load(text).err()).collect();
+    assert!(failed.len() < 333, "{} fail: {}", failed.len(), failed.join("\n\n"));
 }
