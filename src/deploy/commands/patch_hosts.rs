@@ -161,17 +161,7 @@ async fn patch_with_lock(
         record.write(manager).await?;
     }
 
-    let work = HostChangeContext {
-        project,
-        operator,
-        providers: &survey.providers,
-        certificate_store: &survey.certificate_store,
-        managers: survey.managers,
-        existing: &survey.existing,
-        nodes: &survey.nodes,
-        all_at_once: false,
-        rejoin: false,
-    };
+    let work = HostChangeContext::new(project, operator, &survey);
     let running = running_containers(&pool, &due).await;
     let updated = update_hosts::update_with_patches(&work, due.clone(), &patches, &mut pool).await;
     if pool.engines.manager.is_some() {

@@ -56,7 +56,7 @@ pub async fn replicas(
         }
         stopped.extend(survey.existing.iter().filter(|host| !host.running).cloned());
         warn_of_stopped(&stopped, operator);
-        without_lost_hosts(survey, operator).into_pool(project)?
+        without_lost_hosts(survey, operator).to_pool(project)?
     };
     selection.check_hosts(&pool)?;
     pool.engines.hosts.retain(|host, _| selection.has_host(host));

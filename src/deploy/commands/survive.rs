@@ -34,7 +34,7 @@ pub async fn model(project: &Project, operator: &Operator, plan: Option<&Plan>) 
     let state = match plan.is_some() && survey.engines.manager.is_none() && !survey.may_have_a_cluster() {
         true => PoolState::default(),
         false => {
-            let pool = survey.into_pool(project)?;
+            let pool = survey.to_pool(project)?;
             state(&pool.engines).await?
         }
     };

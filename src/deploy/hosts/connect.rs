@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use indexmap::IndexMap;
 use tracing::Instrument;
 
-use super::pool::Pool;
+use super::pool::{Pool, PoolSurvey};
 use super::settings::settings;
 use super::{firewall, protection};
 use crate::bootstrap::{self, AbsentHosts, CertificateStore, Deferred, Prepared, ReadyHost, known_cluster};
@@ -51,7 +51,22 @@ pub(super) struct Connected {
     pub deferred: Vec<Host>,
 }
 
-impl HostChangeContext<'_> {
+impl<'a> HostChangeContext<'a> {
+    /// Creates the context for a surveyed pool. Engines restart in turns, and no host rejoins.
+    pub(in crate::deploy) fn new(project: &'a Project, operator: &'a Operator, survey: &'a PoolSurvey) -> Self {
+        HostChangeContext {
+            project,
+            operator,
+            providers: &survey.providers,
+            certificate_store: &survey.certificate_store,
+            managers: survey.managers,
+            existing: &survey.existing,
+            nodes: &survey.nodes,
+            all_at_once: false,
+            rejoin: false,
+        }
+    }
+
     /// Creates new hosts, bootstraps new and existing ones, and joins them to the cluster.
     pub(super) async fn connect(
         &self,

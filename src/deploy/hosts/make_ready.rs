@@ -125,15 +125,9 @@ pub(in crate::deploy) async fn change_hosts(
         hosts.extend(survey.difference.remove.iter().filter(|host| host.running).cloned());
     }
     let work = HostChangeContext {
-        project,
-        operator,
-        providers: &survey.providers,
-        certificate_store: &survey.certificate_store,
-        managers: survey.managers,
-        existing: &survey.existing,
-        nodes: &survey.nodes,
         all_at_once: options.all_at_once,
         rejoin: options.rejoin,
+        ..HostChangeContext::new(project, operator, survey)
     };
     let Connected { mut pool, deferred } = work.connect(hosts, survey.difference.create.clone()).await?;
     pool.changed += updated.planned + usize::from(survey.manager_change().is_some());

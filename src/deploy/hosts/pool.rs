@@ -221,12 +221,12 @@ impl PoolSurvey {
         self.quorum.answers.values().any(may) || self.existing.iter().any(|host| !host.running)
     }
 
-    /// Converts the survey to a pool if a manager of its cluster answers.
+    /// Returns the surveyed pool if a manager of its cluster answers.
     ///
     /// # Errors
     ///
     /// The same as [`reached`].
-    pub(in crate::deploy) fn into_pool(self, project: &Project) -> Result<Pool, DeployError> {
+    pub(in crate::deploy) fn to_pool(&self, project: &Project) -> Result<Pool, DeployError> {
         if self.existing.is_empty() {
             return Err(DeployError::NoHosts {
                 pool: project.pool.name.clone(),
@@ -236,12 +236,12 @@ impl PoolSurvey {
             return Err(self.not_ready(project));
         }
         Ok(Pool {
-            hosts: self.difference.keep,
-            engines: self.engines,
-            nodes: self.nodes,
+            hosts: self.difference.keep.clone(),
+            engines: self.engines.clone(),
+            nodes: self.nodes.clone(),
             failed: Vec::new(),
             changed: 0,
-            tunnels: self.tunnels,
+            tunnels: self.tunnels.clone(),
         })
     }
 
@@ -455,7 +455,7 @@ pub async fn reached(project: &Project, operator: &Operator) -> Result<Pool, Dep
     if project.hosts.is_empty() {
         return Ok(without_hosts(operator.local_engine()?));
     }
-    survey(project, operator).await?.into_pool(project)
+    survey(project, operator).await?.to_pool(project)
 }
 
 pub(in crate::deploy) fn without_hosts(engine: Engine) -> Pool {

@@ -24,8 +24,6 @@ pub(in crate::deploy) async fn restart_engine(
     name: &str,
 ) -> Result<(), DeployError> {
     let survey = survey(project, operator).await?;
-    let (existing, nodes) = (survey.existing.clone(), survey.nodes.clone());
-    let (providers, certificate_store) = (survey.providers.clone(), survey.certificate_store.clone());
     let failed = |failed| DeployError::Hosts {
         failed,
         total: 1,
@@ -47,28 +45,17 @@ pub(in crate::deploy) async fn restart_engine(
             "it differs from the Compose file; run `hoist hosts up` first".to_owned(),
         ));
     };
-    if nodes
-        .iter()
+    if (survey.nodes.iter())
         .filter(|node| node.ready && node.active)
         .all(|node| node.host_name() == name)
     {
         return Err(refused("no other host can take its replicas".to_owned()));
     }
-    if let Some(reason) = host_updates::blocker(&[name], &nodes, &project.pool.host_updates) {
+    if let Some(reason) = host_updates::blocker(&[name], &survey.nodes, &project.pool.host_updates) {
         return Err(refused(reason));
     }
-    let work = HostChangeContext {
-        project,
-        operator,
-        providers: &providers,
-        certificate_store: &certificate_store,
-        managers: survey.managers,
-        existing: &existing,
-        nodes: &nodes,
-        all_at_once: false,
-        rejoin: false,
-    };
-    let mut pool = survey.into_pool(project)?;
+    let work = HostChangeContext::new(project, operator, &survey);
+    let mut pool = survey.to_pool(project)?;
     let requested = async {
         let session = SshSession::connect(&host, &operator.runtime, operator.ssh_timeout, &|_| ()).await?;
         session.run_as_root_to_success("requesting a restart", REQUEST).await
