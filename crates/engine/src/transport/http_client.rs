@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::{Stream, TryFutureExt};
 use http::{HeaderValue, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt, Collected, Either, Full, StreamBody};
+use http_body_util::{BodyExt, Either, Full, StreamBody};
 use hyper::body::{Frame, Incoming};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
@@ -114,8 +114,8 @@ impl HttpClient {
                 return Ok(answer);
             }
             let status = answer.status().as_u16();
-            let body = answer.into_body().collect().await.map(Collected::to_bytes);
-            let message = error_message(&body.unwrap_or_default());
+            let body = answer.into_body().collect().await.map_err(SendError::Truncated)?;
+            let message = error_message(&body.to_bytes());
             Err(SendError::Refused { status, message })
         };
         let logged = answered.inspect_err(move |error| {
@@ -136,6 +136,9 @@ fn is_success(status: StatusCode) -> bool {
 pub(super) enum SendError {
     #[error(transparent)]
     Connection(hyper_util::client::legacy::Error),
+    /// The connection ended in the middle of the response.
+    #[error(transparent)]
+    Truncated(hyper::Error),
     /// An error status with the engine's message.
     #[error("{message}")]
     Refused { status: u16, message: String },
@@ -148,7 +151,7 @@ impl SendError {
     fn status(&self) -> Option<u16> {
         match self {
             SendError::Refused { status, .. } => Some(*status),
-            SendError::Connection(_) | SendError::Silent => None,
+            SendError::Connection(_) | SendError::Truncated(_) | SendError::Silent => None,
         }
     }
 
@@ -164,6 +167,7 @@ impl From<SendError> for bollard::errors::Error {
     fn from(error: SendError) -> Self {
         match error {
             SendError::Connection(err) => err.into(),
+            SendError::Truncated(err) => err.into(),
             SendError::Refused { status, message } => bollard::errors::Error::DockerResponseServerError {
                 status_code: status,
                 message,

@@ -17,6 +17,7 @@ use hyper::body::Incoming;
 use super::http_client::{Body, HttpClient, SendError};
 use super::request::{ORIGIN, empty_body, lost_quorum};
 use super::retry::{RetryPolicy, retry};
+use super::whole_response;
 
 /// The retry policy during an election; each attempt asks all managers. Managers elect a new leader
 /// 10 to 20 s after the last one stopped responding.
@@ -108,10 +109,14 @@ impl Managers {
                 }
             }
             match tokio::time::timeout(HEDGE, asked.next()).await {
-                Ok(Some((index, Ok(response)))) => {
-                    self.current.store(index, Ordering::Relaxed);
-                    return Ok(response);
-                }
+                // A long body is no reason to ask another manager, so it has no part in the time limit.
+                Ok(Some((index, Ok(response)))) => match call.receive(response).await {
+                    Ok(response) => {
+                        self.current.store(index, Ordering::Relaxed);
+                        return Ok(response);
+                    }
+                    Err(failure) => last = last.or(failure),
+                },
                 Ok(Some((_, Err(ManagerFailure::Permanent(error))))) => return Err(ManagerFailure::Permanent(error)),
                 Ok(Some((_, Err(failure)))) => last = last.or(failure),
                 Ok(None) => {}
@@ -126,7 +131,7 @@ impl Managers {
         let mut last = ManagerFailure::TryAnother(SendError::Silent);
         for index in self.order() {
             let answered = tokio::select! {
-                (_, answered) = self.ask(index, call) => answered,
+                answered = async { call.receive(self.ask(index, call).await.1?).await } => answered,
                 () = self.until_unreachable(index) => Err(ManagerFailure::TryAnother(SendError::Silent)),
             };
             match answered {
@@ -267,6 +272,15 @@ impl ClusterCall {
         request
     }
 
+    /// Waits for the end of a response. A log is a stream, which its caller reads as it arrives.
+    async fn receive(&self, response: Response<Incoming>) -> Result<Response<Incoming>, ManagerFailure> {
+        if self.uri.path().split('/').nth(3) == Some("logs") {
+            return Ok(response);
+        }
+        let whole = whole_response::receive(response).await;
+        whole.map_err(|error| SendError::Truncated(error).into())
+    }
+
     /// Returns whether the call may be sent again after this error.
     fn may_follow(&self, error: &SendError) -> bool {
         self.kind != ClusterCallKind::Change { repeatable: false } || error.was_not_executed()
@@ -315,7 +329,7 @@ impl SendError {
         match self {
             SendError::Connection(error) => error.is_connect(),
             SendError::Refused { message, .. } => message.contains("does not have a leader") || is_no_manager(message),
-            SendError::Silent => false,
+            SendError::Truncated(_) | SendError::Silent => false,
         }
     }
 }
@@ -334,7 +348,8 @@ mod tests {
     const WORKER: (u16, &str) = (503, "This node is not a swarm manager. Worker nodes can't be used");
 
     /// Starts an engine that returns these answers in order, and then repeats the last one. Status
-    /// 0 closes the connection without a response. Also returns the counter of its calls.
+    /// 0 closes the connection without a response, and a `|` in a body closes it there. Also
+    /// returns the counter of its calls.
     async fn engine(name: &str, answers: Vec<(u16, &'static str)>) -> (Engine, Arc<AtomicUsize>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -356,7 +371,8 @@ mod tests {
                     "HTTP/1.1 {status} Test\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
                     body.len()
                 );
-                connection.write_all(answer.as_bytes()).await.ok();
+                let sent = answer.split('|').next().unwrap();
+                connection.write_all(sent.as_bytes()).await.ok();
             }
         });
         let address = "127.0.0.1".to_owned();
@@ -437,6 +453,27 @@ mod tests {
     async fn interrupted_change_is_repeated_only_if_idempotent() {
         let (broken, _) = engine("lab-1", vec![(0, "")]).await;
         let (second, calls) = engine("lab-2", vec![(201, r#"{"Id":"x1","Warning":""}"#)]).await;
+        let manager = broken.backed_by([&second]);
+        assert!(manager.create_network(network()).await.unwrap_err().is_unreachable());
+        assert_eq!(calls.load(Ordering::Relaxed), 0);
+        assert_eq!(manager.create_config("one", &BTreeMap::new(), b"").await.unwrap(), "x1");
+    }
+
+    #[tokio::test]
+    async fn truncated_answer_to_a_read_goes_to_another_manager() {
+        let (first, _) = engine("lab-1", vec![(200, "[|]")]).await;
+        let (second, _) = engine("lab-2", vec![(500, "The swarm does| not have a leader.")]).await;
+        // The answer is larger than the buffer of the connection in memory.
+        let many = format!("[{}]", vec![r#"{"ID":"n1"}"#; 10_000].join(","));
+        let (third, _) = engine("lab-3", vec![(200, many.leak())]).await;
+        let nodes = first.backed_by([&second, &third]).nodes().await.unwrap();
+        assert_eq!(nodes.len(), 10_000);
+    }
+
+    #[tokio::test]
+    async fn truncated_change_is_repeated_only_if_idempotent() {
+        let (broken, _) = engine("lab-1", vec![(201, r#"{"Id":|"x0"}"#)]).await;
+        let (second, calls) = engine("lab-2", vec![(201, r#"{"Id":"x1"}"#)]).await;
         let manager = broken.backed_by([&second]);
         assert!(manager.create_network(network()).await.unwrap_err().is_unreachable());
         assert_eq!(calls.load(Ordering::Relaxed), 0);

@@ -8,3 +8,4 @@ mod managers;
 pub(crate) mod request;
 pub(crate) mod retry;
 pub mod tls;
+mod whole_response;
