@@ -144,6 +144,7 @@ pub(in crate::deploy) async fn set_aside(
     let aside = SetAside {
         name: name.to_owned(),
         always,
+        is_placeholder: false,
     };
     hooks::pre_stop(deployment, engine, id).await?;
     engine.stop_container(id, grace).await?;
@@ -183,7 +184,7 @@ async fn is_first_kept(deployment: &Deployment, engine: &Engine, id: &str, name:
     let found = engine.containers(&[&project]).await?;
     let in_use = found.iter().any(|found| found.id == id && found.name == name);
     let mut kept = found.iter().filter_map(|found| SetAside::read(&found.name));
-    Ok(in_use && !kept.any(|aside| aside.name == name))
+    Ok(in_use && !kept.any(|aside| aside.name == name && !aside.is_placeholder))
 }
 
 /// Runs the `pre_stop` hooks, then stops and removes a container. Succeeds if it no longer exists.

@@ -1,5 +1,10 @@
 //! Confirms and rolls back upgrades of services that run as containers. The previous containers are
 //! stopped but kept.
+//!
+//! A rollback must rename a previous container before it starts it: an engine cannot rename a
+//! running container on a Swarm network. In between, the container looks like one that the operator
+//! has stopped. So the rollback first creates a placeholder with the container's labels and image,
+//! which shows the next run that there is work left.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +16,22 @@ use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{RestoredReplicas, StepError};
 use crate::deploy::event::{Event, ServiceProgress};
 use crate::plan::{Readiness, UpdatePace};
+use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{Health, ObservedContainer, SetAside};
-use hoist_engine::{Observation, labels, observe};
+use hoist_engine::{Observation, labels, models, observe};
+
+/// The labels that a placeholder takes from its container. Others, such as that of a folder with
+/// secrets, would keep resources in use.
+const PLACEHOLDER_LABELS: [&str; 8] = [
+    labels::PROJECT,
+    labels::SERVICE,
+    labels::CONTAINER_NUMBER,
+    labels::ONE_OFF,
+    labels::DIGEST,
+    labels::CONFIG_HASH,
+    labels::IMAGE,
+    labels::ROLLBACK_PACE,
+];
 
 /// Confirms an upgrade by removing the previous containers.
 pub(in crate::deploy) async fn confirm(
@@ -81,10 +100,8 @@ pub(in crate::deploy) fn restored_replicas(observed: &Observation, service: &str
         return RestoredReplicas::of_service(found, &observed.tasks);
     }
     let containers = || observed.replica_containers().filter(|found| own(&found.labels));
-    let up =
-        |found: &&ObservedContainer| found.state == "running" && found.health.is_none_or(|now| now == Health::Healthy);
     RestoredReplicas {
-        up: containers().filter(up).count() as u64,
+        up: containers().filter(|found| is_up(found)).count() as u64,
         wanted: containers().count() as u64,
         checked: containers().any(|found| found.health.is_some()),
     }
@@ -107,27 +124,39 @@ pub(in crate::deploy) async fn roll_back(
         let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
         observed.replica_containers().filter(own)
     };
-    // An interrupted rollback may have renamed a container without starting it. It must run before
-    // the next replica stops.
-    let earlier = now().filter(|found| number(found) < number(kept[0]));
-    for restored in earlier.filter(|found| found.state == "exited" && !is_new(found, &kept)) {
-        let target = ExistingContainer {
-            service: service.to_owned(),
-            host: restored.host.clone(),
-            id: restored.id.clone(),
-            must_be: Readiness::Running,
+    let mut changes = Vec::new();
+    for before in &kept {
+        let Some(aside) = SetAside::read(&before.name) else {
+            continue;
         };
-        containers::start(deployment, &target).await?;
+        let mut same_number = now().filter(|found| number(found) == number(before));
+        if !aside.is_placeholder {
+            changes.push(restore_previous(deployment, service, before, aside, same_number.collect()).boxed());
+        } else if let Some(renamed) = same_number.find(|found| found.host == before.host && !is_new(found, &kept))
+            && !is_up(renamed)
+            && kept.iter().filter(|other| number(other) == number(before)).count() == 1
+        {
+            changes.push(start_renamed(deployment, service, renamed).boxed());
+        }
     }
-    let changes = kept.iter().map(|before| {
-        let after = now().filter(|found| number(found) == number(before)).collect();
-        restore_previous(deployment, service, before, after).boxed()
-    });
-    batches::carry_out(deployment, service, &pace(deployment, &kept), changes.collect()).await?;
+    batches::carry_out(deployment, service, &pace(deployment, &kept), changes).await?;
+    if !observed.unreachable.is_empty() {
+        // The predecessor of a new container may be on a host that is down.
+        return Ok(());
+    }
     let existed_before = |found: &ObservedContainer| kept.iter().any(|before| number(before) == number(found));
+    // An earlier run has left the new container of a restored replica if its host was down.
+    let is_restored =
+        |found: &ObservedContainer| now().any(|other| number(other) == number(found) && !is_new(other, &kept));
     // The upgrade has not replaced containers that still have the old definition.
-    for more in now().filter(|found| !existed_before(found) && is_new(found, &kept)) {
+    for more in now().filter(|found| is_new(found, &kept) && (!existed_before(found) || is_restored(found))) {
         containers::remove(deployment, deployment.engine(&more.host)?, &more.id, None).await?;
+    }
+    for before in &kept {
+        if let Some(aside) = SetAside::read(&before.name) {
+            let (engine, name) = (deployment.engine(&before.host)?, placeholder_name(&aside));
+            unless_missing(engine.remove_container(&name, true, true).await)?;
+        }
     }
     deployment.report_progress(service, ServiceProgress::RolledBack);
     Ok(())
@@ -138,18 +167,75 @@ async fn restore_previous(
     deployment: &Deployment,
     service: &str,
     before: &ObservedContainer,
+    aside: SetAside,
     after: Vec<&ObservedContainer>,
 ) -> Result<StartedContainer, StepError> {
+    create_placeholder(deployment, before, &aside).await?;
     for after in after {
         containers::remove(deployment, deployment.engine(&after.host)?, &after.id, None).await?;
     }
-    if let Some(aside) = SetAside::read(&before.name) {
-        containers::restore(deployment, service, before, &aside).await?;
-    }
+    containers::restore(deployment, service, before, &aside).await?;
     Ok(StartedContainer {
         host: before.host.clone(),
         id: before.id.clone(),
     })
+}
+
+/// Starts a previous container that an interrupted rollback has renamed.
+async fn start_renamed(
+    deployment: &Deployment,
+    service: &str,
+    renamed: &ObservedContainer,
+) -> Result<StartedContainer, StepError> {
+    let target = ExistingContainer {
+        service: service.to_owned(),
+        host: renamed.host.clone(),
+        id: renamed.id.clone(),
+        must_be: Readiness::Running,
+    };
+    containers::start(deployment, &target).await?;
+    Ok(StartedContainer {
+        host: target.host,
+        id: target.id,
+    })
+}
+
+async fn create_placeholder(
+    deployment: &Deployment,
+    before: &ObservedContainer,
+    aside: &SetAside,
+) -> Result<(), StepError> {
+    let mut own = before.labels.clone();
+    own.retain(|label, _| PLACEHOLDER_LABELS.contains(&label.as_str()));
+    let body = models::ContainerCreateBody {
+        image: Some(before.image_id.clone()),
+        // An engine refuses a container without a command.
+        cmd: Some(vec!["-".to_owned()]),
+        labels: Some(own.into_iter().collect()),
+        host_config: Some(models::HostConfig {
+            network_mode: Some("none".to_owned()),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let engine = deployment.engine(&before.host)?;
+    match engine.create_container(&placeholder_name(aside), None, body).await {
+        // An earlier run has created it, or the image is gone. The rollback itself needs no image.
+        Err(error) if error.is_conflict() || error.is_not_found() => Ok(()),
+        created => Ok(created.map(drop)?),
+    }
+}
+
+fn placeholder_name(aside: &SetAside) -> String {
+    let placeholder = SetAside {
+        is_placeholder: true,
+        ..aside.clone()
+    };
+    placeholder.kept_name()
+}
+
+fn is_up(found: &ObservedContainer) -> bool {
+    found.state == "running" && found.health.is_none_or(|now| now == Health::Healthy)
 }
 
 /// Returns the rollback pace from the labels of the previous containers. If it cannot be read, uses

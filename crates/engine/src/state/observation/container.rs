@@ -121,29 +121,33 @@ pub struct SetAside {
     /// Whether the restart policy was `always`. It is `unless-stopped` while the container is kept,
     /// so that an engine does not start the container when it restarts.
     pub always: bool,
+    /// Whether this is only the placeholder of such a container. A rollback creates it before it
+    /// renames the container, and removes it at its end. It never runs.
+    pub is_placeholder: bool,
 }
 
 impl SetAside {
     const MARK: &str = ".hoist-before";
     const ALWAYS: &str = "-always";
+    const PLACEHOLDER: &str = "-placeholder";
 
     /// Returns the container's name while it is kept.
     pub fn kept_name(&self) -> String {
-        let always = if self.always { Self::ALWAYS } else { "" };
-        format!("{}{}{always}", self.name, Self::MARK)
+        let end = match (self.is_placeholder, self.always) {
+            (true, _) => Self::PLACEHOLDER,
+            (false, true) => Self::ALWAYS,
+            (false, false) => "",
+        };
+        format!("{}{}{end}", self.name, Self::MARK)
     }
 
     /// Parses a container's name; `None` if the container was not stopped for an upgrade.
     pub fn read(name: &str) -> Option<Self> {
         let (name, rest) = name.rsplit_once(Self::MARK)?;
-        let always = match rest {
-            "" => false,
-            Self::ALWAYS => true,
-            _ => return None,
-        };
-        Some(SetAside {
+        matches!(rest, "" | Self::ALWAYS | Self::PLACEHOLDER).then(|| SetAside {
             name: name.to_owned(),
-            always,
+            always: rest == Self::ALWAYS,
+            is_placeholder: rest == Self::PLACEHOLDER,
         })
     }
 }
@@ -154,9 +158,13 @@ mod tests {
 
     #[test]
     fn container_name_encodes_that_it_was_set_aside() {
-        for always in [false, true] {
+        for (always, is_placeholder) in [(false, false), (true, false), (false, true)] {
             let name = "shop-web-1".to_owned();
-            let aside = SetAside { name, always };
+            let aside = SetAside {
+                name,
+                always,
+                is_placeholder,
+            };
             assert_eq!(SetAside::read(&aside.kept_name()), Some(aside));
         }
         for other in ["shop-web-1", "web.hoist-beforehand", "web.hoist-before.1"] {
