@@ -70,6 +70,12 @@ async fn remove(
     let mut changes = match lock.reach(project, operator).await {
         Ok(pool) => {
             let removal = prepare(project, operator, &pool, &options).await?;
+            for host in pool.unobserved_hosts(&removal.observed).filter(|_| !options.hosts) {
+                operator.events.emit(Event::Warning {
+                    message: format!("host `{host}` does not answer, so its containers and volumes stay"),
+                    hint: Some("repeat this command when the host answers".to_owned()),
+                });
+            }
             all_goes = removal.is_complete;
             let deployment = Deployment::new(
                 Arc::clone(project),

@@ -21,15 +21,18 @@ use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
 use crate::deploy::steps::{ingress, previous_containers, previous_version};
 use crate::plan::operations::in_service::{self, Decision};
-use hoist_compose::Project;
-use hoist_engine::{Observation, labels, observe};
+use crate::plan::swarm::runtime::{self, Runtime};
+use hoist_compose::{Project, Service};
+use hoist_engine::observation::ObservedContainer;
+use hoist_engine::{EngineError, Observation, labels, observe};
 
 /// Applies a decision to the named services, or to all services that allow it if none is named.
 ///
 /// # Errors
 ///
 /// [`DeployError::NotUpgraded`] if the state of a named service does not allow the decision.
-/// Nothing is changed then. Otherwise, the failures of single services.
+/// Nothing is changed then. Otherwise, the failures of single services, and of hosts that may have
+/// containers of them but do not answer.
 pub async fn decide(
     project: Arc<Project>,
     operator: &Operator,
@@ -66,7 +69,13 @@ async fn carry_out(
     let chosen = choose(&observed, decision, services)?;
     let contents = Arc::new(Contents::default());
     let deployment = Deployment::new(Arc::clone(project), operator, pool.engines.clone(), None, contents);
-    let mut failed = Vec::new();
+    let mut failed = match decision {
+        Decision::Confirm | Decision::RollBack if has_containers(project, &observed, services) => {
+            hosts_left_out(pool, &observed)
+        }
+        // These change only Swarm services, for which the managers are enough.
+        _ => Vec::new(),
+    };
     for service in &chosen {
         match one(&deployment, &observed, decision, service).await {
             Ok(()) => {}
@@ -129,6 +138,28 @@ async fn carry_out(
         took: started.elapsed(),
     });
     Ok(())
+}
+
+/// Returns whether one of the named services, or any if none is named, runs as containers.
+fn has_containers(project: &Project, observed: &Observation, named: &[String]) -> bool {
+    let is_placed = |service: &&Service| matches!(runtime::of(project, service), Ok(Runtime::Container { .. }));
+    let defined = project.services.values().filter(is_placed);
+    let found = observed.replica_containers().chain(&observed.set_aside);
+    let mut all = (defined.map(|service| service.name.as_str())).chain(found.map(ObservedContainer::service));
+    all.any(|service| named.is_empty() || named.iter().any(|name| name == service))
+}
+
+/// Returns a failure for each host whose containers the observation lacks.
+fn hosts_left_out(pool: &Pool, observed: &Observation) -> Vec<StepFailure> {
+    let failure = |host: &str| StepFailure {
+        subject: format!("host `{host}`"),
+        error: StepError::Engine(EngineError::Unreachable {
+            engine: host.to_owned(),
+            endpoint: "its Docker API".to_owned(),
+            source: "its containers are unchanged; repeat this command when it answers".into(),
+        }),
+    };
+    pool.unobserved_hosts(observed).map(failure).collect()
 }
 
 /// Returns the services that the decision applies to.

@@ -30,7 +30,7 @@ use engines::Contact;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::QuorumAnswer;
-use hoist_engine::{Engine, Engines, Quorum, labels};
+use hoist_engine::{Engine, Engines, Observation, Quorum, labels};
 
 /// The hosts that a project runs on, and the engines that answer.
 pub struct Pool {
@@ -52,6 +52,14 @@ impl Pool {
     pub(in crate::deploy) fn host_count(&self) -> usize {
         let is_there = |failure: &&HostFailure| self.hosts.iter().any(|host| host.name == failure.host);
         self.hosts.len() + self.failed.iter().filter(|failure| !is_there(failure)).count()
+    }
+
+    /// Returns the hosts whose containers and volumes an observation lacks: they are down, or this
+    /// machine could not connect to them.
+    pub(in crate::deploy) fn unobserved_hosts(&self, observed: &Observation) -> impl Iterator<Item = &str> {
+        let is_down = |name: &str| observed.unreachable.iter().any(|(host, _)| host == name);
+        let names = self.hosts.iter().map(|host| host.name.as_str());
+        names.filter(move |name| is_down(name) || !self.engines.hosts.contains_key(*name))
     }
 }
 

@@ -126,6 +126,7 @@ fn observed_node(node: models::Node) -> ObservedNode {
         reachable: node.manager_status.as_ref().map(reachable),
         leader: node.manager_status.and_then(|status| status.leader).unwrap_or_default(),
         ready: status.state == Some(models::NodeState::READY),
+        unknown: status.state == Some(models::NodeState::UNKNOWN),
         active: spec.availability == Some(models::NodeSpecAvailabilityEnum::ACTIVE),
         address: advertised.map_or(reported, |address| address.ip().to_string()),
         engine_version: engine.engine_version.unwrap_or_default(),

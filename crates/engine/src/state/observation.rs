@@ -135,6 +135,9 @@ pub struct ObservedNode {
     pub leader: bool,
     /// Whether the engine answers its manager (`Status.State` is `ready`).
     pub ready: bool,
+    /// Whether a new leader still waits to hear from the node (`Status.State` is `unknown`). The
+    /// node is then neither ready nor down.
+    pub unknown: bool,
     /// Whether `Spec.Availability` is `active`: the node is neither paused nor drained.
     pub active: bool,
     /// The IP address at which the managers see the node (`Status.Addr`).

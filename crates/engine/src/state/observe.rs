@@ -1,6 +1,6 @@
 //! Fetches the state of a project from all its engines at the same time, as an [`Observation`].
 //!
-//! A host that does not answer is excluded only if its cluster reports it as not ready too.
+//! A host that does not answer is excluded only if its cluster reports it as down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +43,7 @@ enum WaitMode {
 ///
 /// # Errors
 ///
-/// The manager does not answer, or a host does not answer although its node is ready.
+/// The manager does not answer, or a host does not answer although its node is not down.
 pub async fn observe(
     engines: &Engines,
     project: &str,
@@ -165,7 +165,7 @@ async fn query_engines(
                 observation.networks.extend(found.networks);
                 observation.images.insert(name.clone(), found.images);
             }
-            Err(error) if error.is_unreachable() && has_no_ready_node(&observation, name) => {
+            Err(error) if error.is_unreachable() && is_down(&observation, name, wait) => {
                 observation
                     .unreachable
                     .push((name.clone(), crate::error::cause_chain(&error)));
@@ -377,11 +377,13 @@ fn timeout_error(engine: &Engine) -> EngineError {
     engine.unreachable("no answer, though other hosts answer")
 }
 
-/// Returns whether the cluster has no ready node for this host. Without a cluster, a host is never
-/// excluded.
-fn has_no_ready_node(observation: &Observation, host: &str) -> bool {
+/// Returns whether the cluster reports a host as down, or has no node for it. Without a cluster, a
+/// host is never excluded.
+fn is_down(observation: &Observation, host: &str, wait: WaitMode) -> bool {
+    // After an election, no node is ready at first. Changes must not leave out a host for that.
+    let may_run = |node: &ObservedNode| node.ready || (node.unknown && wait == WaitMode::Thorough);
     // An existing machine may have another host name than in Hoist.
-    let ready = |node: &ObservedNode| node.host_name() == host && node.ready;
+    let ready = |node: &ObservedNode| node.host_name() == host && may_run(node);
     observation
         .cluster
         .as_ref()
