@@ -13,6 +13,7 @@ mod commands;
 mod files;
 mod invariants;
 mod observed;
+mod regressions;
 mod run;
 mod scenarios;
 mod watch;
@@ -104,11 +105,4 @@ fn same_seed_gives_the_same_trace() {
         assert_eq!(differing, None, "seed {seed}");
         assert_eq!(one.len(), other.len(), "seed {seed}");
     }
-}
-
-/// An interrupted rollback of containers, a drain after an election, and an update while one replica
-/// is down. Other calls give these seeds other faults, so check their traces after such a change.
-#[test]
-fn seeds_that_found_bugs_pass() {
-    check([441, 722, 958].into_iter());
 }

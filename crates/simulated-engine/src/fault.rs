@@ -76,9 +76,43 @@ pub struct Faults {
     pub limit: usize,
     /// Spare the calls that only one engine can answer.
     pub only_cluster_calls: bool,
+    /// Faults at given calls. The seed and the other fields have no influence on them.
+    pub planned: Vec<PlannedFault>,
+}
+
+/// A fault at a given call.
+#[derive(Debug, Clone, Copy)]
+pub struct PlannedFault {
+    /// The method and the path, in which `*` stands for one part: `POST /containers/*/start`.
+    pub call: &'static str,
+    /// The number of such calls that pass first.
+    pub skip: usize,
+    /// What the next one meets.
+    pub fault: Fault,
+}
+
+impl PlannedFault {
+    /// Counts a call, and returns whether the fault is due at it.
+    fn is_due_at(&mut self, call: &ApiCall) -> bool {
+        let (method, path) = self.call.split_once(" /").unwrap_or_default();
+        let fits = |(wanted, part): (&str, &String)| wanted == "*" || wanted == part;
+        let has_path = path.split('/').count() == call.path.len() && path.split('/').zip(&call.path).all(fits);
+        if method != call.method || !has_path {
+            return false;
+        }
+        let is_due = self.skip == 0;
+        self.skip = self.skip.saturating_sub(1);
+        is_due
+    }
 }
 
 impl Faults {
+    /// Returns the planned fault of this call. Each one happens once.
+    pub(crate) fn take_planned(&mut self, call: &ApiCall) -> Option<Fault> {
+        let due = self.planned.extract_if(.., |planned| planned.is_due_at(call));
+        due.last().map(|planned| planned.fault)
+    }
+
     pub(crate) fn choose(&self, call: &ApiCall, random: &mut fastrand::Rng) -> Option<Fault> {
         let of_cluster = matches!(
             call.path.first().map(String::as_str),

@@ -14,7 +14,7 @@ mod virtual_pool;
 
 pub use call::Refusal;
 pub use comparable::comparable;
-pub use fault::{Fault, Faults};
+pub use fault::{Fault, Faults, PlannedFault};
 pub use simulation::Simulation;
 pub use state::{ImageConfig, State};
 pub use virtual_pool::{Change, Client, Snapshot, VirtualPool};

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hoist_simulated_engine::{Fault, Faults, VirtualPool};
+use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
 
 use super::aged_pool::{in_virtual_time, state_directory};
-use super::commands::{Invocation, Outcome};
+use super::commands::{Command, Invocation, Outcome};
+use super::files::File;
 use super::invariants::{Checks, Violation};
 use super::observed;
 use super::scenarios::{Prepared, Scenario};
@@ -16,49 +17,92 @@ use super::watch::watch;
 const STACK: usize = 8 << 20;
 
 /// The faults of cluster calls that a command must survive without an error.
-const SURVIVABLE: [Fault; 4] = [Fault::CutBefore, Fault::CutAfter, Fault::Delay, Fault::WrongVersion];
+const SURVIVABLE: [Fault; 5] = [
+    Fault::CutBefore,
+    Fault::CutAfter,
+    Fault::Delay,
+    Fault::Truncated,
+    Fault::WrongVersion,
+];
 
 /// The result of a seed.
 pub struct Report {
     pub seed: u64,
     pub scenario: Scenario,
     pub faults: Vec<Fault>,
+    /// The results of the commands that met the faults.
+    pub outcomes: Vec<Outcome>,
     pub calls: u64,
     pub checks: u64,
     pub violations: Vec<Violation>,
     pub trace: Vec<String>,
 }
 
+/// What happens to a scenario in place of the faults of a seed.
+#[derive(Default)]
+pub struct Script {
+    pub faults: Vec<PlannedFault>,
+    /// A host with a replica of `worker` is off from before the command until its repetition.
+    pub dead_host: Option<DeadHost>,
+    /// The commands of other operators. They wait for the lock.
+    pub rivals: Vec<(File, Command)>,
+}
+
+/// What the cluster knows about a dead host when the command starts.
+#[derive(Clone, Copy)]
+pub enum DeadHost {
+    /// The managers are electing a leader, which will wait for the host.
+    Unknown,
+    Down,
+}
+
 pub fn run(seed: u64) -> Report {
-    let scenario = Scenario::of(seed);
-    let work = move || in_virtual_time(run_prepared(seed, scenario, scenario.prepared()));
+    run_scenario(seed, Scenario::of(seed), None)
+}
+
+/// Runs a scenario. With a script, the seed decides only the latencies.
+pub fn run_scenario(seed: u64, scenario: Scenario, script: Option<Script>) -> Report {
+    let work = move || in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), script));
     let thread = std::thread::Builder::new()
         .name(format!("seed {seed}"))
         .stack_size(STACK);
     thread.spawn(work).unwrap().join().expect("nothing panics")
 }
 
-async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared) -> Report {
+async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script: Option<Script>) -> Report {
     let mut random = fastrand::Rng::with_seed(seed);
     // Waits poll more often with fast calls, which costs processor time.
     let latency = random.choice([5..=60, 30..=300, 100..=400, 200..=500]).unwrap();
     let pool = VirtualPool::new(&prepared.before, seed, latency);
     pool.with(|state| state.reset_lowest_ready());
     let watched = watch(&pool, prepared.command);
-    let must_survive = random.u8(..5) == 0;
-    let faults = faults(must_survive, prepared.changes, &mut random);
+    let must_survive = random.u8(..5) == 0 && script.is_none();
+    let faults = match &script {
+        Some(script) => Faults {
+            planned: script.faults.clone(),
+            ..Faults::default()
+        },
+        None => faults(must_survive, prepared.changes, &mut random),
+    };
     pool.note(format_args!("seed {seed}: {scenario:?}, {faults:?}"));
     pool.inject(faults);
+    if let Some(dead_host) = script.as_ref().and_then(|script| script.dead_host) {
+        kill_host_of_worker(&pool, dead_host).await;
+    }
     let mut checks = Checks::new(&pool, scenario, prepared);
 
     let own = (prepared.file, prepared.command);
-    let commands = [own].into_iter().chain(scenario.rivals(&mut random)).enumerate();
+    let rivals = match &script {
+        Some(script) => script.rivals.clone(),
+        None => scenario.rivals(&mut random),
+    };
+    let commands = [own].into_iter().chain(rivals).enumerate();
     let invocations: Vec<Invocation> = commands
         .map(|(number, (file, command))| Invocation {
             user: format!("op{}", number + 1),
             file,
             command,
-            waits_for_lock: random.u8(..4) != 0,
+            waits_for_lock: random.u8(..4) != 0 || script.is_some(),
         })
         .collect();
     let states: Vec<_> = invocations.iter().map(|_| state_directory()).collect();
@@ -97,10 +141,22 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared) -> Rep
         seed,
         scenario,
         faults: pool.injected(),
+        outcomes,
         calls: pool.calls(),
         checks: checks.count + watched.checks,
         violations: checks.violations,
         trace: pool.trace(),
+    }
+}
+
+async fn kill_host_of_worker(pool: &VirtualPool, dead_host: DeadHost) {
+    let containers = pool.with(|state| observed::containers(state, "shop"));
+    let is_worker = |found: &&observed::Container| found.service == "worker" && found.is_running;
+    let host = containers.iter().find(is_worker).unwrap().host;
+    pool.kill_host(host);
+    match dead_host {
+        DeadHost::Unknown => pool.with(|state| state.elect_leader(host)),
+        DeadHost::Down => observed::settle(pool).await,
     }
 }
 
@@ -117,6 +173,7 @@ fn faults(must_survive: bool, changes: u64, random: &mut fastrand::Rng) -> Fault
             after,
             limit: 2,
             only_cluster_calls: true,
+            planned: Vec::new(),
         },
         false => Faults {
             kinds: (0..random.u8(1..=4))
@@ -126,6 +183,7 @@ fn faults(must_survive: bool, changes: u64, random: &mut fastrand::Rng) -> Fault
             after,
             limit: random.usize(1..=4),
             only_cluster_calls: false,
+            planned: Vec::new(),
         },
     }
 }

@@ -19,7 +19,6 @@ impl VirtualPool {
     /// the cluster keeps its quorum.
     pub(super) fn begin_incident(&self, fault: Fault, random: &mut fastrand::Rng) -> bool {
         let host = random.usize(..self.0.hosts.len());
-        let name = self.0.hosts[host].as_str();
         let excludes = |other: &Incident| match fault {
             Fault::ClockSkew => other.fault == fault,
             _ => other.fault != Fault::ClockSkew,
@@ -28,6 +27,28 @@ impl VirtualPool {
             return false;
         }
         let skew = random.i64(-600..=600);
+        self.hit(host, fault, skew, Duration::from_secs(random.u64(2..60)));
+        true
+    }
+
+    /// Cuts the power of a host until [`VirtualPool::repair`], for an hour at most.
+    ///
+    /// # Panics
+    ///
+    /// There is no such host.
+    pub fn kill_host(&self, host: &str) {
+        let host = self.0.hosts.iter().position(|name| name == host);
+        self.hit(
+            host.expect("the pool has this host"),
+            Fault::HostDeath,
+            0,
+            Duration::from_secs(3600),
+        );
+        self.run().injected.push(Fault::HostDeath);
+    }
+
+    fn hit(&self, host: usize, fault: Fault, skew: i64, duration: Duration) {
+        let name = self.0.hosts[host].as_str();
         self.with(|state| {
             state.note_change();
             match fault {
@@ -43,7 +64,7 @@ impl VirtualPool {
             _ => self.note(format_args!("{name}: {fault:?} begins")),
         }
         if fault != Fault::LeaderChange {
-            let end = Instant::now() + Duration::from_secs(random.u64(2..60));
+            let end = Instant::now() + duration;
             self.run().incidents.push(Incident { fault, host, end });
             let pool = self.clone();
             tokio::spawn(async move {
@@ -51,7 +72,6 @@ impl VirtualPool {
                 pool.end_incidents(|incident| incident.end <= end);
             });
         }
-        true
     }
 
     pub(super) fn end_incidents(&self, which: impl Fn(&Incident) -> bool) {

@@ -145,7 +145,8 @@ impl Client {
             let is_due = run.changes >= run.faults.after;
             run.changes += u64::from(sent.call.method != "GET");
             let may_inject = is_due && run.injected.len() < run.faults.limit && !*self.killed.borrow();
-            run.faults.choose(&sent.call, random).filter(|_| may_inject)?
+            let chosen = run.faults.choose(&sent.call, random).filter(|_| may_inject);
+            run.faults.take_planned(&sent.call).or(chosen)?
         };
         let of_host = fault.harms_replicas() || matches!(fault, Fault::LeaderChange | Fault::ClockSkew);
         if of_host && !self.pool.begin_incident(fault, random) {

@@ -1,0 +1,100 @@
+//! Repeats the faults with which seeds have found bugs. Each test names its faults, because a change
+//! of Hoist's calls gives a seed other ones.
+
+use hoist_simulated_engine::{Fault, PlannedFault};
+
+use super::commands::{Command, Ending, Outcome};
+use super::files::{File, Shop};
+use super::run::{DeadHost, Script, run_scenario};
+use super::scenarios::Scenario;
+
+/// Checks that all faults happen and all invariants hold. Returns the result of the first command.
+fn check(scenario: Scenario, script: Script) -> Outcome {
+    let faults = script.faults.len() + usize::from(script.dead_host.is_some());
+    let mut report = run_scenario(0, scenario, Some(script));
+    let trace = report.trace.join("\n");
+    // The test harness shows this only if the test fails.
+    println!("{trace}");
+    assert_eq!(report.faults.len(), faults, "the call of a fault was not sent");
+    assert_eq!(report.violations, []);
+    report.outcomes.remove(0)
+}
+
+fn fault_at(call: &'static str, skip: usize, fault: Fault) -> Script {
+    Script {
+        faults: vec![PlannedFault { call, skip, fault }],
+        ..Script::default()
+    }
+}
+
+fn dead_host(dead_host: DeadHost) -> Script {
+    Script {
+        dead_host: Some(dead_host),
+        ..Script::default()
+    }
+}
+
+fn names_a_host(outcome: &Outcome) -> bool {
+    matches!(&outcome.ending, Ending::Failed(error) if error.contains("(lab-"))
+}
+
+#[test]
+fn rollback_continues_with_the_renamed_container() {
+    // After the first one, the next replica must not stop. After the last one, none is set aside.
+    for replica in 0..2 {
+        check(
+            Scenario::Rollback,
+            fault_at("POST /containers/*/rename", replica, Fault::CutAfter),
+        );
+    }
+}
+
+#[test]
+fn confirm_and_rollback_fail_for_a_host_that_is_down() {
+    for scenario in [Scenario::Confirm, Scenario::Rollback] {
+        let outcome = check(scenario, dead_host(DeadHost::Down));
+        assert!(names_a_host(&outcome), "{outcome:?}");
+    }
+}
+
+#[test]
+fn down_leaves_out_only_a_host_that_is_down() {
+    let outcome = check(Scenario::Down, dead_host(DeadHost::Unknown));
+    assert!(names_a_host(&outcome), "{outcome:?}");
+
+    let Outcome { ending, warnings, .. } = check(Scenario::Down, dead_host(DeadHost::Down));
+    assert_eq!(ending, Ending::Succeeded);
+    let tells = |warning: &String| warning.contains("its containers and volumes stay");
+    assert!(warnings.iter().any(tells), "{warnings:?}");
+}
+
+#[test]
+fn drain_starts_replicas_first_after_an_election() {
+    // Hoist first asks all three managers for the nodes.
+    check(Scenario::Drain, fault_at("GET /nodes", 3, Fault::LeaderChange));
+}
+
+#[test]
+fn up_replaces_the_stopped_container_first() {
+    let another_version = Shop {
+        version: 2,
+        ..Shop::default()
+    };
+    // Whichever command comes first leaves its second replica stopped.
+    let script = Script {
+        rivals: vec![(File::Shop(another_version), Command::Up)],
+        ..fault_at("DELETE /containers/*", 1, Fault::CutBefore)
+    };
+    check(Scenario::TwoOperators, script);
+}
+
+#[test]
+fn up_survives_truncated_answers_of_managers() {
+    let calls = ["GET /tasks", "POST /configs/create", "POST /services/*/update"];
+    let fault = Fault::Truncated;
+    let script = Script {
+        faults: calls.map(|call| PlannedFault { call, skip: 0, fault }).into(),
+        ..Script::default()
+    };
+    assert_eq!(check(Scenario::UpStartFirst, script).ending, Ending::Succeeded);
+}
