@@ -39,7 +39,8 @@ pub fn start_after_boot(state: &mut State) {
         let is_task = !report["Config"]["Labels"][labels::TASK].is_null();
         if !is_task && text(&report["State"]["Error"]).starts_with("network ") {
             let started = state.send(found.host, "POST", &format!("{path}/start"), &Value::Null);
-            started.expect("the host has its networks again");
+            // `down` may have removed the network while the host was off.
+            assert!(started.err().is_none_or(|refusal| refusal.status == 404));
         }
     }
 }

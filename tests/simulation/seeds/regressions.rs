@@ -5,19 +5,24 @@ use hoist_simulated_engine::{Fault, PlannedFault};
 
 use super::commands::{Command, Ending, Outcome};
 use super::files::{File, Shop};
-use super::run::{DeadHost, Script, run_scenario};
+use super::run::{DeadHost, Report, Script, run_scenario};
 use super::scenarios::Scenario;
 
-/// Checks that all faults happen and all invariants hold. Returns the result of the first command.
-fn check(scenario: Scenario, script: Script) -> Outcome {
+/// Checks that all faults happen and all invariants hold.
+fn check(scenario: Scenario, script: Script) -> Report {
     let faults = script.faults.len() + usize::from(script.dead_host.is_some());
-    let mut report = run_scenario(0, scenario, Some(script));
+    let report = run_scenario(0, scenario, Some(script));
     let trace = report.trace.join("\n");
     // The test harness shows this only if the test fails.
     println!("{trace}");
     assert_eq!(report.faults.len(), faults, "the call of a fault was not sent");
     assert_eq!(report.violations, []);
-    report.outcomes.remove(0)
+    report
+}
+
+/// Does the same as [`check`], and returns the result of the command.
+fn outcome(scenario: Scenario, script: Script) -> Outcome {
+    check(scenario, script).outcomes.remove(0)
 }
 
 fn fault_at(call: &'static str, skip: usize, fault: Fault) -> Script {
@@ -52,17 +57,17 @@ fn rollback_continues_with_the_renamed_container() {
 #[test]
 fn confirm_and_rollback_fail_for_a_host_that_is_down() {
     for scenario in [Scenario::Confirm, Scenario::Rollback] {
-        let outcome = check(scenario, dead_host(DeadHost::Down));
-        assert!(names_a_host(&outcome), "{outcome:?}");
+        let ended = outcome(scenario, dead_host(DeadHost::Down));
+        assert!(names_a_host(&ended), "{ended:?}");
     }
 }
 
 #[test]
 fn down_leaves_out_only_a_host_that_is_down() {
-    let outcome = check(Scenario::Down, dead_host(DeadHost::Unknown));
-    assert!(names_a_host(&outcome), "{outcome:?}");
+    let ended = outcome(Scenario::Down, dead_host(DeadHost::Unknown));
+    assert!(names_a_host(&ended), "{ended:?}");
 
-    let Outcome { ending, warnings, .. } = check(Scenario::Down, dead_host(DeadHost::Down));
+    let Outcome { ending, warnings, .. } = outcome(Scenario::Down, dead_host(DeadHost::Down));
     assert_eq!(ending, Ending::Succeeded);
     let tells = |warning: &String| warning.contains("its containers and volumes stay");
     assert!(warnings.iter().any(tells), "{warnings:?}");
@@ -71,7 +76,10 @@ fn down_leaves_out_only_a_host_that_is_down() {
 #[test]
 fn drain_starts_replicas_first_after_an_election() {
     // Hoist first asks all three managers for the nodes.
-    check(Scenario::Drain, fault_at("GET /nodes", 3, Fault::LeaderChange));
+    let report = check(Scenario::Drain, fault_at("GET /nodes", 3, Fault::LeaderChange));
+    // `EnoughReplicas` allows one replica less for the election, so it would not notice.
+    let moves_replicas = |line: &String| line.contains(" op1 > ") && line.contains(" POST /services/");
+    assert!(report.trace.iter().any(moves_replicas));
 }
 
 #[test]
@@ -96,5 +104,5 @@ fn up_survives_truncated_answers_of_managers() {
         faults: calls.map(|call| PlannedFault { call, skip: 0, fault }).into(),
         ..Script::default()
     };
-    assert_eq!(check(Scenario::UpStartFirst, script).ending, Ending::Succeeded);
+    assert_eq!(outcome(Scenario::UpStartFirst, script).ending, Ending::Succeeded);
 }
