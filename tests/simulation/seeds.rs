@@ -24,7 +24,7 @@ use run::{Report, run};
 use scenarios::Scenario;
 
 /// The number of seeds without `SEEDS`.
-const SEEDS: u64 = 128;
+const SEEDS: u64 = 140;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
 

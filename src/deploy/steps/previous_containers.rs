@@ -2,9 +2,9 @@
 //! stopped but kept.
 //!
 //! A rollback must rename a previous container before it starts it: an engine cannot rename a
-//! running container on a Swarm network. In between, the container equals one that the operator
-//! has stopped. So the rollback first creates a placeholder with the container's labels and image,
-//! which shows the next run that there is work left.
+//! running container on a Swarm network. In between, nothing distinguishes the container from one
+//! that the operator has stopped. So the rollback first creates a placeholder with the container's
+//! labels and image, which shows the next run that there is work left.
 
 use std::collections::BTreeMap;
 
