@@ -4,8 +4,7 @@
 //! The protocol is that of `github.com/docker/docker-credential-helpers`: the name of the registry
 //! on stdin, the answer as JSON on stdout, and the text of an error on stdout, too.
 //!
-//! The crate `docker_credential` (1.4) is not used. It blocks without a time limit, has no `list`
-//! command, and puts the output of a failed helper into its error, which may contain a secret.
+//! `docs/decisions/credential-helpers.md` says why Hoist uses no crate for this.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
