@@ -3,10 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use hoist_test_support::{Cleanup, LocalHost, Project, docker, get, pool_resources, wait_for};
+use hoist_test_support::{LocalHost, Project, docker, get, pool_resources};
 
 use crate::empty_project;
 use crate::jobs::jobs_run_again_only_if_changed;
+use crate::registry::Registry;
 
 fn compose(registry: &str, more: &str) -> String {
     format!(
@@ -40,59 +41,14 @@ secrets:
     )
 }
 
-/// A registry on this machine, without TLS, at an address that local hosts can reach.
-struct Registry {
-    address: String,
-    _cleanup: Cleanup,
-}
-
-impl Registry {
-    fn start(name: &str) -> Registry {
-        let label = format!("dev.hoist.test={name}");
-        let cleanup = Cleanup::default();
-        cleanup.label(&label);
-        // The gateway address of an empty bridge network belongs to this machine only. No engine
-        // assigns addresses of this range by default, so the hosts' own engines do not use the same
-        // address.
-        let network = format!("{name}-registry");
-        docker(&[
-            "network",
-            "create",
-            "--subnet=198.18.213.0/28",
-            "--gateway=198.18.213.1",
-            "--label",
-            &label,
-            &network,
-        ]);
-        let address = "198.18.213.1:5000".to_owned();
-        docker(&[
-            "run",
-            "--detach",
-            "--network=host",
-            "--label",
-            &label,
-            "--env",
-            &format!("REGISTRY_HTTP_ADDR={address}"),
-            "registry:2",
-        ]);
-        wait_for("the registry", std::time::Duration::from_secs(20), || {
-            get(&address, "/v2/")
-        });
-        Registry {
-            address,
-            _cleanup: cleanup,
-        }
-    }
-
-    /// Pushes busybox to the registry from a host that has the image and accepts the registry
-    /// without TLS.
-    fn push(&self, host: &LocalHost, image: &str) -> String {
-        let name = format!("{}/{image}", self.address);
-        host.docker(&["tag", "busybox:latest", &name]);
-        host.docker(&["push", &name]);
-        host.docker(&["image", "rm", &name]);
-        name
-    }
+/// Pushes busybox to the registry from a host that has the image and accepts the registry without
+/// TLS.
+fn push(registry: &Registry, host: &LocalHost, image: &str) -> String {
+    let name = format!("{}/{image}", registry.address);
+    host.docker(&["tag", "busybox:latest", &name]);
+    host.docker(&["push", &name]);
+    host.docker(&["image", "rm", &name]);
+    name
 }
 
 fn service_image(host: &LocalHost, service: &str) -> String {
@@ -116,7 +72,7 @@ fn in_each(hosts: &[LocalHost], service: &str, command: &[&str]) -> Vec<String> 
 #[test]
 fn project_runs_on_two_engine_versions() {
     let project = empty_project("mix");
-    let registry = Registry::start(&project.name);
+    let registry = Registry::start(&project.name, 213, false);
     project.compose(&compose(&registry.address, ""));
     project.write("page.html", "first page\n");
     project.write("token", "sesame-one");
@@ -203,7 +159,7 @@ fn project_runs_on_two_engine_versions() {
 
 fn registry_image_is_pinned_and_pulled(project: &Project, registry: &Registry, hosts: &[LocalHost]) {
     let manager = manager(hosts);
-    let image = registry.push(&hosts[0], "tiny:1");
+    let image = push(registry, &hosts[0], "tiny:1");
     let service = "
   pulled:
     image: IMAGE

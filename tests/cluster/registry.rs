@@ -79,6 +79,11 @@ impl Registry {
         registry
     }
 
+    /// Returns a `config.json` with the login for [`Registry::address`].
+    pub fn login(&self) -> String {
+        serde_json::json!({"auths": {&self.address: {"username": "ann", "password": "swordfish"}}}).to_string()
+    }
+
     /// Answers all requests for manifests with status 429 from now on.
     pub fn reach_limit(&self) {
         self.proxy.is_limited.store(true, Ordering::SeqCst);
@@ -95,7 +100,7 @@ impl Proxy {
         let (mut from, mut to) = (server.try_clone()?, client.try_clone()?);
         std::thread::spawn(move || std::io::copy(&mut from, &mut to).and_then(|_| to.shutdown(Shutdown::Both)));
         let mut buffer = [0; 16384];
-        // Engines send the head of a request in one piece, and pulls have no body.
+        // Engines send the head of a request in one piece, so a request starts where a piece does.
         while let count @ 1.. = client.read(&mut buffer)? {
             let text = String::from_utf8_lossy(&buffer[..count]);
             let line = text.lines().next().unwrap_or_default();
