@@ -378,7 +378,7 @@ fn of_engine(error: &EngineError) -> u8 {
         | EngineError::Context { .. }
         | EngineError::NoQuorum { .. } => 35,
         EngineError::Call { .. } => 36,
-        EngineError::Image { .. } | EngineError::Copy { .. } => 30,
+        EngineError::Image { .. } | EngineError::Index { .. } | EngineError::Copy { .. } => 30,
         EngineError::Build { .. } | EngineError::BuildRefused { .. } | EngineError::BuildContext { .. } => 31,
     }
 }

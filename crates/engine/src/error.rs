@@ -64,6 +64,14 @@ pub enum EngineError {
         /// The message of the registry or of the engine.
         reason: String,
     },
+    /// The registry has the image for each platform, but not the index that lists them.
+    #[error("the index of the image `{image}` cannot be pushed: {reason}")]
+    Index {
+        /// The name of the index.
+        image: String,
+        /// The message of the registry, or why it does not answer.
+        reason: String,
+    },
     /// An image cannot be copied from another engine.
     #[error("the image `{image}` cannot be copied to {engine}: {reason}")]
     Copy {
@@ -162,7 +170,8 @@ impl EngineError {
 
     /// Returns a hint on how to fix the error.
     pub fn hint(&self) -> Option<String> {
-        if let EngineError::Image { reason, .. } | EngineError::Build { reason, .. } = self
+        if let EngineError::Image { reason, .. } | EngineError::Index { reason, .. } | EngineError::Build { reason, .. } =
+            self
             && let Some(hint) = crate::rate_limit::hint(reason)
         {
             return Some(hint);
@@ -178,6 +187,10 @@ impl EngineError {
             EngineError::Image { .. } => {
                 "check the name of the image, log in to the registry with `docker login`, or build the image on this \
                  machine (Hoist copies local images to the hosts)".into()
+            }
+            EngineError::Index { .. } => {
+                "this machine pushes the index: check that it reaches the registry, trusts its certificate and has a \
+                 `docker login`".into()
             }
             EngineError::Copy { reason, .. } if reason.contains("no space left") => {
                 "free disk space on the host, for example with `hoist image prune`".into()

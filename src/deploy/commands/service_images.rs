@@ -20,8 +20,9 @@ use crate::deploy::steps::builds::{self, inputs, per_platform};
 use crate::plan::order;
 use crate::plan::resources::{builders, images};
 use hoist_compose::model::{Project, PullPolicy, Service};
+use hoist_engine::ImageName;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Engine, ImageName};
+use hoist_engine::image_index::{self, PlatformImage};
 
 /// Returns the named services, or all if there are no names.
 ///
@@ -79,13 +80,13 @@ pub async fn build(project: &Arc<Project>, services: &[&Service], operator: &Ope
     audit::recorded(&project.name, operator, &command_text::of("build", &[], &names), work).await
 }
 
-/// Returns the engines that have built the images with `x-build`, by the names that are pushed. The
-/// engines work as long as the pool is not dropped.
-async fn builders_to_push_from(
+/// Returns the builds of the images with `x-build`, by the names that are pushed. Their engines
+/// work as long as the pool is not dropped.
+async fn builds_to_push(
     project: &Project,
     names: &BTreeSet<ImageName>,
     operator: &Operator,
-) -> Result<(BTreeMap<ImageName, Engine>, Option<Pool>), DeployError> {
+) -> Result<(BTreeMap<ImageName, Vec<PlatformImage>>, Option<Pool>), DeployError> {
     let mut services: Vec<&Service> = project.services.values().collect();
     services.retain(|service| builders::has_builder(project, service) && !to_push(&[service]).is_disjoint(names));
     if services.is_empty() {
@@ -93,21 +94,20 @@ async fn builders_to_push_from(
     }
     let pool = pool::reached(project, operator).await?;
     let found = Builders::find(project, operator, &pool.engines).await?;
-    let mut engines = BTreeMap::new();
+    let mut builds = BTreeMap::new();
     for service in services {
         let image = images::name(project, service);
-        let Some([part]) = found.of(&image).map(|builds| &builds.parts[..]) else {
-            return Err(DeployError::Image {
-                image: image.to_string(),
-                reason: "it has a build for each platform of the hosts, and Hoist cannot push these under one name"
-                    .to_owned(),
-                hint: "`hoist up` sends the builds to the hosts without a registry; to push one, set `platform`",
+        let mut parts = Vec::new();
+        for part in found.of(&image).iter().flat_map(|builds| &builds.parts) {
+            parts.push(PlatformImage {
+                engine: per_platform::engine_of(&image, part)?.clone(),
+                name: part.name.clone(),
+                platform: part.platform.clone(),
             });
-        };
-        let engine = per_platform::engine_of(&image, part)?;
-        engines.extend(to_push(&[service]).into_iter().map(|name| (name, engine.clone())));
+        }
+        builds.extend(to_push(&[service]).into_iter().map(|name| (name, parts.clone())));
     }
-    Ok((engines, Some(pool)))
+    Ok((builds, Some(pool)))
 }
 
 /// Runs the build checks of BuildKit on the Dockerfiles of these services.
@@ -142,7 +142,8 @@ pub fn to_push(services: &[&Service]) -> BTreeSet<ImageName> {
         .collect()
 }
 
-/// Pushes images from the engines that have built them.
+/// Pushes images from the engines that have built them. The builds for several platforms become one
+/// multi-platform image.
 ///
 /// # Errors
 ///
@@ -153,13 +154,16 @@ pub async fn push(
     ignore_failures: bool,
     operator: &Operator,
 ) -> Result<(), DeployError> {
-    let (builders, _pool) = &builders_to_push_from(project, images, operator).await?;
+    let (builds, _pool) = &builds_to_push(project, images, operator).await?;
     let here = &operator.local_engine()?;
     let pushes = images.iter().map(|image| async move {
-        let engine = builders.get(image).unwrap_or(here);
         let credentials = operator.credentials.for_image(image).await;
         let progress = |status| report_progress(operator, image, ImageProgress::Pushing { status });
-        let pushed = engine.push(image, &credentials, progress).await;
+        let pushed = match builds.get(image).map(Vec::as_slice).unwrap_or_default() {
+            [] => here.push(image, &credentials, progress).await,
+            [only] => only.engine.push(image, &credentials, progress).await,
+            several => image_index::push(image, several, &credentials, &operator.docker_config, progress).await,
+        };
         let error = pushed
             .map(|()| report_progress(operator, image, ImageProgress::Pushed))
             .err()?;

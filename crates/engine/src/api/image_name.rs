@@ -101,6 +101,14 @@ impl ImageName {
         }
     }
 
+    /// Returns the repository within its registry, such as `library/nginx`; `None` for an id.
+    pub(crate) fn path(&self) -> Option<&str> {
+        match &self.parts {
+            Parts::Id(_) => None,
+            Parts::Named { path, .. } => Some(path),
+        }
+    }
+
     /// Returns the name without tag and digest, as engines show it: `nginx`, `bitnami/redis`,
     /// `localhost:5000/a/b`.
     pub(crate) fn repository(&self) -> Option<String> {

@@ -11,6 +11,7 @@ pub mod exec;
 pub mod file_system;
 pub(crate) mod host_paths;
 mod image_archive;
+pub mod image_index;
 pub mod image_list;
 pub(crate) mod image_name;
 pub mod images;

@@ -43,6 +43,10 @@ pub fn calls() -> Vec<Sample> {
             image: "nginx:1.72".into(),
             reason: "manifest unknown".into()
         },
+        Index {
+            image: "registry.example/web:1".into(),
+            reason: "authentication required (401 Unauthorized)".into()
+        },
         Copy {
             engine: "lab-1".into(),
             image: "shop-web".into(),
