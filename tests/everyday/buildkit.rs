@@ -5,7 +5,7 @@ use std::os::unix::fs::symlink;
 use std::process::Stdio;
 use std::time::Duration;
 
-use hoist_test_support::{Project, docker_command, run, wait_for, write_ssh_key};
+use hoist_test_support::{LocalHost, Project, docker_command, inside, run, wait_for, write_ssh_key};
 use serde_json::json;
 
 /// The user `ann` with the password `build-password`, for `htpasswd` and for `config.json`.
@@ -227,6 +227,102 @@ fn printed_bake_file_names_secrets_without_contents() {
     );
 }
 
+/// Builds from a repository that the SSH server of the host itself serves.
+fn git_context_is_fetched_over_ssh(project: &Project, host: &LocalHost) {
+    let build = |context: &str, ssh: &[&str]| {
+        project.compose(&json!({"services": {"app": {"build": {"context": context, "ssh": ssh}}}}).to_string());
+        project.run(&["build", "--no-cache"])
+    };
+    let urls = [
+        "git@127.0.0.1:app.git#main",
+        "ssh://git@127.0.0.1/home/git/app.git#main:sub",
+    ];
+    write_ssh_key(&project.path("git-key"));
+    build(urls[0], &["default=git-key"]).fails(1, &["install `git`"]);
+    let key = std::fs::read_to_string(project.path("git-key.pub")).unwrap();
+    let script = format!(
+        "set -e; apt-get install -qy --no-install-recommends git; systemctl restart docker
+        useradd -m -p '*' git; cd /home/git; mkdir -p .ssh app.git/sub; echo '{key}' >.ssh/authorized_keys
+        cd app.git; printf 'FROM busybox\\nCOPY file /\\nRUN rev /file' | tee Dockerfile >sub/Dockerfile
+        echo top >file; echo below >sub/file
+        git init -b main; git add .; git -c user.name=a -c user.email=a@example.org commit -m a; chown -R git .."
+    );
+    inside(&host.id, &script);
+    build(urls[0], &[]).fails(1, &["`build.ssh` has no `default`"]);
+    for (url, expected) in urls.into_iter().zip([" pot", " woleb"]) {
+        let output = build(url, &["default=git-key"]).succeeds().output();
+        assert!(output.contains(expected), "{output}");
+    }
+}
+
+/// Exports a cache to a folder, and imports it into an engine that has none.
+fn cache_is_kept_in_a_folder(project: &Project) {
+    let build = "cache_from: ['type=local,src=cache'], cache_to: ['type=local,dest=cache,mode=max']";
+    let steps = "FROM busybox\nRUN head -c 20000000 /dev/urandom >/large && echo olleh | rev";
+    let image = define(project, build, steps);
+    let output = project.run(&["build"]).succeeds().output();
+    assert!(
+        output.contains("finds no cache") && output.contains(" hello"),
+        "{output}"
+    );
+    let content = || docker(project, &["run", "--rm", "--network=none", &image, "md5sum", "/large"]);
+    let first = content();
+    docker(project, &["rmi", &image]);
+    docker(project, &["builder", "prune", "-af"]);
+    let output = project.run(&["build"]).succeeds().output();
+    assert!(
+        !output.contains("finds no cache") && !output.contains(" hello"),
+        "{output}"
+    );
+    assert_eq!(content(), first);
+}
+
+fn layout_is_a_context(project: &Project) {
+    let image = define(project, "", "FROM busybox\nRUN echo tuoyal >/file");
+    project.hoist(&["build"]);
+    docker(project, &["save", "-o", "layout.tar", &image]);
+    std::fs::create_dir(project.path("layout")).unwrap();
+    run(&mut crate::other_program(
+        project,
+        "tar",
+        &["xf", "layout.tar", "-C", "layout"],
+    ))
+    .succeeds();
+    docker(project, &["rmi", &image]);
+    docker(project, &["builder", "prune", "-af"]);
+    let build = |reference: &str| {
+        let contexts = format!("additional_contexts: {{base: 'oci-layout://{reference}'}}");
+        define(project, &contexts, "FROM base\nRUN rev /file");
+        project.run(&["build"])
+    };
+    assert!(build("./layout").succeeds().stdout.contains(" layout"));
+    build("layout:latest").succeeds();
+    build("layout:other").fails(1, &["has no tag `other`"]);
+}
+
+/// Uses a scanner that follows BuildKit's protocol, and names its result after `/file`.
+fn sbom_is_attached(project: &Project) {
+    let scanner = format!("{}-scanner", project.name);
+    let statement = json!({
+        "_type": "https://in-toto.io/Statement/v0.1", "predicateType": "https://spdx.dev/Document",
+        "predicate": {"spdxVersion": "SPDX-2.3", "SPDXID": "SPDXRef-DOCUMENT", "name": "scanned-%s"},
+    });
+    let script =
+        format!("printf '{statement}' $(cat $BUILDKIT_SCAN_SOURCE/file) >$BUILDKIT_SCAN_DESTINATION/sbom.spdx.json");
+    let dockerfile = format!("FROM busybox\nCMD {}", json!(["sh", "-c", script]));
+    define(project, &format!("tags: [{scanner}]"), &dockerfile);
+    project.hoist(&["build"]);
+    let build = format!("sbom: generator={scanner}, provenance: mode=max");
+    let image = define(project, &build, "FROM busybox\nRUN echo plum >/file");
+    project.hoist(&["build"]);
+    docker(project, &["save", "-o", "attested.tar", &image]);
+    let archive = std::fs::read(project.path("attested.tar")).unwrap();
+    let archive = String::from_utf8_lossy(&archive);
+    for expected in ["scanned-plum", "https://slsa.dev/provenance/", "llbDefinition"] {
+        assert!(archive.contains(expected), "{expected}");
+    }
+}
+
 /// Runs all parts over TLS on a host with this tag of `hoist-test-host`, and then `more`.
 fn on_host(tag: &str, containerd: bool, more: impl Fn(&Project)) {
     let compose = json!({
@@ -247,6 +343,7 @@ fn on_host(tag: &str, containerd: bool, more: impl Fn(&Project)) {
     project.set("DOCKER_TLS_VERIFY", "1");
     project.set("DOCKER_CERT_PATH", pool.keys().to_str().unwrap());
     PARTS.iter().for_each(|part| part(&project));
+    git_context_is_fetched_over_ssh(&project, host);
     more(&project);
 }
 
@@ -254,7 +351,13 @@ fn on_host(tag: &str, containerd: bool, more: impl Fn(&Project)) {
 fn buildkit_of_engine_26_applies_the_settings() {
     on_host("13", false, |project| {
         define(project, "privileged: true", "FROM busybox\n");
-        project.run(&["build"]).fails(1, &["security.insecure"]);
+        project
+            .run(&["build"])
+            .fails(1, &["security.insecure", "`builder.entitlements`"]);
+        define(project, "additional_contexts: {a: 'oci-layout://a'}", "FROM a\n");
+        project
+            .run(&["build"])
+            .fails(1, &["`oci-layout://` needs an engine with the containerd image store"]);
         for option in ["--check", "--provenance=true"] {
             project.run(&["build", option]).fails(1, &["has version 26."]);
         }
@@ -276,5 +379,9 @@ fn containerd_store_has_platforms_and_attestations() {
         project.hoist(&["build", "--check"]);
         define(project, "", "FROM busybox as one\n");
         project.run(&["build", "--check"]).fails(1, &["line 1", "FromAsCasing"]);
+
+        cache_is_kept_in_a_folder(project);
+        layout_is_a_context(project);
+        sbom_is_attached(project);
     });
 }

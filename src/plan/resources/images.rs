@@ -43,7 +43,7 @@ pub fn context_services(service: &Service) -> Vec<&str> {
     contexts
         .filter_map(|context| match context {
             NamedContext::Service(name) => Some(name.as_str()),
-            NamedContext::Image(_) | NamedContext::Files(_) => None,
+            NamedContext::Image(_) | NamedContext::Layout(_) | NamedContext::Files(_) => None,
         })
         .collect()
 }

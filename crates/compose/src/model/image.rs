@@ -81,6 +81,8 @@ pub enum NamedContext {
     Service(String),
     /// `docker-image://NAME`.
     Image(String),
+    /// `oci-layout://PATH[:TAG][@DIGEST]`. A relative path starts at the directory of the project.
+    Layout(String),
     /// The absolute path of a folder, or the URL of a Git repository or an archive.
     Files(PathBuf),
 }

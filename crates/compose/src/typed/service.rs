@@ -165,7 +165,7 @@ fn build(node: &Node, findings: &mut Findings) -> Build {
         platforms: texts(node, "platforms"),
         cache_from: texts(node, "cache_from"),
         additional_contexts: entries(node, "additional_contexts")
-            .filter_map(|(name, entry)| Some((name.clone(), named_context(&entry.value, findings)?)))
+            .filter_map(|(name, entry)| Some((name.clone(), named_context(&entry.value)?)))
             .collect(),
         cache_to: texts(node, "cache_to"),
         secrets: secrets.collect(),
@@ -180,17 +180,13 @@ fn build(node: &Node, findings: &mut Findings) -> Build {
     }
 }
 
-fn named_context(node: &Node, findings: &mut Findings) -> Option<NamedContext> {
+fn named_context(node: &Node) -> Option<NamedContext> {
     let text = node.as_text()?;
     if let Some(service) = text.strip_prefix("service:") {
         return Some(NamedContext::Service(service.to_owned()));
     }
-    if text.starts_with("oci-layout://") {
-        findings.refuse(
-            "additional contexts with `oci-layout://` are not supported",
-            &node.place,
-        );
-        return None;
+    if let Some(reference) = text.strip_prefix("oci-layout://") {
+        return Some(NamedContext::Layout(reference.to_owned()));
     }
     Some(match text.strip_prefix("docker-image://") {
         Some(image) => NamedContext::Image(image.to_owned()),

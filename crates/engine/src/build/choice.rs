@@ -142,7 +142,6 @@ fn decide(build: &Build, generation: Generation, containerd: bool) -> Result<Cho
         let reason = match (kind.as_str(), key) {
             ("registry", "cache_from") => return true,
             _ if !buildkit => "it needs BuildKit",
-            ("local", _) => "Hoist does not keep caches in folders",
             ("inline", _) => return true,
             _ if containerd || key == "cache_from" => return true,
             _ => "it needs the containerd image store; `type=inline` does not",
@@ -206,10 +205,12 @@ fn needs_buildkit(build: &Build) -> Option<&'static str> {
 }
 
 fn needs_containerd(build: &Build) -> Option<&'static str> {
+    let is_layout = |context: &NamedContext| matches!(context, NamedContext::Layout(_));
     first(&[
         (build.platforms.len() > 1, "a build for several `platforms`"),
         (build.provenance.is_some(), "`provenance`"),
         (build.sbom.is_some(), "`sbom`"),
+        (build.additional_contexts.values().any(is_layout), "`oci-layout://`"),
     ])
 }
 
@@ -262,7 +263,7 @@ mod tests {
             ..Build::default()
         };
         for (generation, containerd, kept) in [
-            (Generation::WithChecks, true, 2),
+            (Generation::WithChecks, true, 3),
             (Generation::WithChecks, false, 1),
             (Generation::TurnedOff, true, 0),
         ] {

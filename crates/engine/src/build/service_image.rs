@@ -30,6 +30,8 @@ pub struct BuildInputs {
     pub credentials: Credentials,
     /// The contents of `build.secrets`, by their id in the Dockerfile.
     pub secrets: BTreeMap<String, Vec<u8>>,
+    /// The base of relative paths in caches and in `oci-layout://`.
+    pub directory: PathBuf,
 }
 
 /// A message of a running build.

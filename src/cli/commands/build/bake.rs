@@ -24,6 +24,7 @@ fn target(project: &Project, service: &Service, build: &Build, push: bool) -> Va
         let source = match context {
             NamedContext::Service(name) => format!("target:{}", target_name(name)),
             NamedContext::Image(image) => format!("docker-image://{image}"),
+            NamedContext::Layout(reference) => format!("oci-layout://{reference}"),
             NamedContext::Files(path) => path.display().to_string(),
         };
         (name, source)

@@ -46,6 +46,7 @@ pub(in crate::deploy) async fn read(
     Ok(BuildInputs {
         secrets: secrets.collect::<Result<_, _>>()?,
         environment: environment.clone(),
+        directory: project.directory.clone(),
         credentials: logins.for_build().await,
     })
 }

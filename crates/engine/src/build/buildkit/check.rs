@@ -17,7 +17,7 @@ impl Job<'_> {
     /// Reports the findings as lines, and fails if there are any.
     pub(in crate::build) async fn check(self, control: &Control) -> Result<(), EngineError> {
         let session = Session::open(self).await?;
-        let mut options = self.frontend_options(control).await?;
+        let mut options = self.frontend_options(control, &session.stores).await?;
         options.insert("requestid".to_owned(), "frontend.lint".to_owned());
         let capability = "moby.buildkit.frontend.subrequests+forward";
         options.insert("frontend.caps".to_owned(), capability.to_owned());

@@ -22,7 +22,7 @@ use crate::transport::connection::Engine;
 use crate::transport::request::{RequestTarget, empty_body};
 
 /// The limit of BuildKit itself.
-const LARGEST_MESSAGE: usize = 16 << 20;
+pub(super) const LARGEST_MESSAGE: usize = 16 << 20;
 
 /// A connection to BuildKit. The engine cancels a build if its connection ends.
 pub(in crate::build) struct Control {

@@ -2,16 +2,19 @@
 //!
 //! A build has two connections, which both start as HTTP requests and then carry gRPC. On `/grpc`,
 //! Hoist starts the build and reads its progress. On `/session`, the roles are reversed: the engine
-//! asks Hoist for files, secrets, logins and SSH agents.
+//! asks Hoist for files, blobs, secrets, logins and SSH agents.
 
 mod check;
+mod content;
 mod control;
 mod file_sync;
 mod folders;
+mod layout;
 mod progress;
 mod request;
 mod session;
 mod ssh;
+mod stores;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -30,6 +33,8 @@ pub(super) use self::control::Control;
 
 const SOLVE: &str = "/moby.buildkit.v1.Control/Solve";
 const STATUS: &str = "/moby.buildkit.v1.Control/Status";
+/// Engine 28 searches for `git` when it starts, older ones when they need it.
+const SIGNS_OF_MISSING_GIT: [&str; 2] = ["unknown scheme git", "\"git\": executable file not found"];
 /// How long the progress may continue after the build. If the engine refuses a build, the request
 /// for its progress waits for several seconds.
 const LAST_PROGRESS: Duration = Duration::from_secs(2);
@@ -50,7 +55,7 @@ impl Job<'_> {
     /// Builds the image and returns its id.
     pub(super) async fn build(self, control: &Control) -> Result<String, EngineError> {
         let session = Session::open(self).await?;
-        let request = request::solve(self, &session.id, self.frontend_options(control).await?);
+        let request = request::solve(self, &session, self.frontend_options(control, &session.stores).await?);
         let mut progress = Progress::new(self.inputs.secrets.values(), |line| {
             (self.report)(BuildEvent::Line(line));
         });
@@ -78,6 +83,7 @@ impl Job<'_> {
         let output = progress.finish();
         match solved {
             Ok(mut answer) => {
+                session.stores.tag_exports(self, &answer.exporter_response)?;
                 let id = answer.exporter_response.remove("containerimage.digest");
                 id.ok_or_else(|| self.failed("the builder returned no image", output))
             }
@@ -89,13 +95,26 @@ impl Job<'_> {
         // An answer of the engine has no cause, unlike a failure of the connection.
         match std::error::Error::source(&status) {
             Some(cause) => self.engine.unreachable(crate::error::cause_chain(cause)),
-            None if status.message().contains("unknown scheme git") => EngineError::BuildRefused {
-                image: self.image.to_owned(),
-                reason: format!("engine `{}` cannot fetch Git repositories", self.engine.name),
-                hint: "install `git` on the host of the engine, and restart the engine",
-            },
+            None if SIGNS_OF_MISSING_GIT.iter().any(|sign| status.message().contains(sign)) => self.refused(
+                format!("engine `{}` cannot fetch Git repositories", self.engine.name),
+                "install `git` on the host of the engine, and restart the engine",
+            ),
+            None if status.message().contains("is not allowed by build daemon") => self.refused(
+                format!(
+                    "engine `{}`: {}",
+                    self.engine.name,
+                    progress::plain_reason(status.message())
+                ),
+                "allow it in `builder.entitlements` of the engine's `daemon.json`, or remove `privileged` or \
+                 `entitlements` from `build`",
+            ),
             None => self.failed(progress::plain_reason(status.message()), output),
         }
+    }
+
+    fn refused(self, reason: String, hint: &'static str) -> EngineError {
+        let image = self.image.to_owned();
+        EngineError::BuildRefused { image, reason, hint }
     }
 
     fn failed(self, reason: impl Into<String>, output: Vec<String>) -> EngineError {

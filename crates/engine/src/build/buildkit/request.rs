@@ -9,6 +9,8 @@ use bollard_buildkit_proto::moby::buildkit::v1::{
 use hoist_compose::model::{Build, NamedContext};
 use serde_json::json;
 
+use super::session::Session;
+use super::stores::Stores;
 use super::{Control, Job, folders};
 use crate::build::cache::Cache;
 use crate::build::context::is_remote;
@@ -22,27 +24,27 @@ const HOST_GATEWAY: &str = "host-gateway";
 pub(super) type Options = HashMap<String, String>;
 
 /// Returns the request that builds and tags the image. The build has the id of its session.
-pub(super) fn solve(job: Job<'_>, session: &str, options: Options) -> SolveRequest {
+pub(super) fn solve(job: Job<'_>, session: &Session, options: Options) -> SolveRequest {
     let build = job.build;
     let names: Vec<&str> = [job.image]
         .into_iter()
         .chain(build.tags.iter().map(String::as_str))
         .collect();
     let export = Options::from([("name".to_owned(), names.join(","))]);
-    let caches = |texts: &[String]| {
-        let entry = |Cache { kind, attributes }| CacheOptionsEntry {
-            r#type: kind,
-            attrs: attributes,
+    let caches = |caches: &[Cache]| {
+        let entry = |cache: &Cache| CacheOptionsEntry {
+            r#type: cache.kind.clone(),
+            attrs: cache.attributes.clone(),
         };
-        texts.iter().map(|text| entry(Cache::parse(text))).collect()
+        caches.iter().map(entry).collect()
     };
     let mut entitlements = build.entitlements.clone();
     if build.network.as_deref() == Some("host") {
         entitlements.push("network.host".to_owned());
     }
     SolveRequest {
-        r#ref: session.to_owned(),
-        session: session.to_owned(),
+        r#ref: session.id.clone(),
+        session: session.id.clone(),
         frontend: FRONTEND.to_owned(),
         frontend_attrs: options,
         // Engines before 26 know only these two fields.
@@ -53,8 +55,8 @@ pub(super) fn solve(job: Job<'_>, session: &str, options: Options) -> SolveReque
             attrs: export,
         }],
         cache: Some(CacheOptions {
-            imports: caches(&build.cache_from),
-            exports: caches(&build.cache_to),
+            imports: caches(&session.stores.cache_from),
+            exports: caches(&session.stores.cache_to),
             ..CacheOptions::default()
         }),
         entitlements,
@@ -64,10 +66,10 @@ pub(super) fn solve(job: Job<'_>, session: &str, options: Options) -> SolveReque
 
 impl Job<'_> {
     /// Returns the options of the frontend.
-    pub(super) async fn frontend_options(self, control: &Control) -> Result<Options, EngineError> {
-        let mut options = options(self.build);
+    pub(super) async fn frontend_options(self, control: &Control, stores: &Stores) -> Result<Options, EngineError> {
+        let mut options = options(self.build, stores);
         if self.named_contexts {
-            options.extend(named_contexts(self.build));
+            options.extend(named_contexts(self.build, stores));
         }
         let mut hosts = Vec::new();
         for (name, address) in &self.build.extra_hosts {
@@ -112,12 +114,11 @@ fn first_address(subnet: &str) -> Option<String> {
     Some(Ipv4Addr::from_bits(network.to_bits() | 1).to_string())
 }
 
-fn options(build: &Build) -> Options {
+fn options(build: &Build, stores: &Stores) -> Options {
     let joined = |items: Vec<String>| (!items.is_empty()).then(|| items.join(","));
     let limits = build.ulimits.iter();
     let limits = limits.map(|(name, limit)| format!("{name}={}:{}", limit.soft, limit.hard));
-    let imports = build.cache_from.iter().map(|text| Cache::parse(text));
-    let imports: Vec<_> = imports
+    let imports: Vec<_> = (stores.cache_from.iter())
         .map(|cache| json!({"Type": cache.kind, "Attrs": cache.attributes}))
         .collect();
     let remote = is_remote(&build.context).then(|| build.context.to_string_lossy().into_owned());
@@ -159,11 +160,12 @@ fn options(build: &Build) -> Options {
     all.filter_map(|(key, value)| Some((key, value?))).collect()
 }
 
-fn named_contexts(build: &Build) -> Options {
+fn named_contexts(build: &Build, stores: &Stores) -> Options {
     let mut options = Options::new();
     for (index, (name, context)) in build.additional_contexts.iter().enumerate() {
         let source = match context {
             NamedContext::Service(image) | NamedContext::Image(image) => format!("docker-image://{image}"),
+            NamedContext::Layout(_) => stores.contexts[name].clone(),
             NamedContext::Files(url) if is_remote(url) => url.to_string_lossy().into_owned(),
             NamedContext::Files(_) => format!("local:{}", folders::additional(index)),
         };

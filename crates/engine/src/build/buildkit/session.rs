@@ -1,7 +1,7 @@
 //! Answers the requests of the engine during a build.
 //!
-//! The engine may be on another host. It can name a folder, a secret or an SSH agent, but never a
-//! path, and gets only those of its build.
+//! The engine may be on another host. It can name a folder, a blob, a secret or an SSH agent, but
+//! never a path, and gets only those of its build.
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
@@ -27,8 +27,11 @@ use tonic::server::Grpc;
 use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
+use super::content::Content;
+use super::control::LARGEST_MESSAGE;
 use super::folders::Folders;
 use super::ssh::Agents;
+use super::stores::Stores;
 use super::{Job, file_sync};
 use crate::client_config::credentials::DOCKER_HUB;
 use crate::error::EngineError;
@@ -39,6 +42,9 @@ const LOGIN: &str = "/moby.filesync.v1.Auth/Credentials";
 const SECRET: &str = "/moby.buildkit.secrets.v1.Secrets/GetSecret";
 const CHECK_AGENT: &str = "/moby.sshforward.v1.SSH/CheckAgent";
 const FORWARD_AGENT: &str = "/moby.sshforward.v1.SSH/ForwardAgent";
+const BLOB_INFO: &str = "/containerd.services.content.v1.Content/Info";
+const READ_BLOB: &str = "/containerd.services.content.v1.Content/Read";
+const WRITE_BLOB: &str = "/containerd.services.content.v1.Content/Write";
 /// The headers of a request for files list the sources of all `COPY` instructions.
 const LARGEST_HEADERS: u32 = 1 << 20;
 
@@ -47,12 +53,14 @@ pub(super) type Answers<T> = BoxStream<'static, Result<T, Status>>;
 /// An open session. Dropping it ends the engine's access.
 pub(super) struct Session {
     pub(super) id: String,
+    pub(super) stores: Stores,
     _server: AbortOnDropHandle<hyper::Result<()>>,
 }
 
 /// All that the engine can get.
 struct Offer {
     folders: Folders,
+    content: Content,
     secrets: BTreeMap<String, Vec<u8>>,
     logins: HashMap<String, DockerCredentials>,
     agents: Agents,
@@ -60,7 +68,9 @@ struct Offer {
 
 impl Session {
     pub(super) async fn open(job: Job<'_>) -> Result<Session, EngineError> {
+        let stores = Stores::of(job)?;
         let offer = Arc::new(Offer {
+            content: Content(stores.by_id.clone()),
             folders: Folders::of(job.build, job.named_contexts)?,
             secrets: job.inputs.secrets.clone(),
             logins: job.inputs.credentials.for_build(),
@@ -75,7 +85,17 @@ impl Session {
             ("x-docker-expose-session-name", "hoist"),
             ("x-docker-expose-session-sharedkey", offer.folders.key.as_str()),
         ];
-        let methods = [HEALTH, FILES, LOGIN, SECRET, CHECK_AGENT, FORWARD_AGENT];
+        let methods = [
+            HEALTH,
+            FILES,
+            LOGIN,
+            SECRET,
+            CHECK_AGENT,
+            FORWARD_AGENT,
+            BLOB_INFO,
+            READ_BLOB,
+            WRITE_BLOB,
+        ];
         headers.extend(methods.map(|method| ("x-docker-expose-session-grpc-method", method)));
         let stream = job.engine.switch_to_http2("/session", headers).await?;
         let service = service_fn(move |request| {
@@ -87,6 +107,7 @@ impl Session {
             .serve_connection(stream, service);
         Ok(Session {
             id,
+            stores,
             _server: AbortOnDropHandle::new(tokio::spawn(server)),
         })
     }
@@ -97,16 +118,27 @@ impl Offer {
         match request.uri().path() {
             HEALTH => {
                 let status = ServingStatus::Serving.into();
-                unary(request, |_: HealthCheckRequest| Ok(HealthCheckResponse { status })).await
+                unary(request, |_: Request<HealthCheckRequest>| {
+                    Ok(HealthCheckResponse { status })
+                })
+                .await
             }
-            LOGIN => unary(request, |asked| Ok(self.login(&asked))).await,
-            SECRET => unary(request, |asked| self.secret(&asked)).await,
+            LOGIN => unary(request, |asked| Ok(self.login(asked.get_ref()))).await,
+            SECRET => unary(request, |asked| self.secret(asked.get_ref())).await,
             CHECK_AGENT => {
-                let check = |asked: CheckAgentRequest| self.agents.socket(&asked.id).map(|_| CheckAgentResponse {});
+                let check = |asked: Request<CheckAgentRequest>| {
+                    self.agents.socket(&asked.get_ref().id).map(|_| CheckAgentResponse {})
+                };
                 unary(request, check).await
             }
             FORWARD_AGENT => streaming(request, |asked| self.agents.forward(asked)).await,
             FILES => streaming(request, |asked| file_sync::serve(&self.folders, asked)).await,
+            BLOB_INFO => unary(request, |asked| self.content.info(asked)).await,
+            READ_BLOB => {
+                let handler = Handler(|asked| self.content.read(&asked));
+                server().server_streaming(handler, request).await
+            }
+            WRITE_BLOB => streaming(request, |asked| self.content.write(asked)).await,
             // For example, the engine then fetches the tokens of registries itself.
             _ => Status::unimplemented("Hoist does not offer this method").into_http(),
         }
@@ -137,21 +169,22 @@ impl Offer {
     }
 }
 
-async fn unary<Q, A>(request: http::Request<Incoming>, answer: impl Fn(Q) -> Result<A, Status>) -> http::Response<Body>
-where
-    Q: Message + Default + 'static,
-    A: Message + 'static,
-{
-    let handler = Handler(|request: Request<Q>| answer(request.into_inner()));
-    Grpc::new(ProstCodec::<A, Q>::default()).unary(handler, request).await
+fn server<Q: Message + Default + 'static, A: Message + 'static>() -> Grpc<ProstCodec<A, Q>> {
+    Grpc::new(ProstCodec::default()).max_decoding_message_size(LARGEST_MESSAGE)
 }
 
-async fn streaming<T: Message + Default + 'static>(
+async fn unary<Q: Message + Default + 'static, A: Message + 'static>(
     request: http::Request<Incoming>,
-    answer: impl Fn(Request<Streaming<T>>) -> Result<Answers<T>, Status> + Send,
+    answer: impl Fn(Request<Q>) -> Result<A, Status>,
 ) -> http::Response<Body> {
-    let mut server = Grpc::new(ProstCodec::<T, T>::default());
-    server.streaming(Handler(answer), request).await
+    server().unary(Handler(answer), request).await
+}
+
+async fn streaming<Q: Message + Default + 'static, A: Message + 'static>(
+    request: http::Request<Incoming>,
+    answer: impl Fn(Request<Streaming<Q>>) -> Result<Answers<A>, Status> + Send,
+) -> http::Response<Body> {
+    server().streaming(Handler(answer), request).await
 }
 
 /// A function with the trait that tonic requires.
