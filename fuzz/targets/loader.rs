@@ -70,6 +70,7 @@ fuzz_target!(|text: &str| {
         unused_left_out: false,
         unnamed_left_out: true,
         env_files_required: true,
+        all_attributes_listed: false,
     };
     match hoist_compose::load_model(&request) {
         Ok(model) => {

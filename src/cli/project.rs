@@ -183,6 +183,7 @@ fn load_all(services: &[String], stages: Stages, settings: &Settings, output: &O
     let stages = Stages {
         unused_left_out: !settings.all_resources,
         unnamed_left_out: false,
+        all_attributes_listed: false,
         ..stages
     };
     let mut loaded = ProjectTexts::read(settings, output)?.load(services, stages)?;

@@ -173,7 +173,7 @@ fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFi
         empty(request, findings);
         return None;
     }
-    let uses = support::uses(&tree);
+    let uses = support::uses(&tree, request.stages.all_attributes_listed);
     if request.stages.normalization {
         set_name(&mut tree, &name);
         defaults::imply(&mut tree, &name);

@@ -51,6 +51,8 @@ pub struct Stages {
     pub unnamed_left_out: bool,
     /// Whether an unreadable `env_file` of a requested service is an error.
     pub env_files_required: bool,
+    /// Whether all attributes are listed with their support, or only those that may cause a warning.
+    pub all_attributes_listed: bool,
 }
 
 impl Default for Stages {
@@ -65,6 +67,7 @@ impl Default for Stages {
             unused_left_out: true,
             unnamed_left_out: true,
             env_files_required: true,
+            all_attributes_listed: true,
         }
     }
 }

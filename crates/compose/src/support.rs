@@ -136,99 +136,104 @@ impl Support {
     }
 }
 
-/// Returns the attributes that a merged project uses, in the order of the tree.
-pub(crate) fn uses(project: &Node) -> Vec<UsedAttribute> {
+/// Returns the attributes that a merged project uses, in the order of the tree. Without `all`,
+/// leaves out those that are fully supported.
+pub(crate) fn uses(project: &Node, all: bool) -> Vec<UsedAttribute> {
     let pool = project.get("x-hosts").and_then(Node::as_map);
     let mut walk = AttributeCollector {
         on_pool: pool.is_some_and(|groups| !groups.is_empty()),
         containers: false,
+        all,
         uses: Vec::new(),
     };
     walk.node(
         project,
         &Syntax::Object(&ROOT),
-        AttributePath::default(),
+        &mut AttributePath::default(),
         Support::Honoured(Implementer::Both),
     );
     walk.uses
 }
 
 /// The current position, as a path in the project and a path in the support table.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 struct AttributePath {
     path: String,
     attribute: String,
 }
 
 impl AttributePath {
-    fn key(&self, name: &str, attribute: &str) -> AttributePath {
-        let join = |path: &str, key: &str| match path {
-            "" => key.to_owned(),
-            path => format!("{path}.{key}"),
-        };
-        AttributePath {
-            path: join(&self.path, name),
-            attribute: join(&self.attribute, attribute),
-        }
+    /// Visits the value of a key. `attribute` is the key in the support table.
+    fn at_key(&mut self, name: &str, attribute: &str, visit: impl FnOnce(&mut Self)) {
+        let dot = if self.path.is_empty() { "" } else { "." };
+        self.within(&[dot, name], &[dot, attribute], visit);
     }
 
-    fn item(&self, index: usize) -> AttributePath {
-        AttributePath {
-            path: format!("{}[{index}]", self.path),
-            attribute: format!("{}[]", self.attribute),
-        }
+    fn at_item(&mut self, index: usize, visit: impl FnOnce(&mut Self)) {
+        self.within(&["[", &index.to_string(), "]"], &["[]"], visit);
+    }
+
+    fn within(&mut self, path: &[&str], attribute: &[&str], visit: impl FnOnce(&mut Self)) {
+        let lengths = (self.path.len(), self.attribute.len());
+        self.path.extend(path.iter().copied());
+        self.attribute.extend(attribute.iter().copied());
+        visit(self);
+        self.path.truncate(lengths.0);
+        self.attribute.truncate(lengths.1);
     }
 }
 
 struct AttributeCollector {
     on_pool: bool,
     containers: bool,
+    all: bool,
     uses: Vec<UsedAttribute>,
 }
 
 impl AttributeCollector {
-    fn node(&mut self, node: &Node, syntax: &'static Syntax, at: AttributePath, inherited: Support) {
+    fn node(&mut self, node: &Node, syntax: &'static Syntax, at: &mut AttributePath, inherited: Support) {
         let Some(syntax) = syntax.alternative(&node.value) else {
             return;
         };
         match (&node.value, syntax) {
             (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
                 for (index, node) in list.iter().enumerate() {
-                    self.node(node, item, at.item(index), inherited);
+                    at.at_item(index, |at| self.node(node, item, at, inherited));
                 }
             }
             (Value::Map(mapping), Syntax::Map(names, syntax)) => {
                 for (name, entry) in mapping.iter().filter(|(name, _)| (names.fits)(name)) {
-                    let at = at.key(name, "*");
-                    if at.attribute == "services.*" {
+                    if at.attribute == "services" {
                         self.containers = !self.on_pool
                             || is_placed(&entry.value)
                             || mapping.values().any(|other| shares_with(&other.value, name));
                     }
-                    self.node(&entry.value, syntax, at, inherited);
+                    at.at_key(name, "*", |at| self.node(&entry.value, syntax, at, inherited));
                 }
             }
             (Value::Map(mapping), Syntax::Object(object)) => {
                 if at.attribute == "services.*.volumes[]" && !self.containers {
-                    self.anonymous_volume(node, &at);
+                    self.anonymous_volume(node, at);
                 }
                 for (name, entry) in mapping.iter() {
                     let Some(key) = object.key(name) else { continue };
                     let support = key.support.unwrap_or(inherited);
-                    let at = at.key(name, name);
-                    if is_written(entry) {
-                        self.uses.push(UsedAttribute {
-                            path: at.path.clone(),
-                            attribute: at.attribute.clone(),
-                            place: entry.key.clone(),
-                            support,
-                            name: name.clone(),
-                            own: key.support.is_some(),
-                            containers: self.containers,
-                            hint: None,
-                        });
-                    }
-                    self.node(&entry.value, &key.syntax, at, support);
+                    let is_listed = self.all || key.support.is_some_and(|own| own.words().is_some());
+                    at.at_key(name, name, |at| {
+                        if is_listed && is_written(entry) {
+                            self.uses.push(UsedAttribute {
+                                path: at.path.clone(),
+                                attribute: at.attribute.clone(),
+                                place: entry.key.clone(),
+                                support,
+                                name: name.clone(),
+                                own: key.support.is_some(),
+                                containers: self.containers,
+                                hint: None,
+                            });
+                        }
+                        self.node(&entry.value, &key.syntax, at, support);
+                    });
                 }
             }
             _ => {}

@@ -173,7 +173,14 @@ impl Node {
 
     /// Returns the value of a key, or `None` if this is not a mapping or has no such key.
     pub fn get(&self, key: &str) -> Option<&Node> {
-        self.as_map()?.get(key).map(|entry| &entry.value)
+        /// Up to this size, comparing the keys is faster than hashing one.
+        const SMALL: usize = 16;
+        let mapping = self.as_map()?;
+        let entry = match mapping.len() <= SMALL {
+            true => mapping.iter().find(|(own, _)| *own == key).map(|(_, entry)| entry),
+            false => mapping.get(key),
+        };
+        entry.map(|entry| &entry.value)
     }
 
     /// Returns the value of a key for changes. As [`Node::get`] in other respects.

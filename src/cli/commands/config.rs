@@ -196,6 +196,8 @@ impl ConfigRun<'_> {
             }
         } else {
             let loaded = self.load(&asked.services_asked, self.stages())?;
+            // The process ends next. Freeing a large project takes a twentieth of its time.
+            let loaded = std::mem::ManuallyDrop::new(loaded);
             match format {
                 ConfigFormat::Yaml => loaded.canonical.yaml(),
                 ConfigFormat::Json => json(&loaded)?,
@@ -285,6 +287,7 @@ impl ConfigRun<'_> {
             interpolation: !asked.no_interpolate,
             normalization: !asked.no_normalize,
             path_resolution: !asked.no_path_resolution,
+            all_attributes_listed: asked.support,
             environment_resolution: true,
             consistency: !asked.no_consistency,
             container_names: !asked.no_consistency,
