@@ -44,6 +44,18 @@ const SILENT_HOST: RetryPolicy = RetryPolicy {
     limit: Duration::from_secs(40),
 };
 
+/// Repeats an observation until each host of a cluster answers or is marked as down.
+pub(super) async fn until_hosts_answer<Observing>(
+    engines: &Engines,
+    observe: impl FnMut() -> Observing,
+) -> Result<Observation, EngineError>
+where
+    Observing: Future<Output = Result<Observation, EngineError>>,
+{
+    let passes = |error: &EngineError| engines.manager.is_some() && error.is_unreachable();
+    retry(SILENT_HOST, passes, observe).await
+}
+
 /// Returns whether the cluster reports a host as down although its engine answers.
 fn has_silent_hosts(observed: &Observation) -> bool {
     let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
@@ -138,11 +150,10 @@ impl<'a> DeploymentSession<'a> {
         images.extend(self.exact_images.iter().cloned());
         images.extend(self.builders.own_names());
         let engines = &self.pool.engines;
-        let passes = |error: &EngineError| engines.manager.is_some() && error.is_unreachable();
         let observe = || observe_project(self.operator, engines, self.project, &images, self.builder);
         let started = Instant::now();
         loop {
-            let mut observed = retry(SILENT_HOST, passes, observe).await?;
+            let mut observed = until_hosts_answer(engines, observe).await?;
             observed.pulled.clone_from(&self.pulled);
             observed.builds.extend(self.builders.observed(self.project));
             if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {

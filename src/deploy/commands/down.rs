@@ -14,6 +14,7 @@ use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::{pool, remove_hosts};
 use crate::deploy::operator::Operator;
+use crate::deploy::session::until_hosts_answer;
 use crate::deploy::state::command_text;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Lock};
@@ -172,7 +173,8 @@ async fn prepare(
         // Check this before anything stops, so that a refused command changes nothing.
         remove_hosts::check_unused(project, &pool.engines, Some(&project.name)).await?;
     }
-    let observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
+    let observe = || observe::observe(&pool.engines, &project.name, &[], None);
+    let observed = until_hosts_answer(&pool.engines, observe).await?;
     // Without a Compose file, the last revision defines the services and the order in which
     // they stop.
     let applied = match options.what.whole && project.services.is_empty() {

@@ -16,6 +16,7 @@ use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
+use crate::deploy::session::until_hosts_answer;
 use crate::deploy::state::audit;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
@@ -65,7 +66,8 @@ async fn carry_out(
     services: &[String],
 ) -> Result<(), DeployError> {
     let started = Instant::now();
-    let observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
+    let observe = || observe::observe(&pool.engines, &project.name, &[], None);
+    let observed = until_hosts_answer(&pool.engines, observe).await?;
     let chosen = choose(&observed, decision, services)?;
     let contents = Arc::new(Contents::default());
     let deployment = Deployment::new(Arc::clone(project), operator, pool.engines.clone(), None, contents);

@@ -63,14 +63,13 @@ fn confirm_and_rollback_fail_for_a_host_that_is_down() {
 }
 
 #[test]
-fn down_leaves_out_only_a_host_that_is_down() {
-    let ended = outcome(Scenario::Down, dead_host(DeadHost::Unknown));
-    assert!(names_a_host(&ended), "{ended:?}");
-
-    let Outcome { ending, warnings, .. } = outcome(Scenario::Down, dead_host(DeadHost::Down));
-    assert_eq!(ending, Ending::Succeeded);
-    let tells = |warning: &String| warning.contains("its containers and volumes stay");
-    assert!(warnings.iter().any(tells), "{warnings:?}");
+fn down_waits_until_a_host_is_down_and_names_it() {
+    for state in [DeadHost::Unknown, DeadHost::Down] {
+        let Outcome { ending, warnings, .. } = outcome(Scenario::Down, dead_host(state));
+        assert_eq!(ending, Ending::Succeeded);
+        let tells = |warning: &String| warning.contains("its containers and volumes stay");
+        assert!(warnings.iter().any(tells), "{warnings:?}");
+    }
 }
 
 #[test]

@@ -389,3 +389,28 @@ fn is_down(observation: &Observation, host: &str, wait: WaitMode) -> bool {
         .as_ref()
         .is_some_and(|cluster| !cluster.nodes.iter().any(ready))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changes_do_not_take_an_unknown_node_for_down() {
+        let counts_as_down = |unknown, wait| {
+            let nodes = vec![ObservedNode {
+                name: "lab-1".to_owned(),
+                unknown,
+                ..ObservedNode::default()
+            }];
+            let id = "cluster".to_owned();
+            let observation = Observation {
+                cluster: Some(Cluster { id, nodes }),
+                ..Observation::default()
+            };
+            is_down(&observation, "lab-1", wait)
+        };
+        assert!(!counts_as_down(true, WaitMode::Thorough));
+        assert!(counts_as_down(true, WaitMode::Brief));
+        assert!(counts_as_down(false, WaitMode::Thorough));
+    }
+}
