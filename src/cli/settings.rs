@@ -283,6 +283,7 @@ impl Settings {
             events,
             interrupt,
             audit: Default::default(),
+            read_ahead: Default::default(),
         }
     }
 

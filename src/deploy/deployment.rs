@@ -13,10 +13,11 @@ use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::revisions::Revisions;
 use super::steps::hooks::definitions::Definitions;
+use super::wait::container_watch::ContainerWatch;
 use crate::hosts::Host;
 use crate::plan::placement;
 use hoist_compose::{Project, Service};
-use hoist_engine::transfer::TransferOptions;
+use hoist_engine::transfer::{BlockedRecord, TransferOptions};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
 
 /// The shared context of all steps. Clones share the same state.
@@ -44,6 +45,9 @@ pub struct Deployment {
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
     pub(super) secret_folders: Arc<super::steps::container_files::locks::FolderLocks>,
     pub(super) tasks: super::wait::task_watch::TaskWatch,
+    pub(super) containers: Arc<ContainerWatch>,
+    /// Cancelled when the step with this context no longer counts towards `parallel`.
+    pub(super) working: CancellationToken,
     pub(super) definitions: Arc<Definitions>,
     /// Descriptions of the `pre_stop` hooks that have failed.
     pub(super) failed_hooks: Arc<Mutex<Vec<String>>>,
@@ -62,6 +66,8 @@ impl Deployment {
         let revisions = Revisions::of(&project.name, operator, &engines);
         let definitions = Definitions::new(Arc::clone(&project), revisions, operator.events.clone());
         Deployment {
+            containers: ContainerWatch::new(&project.name),
+            working: CancellationToken::new(),
             project,
             engines,
             builder,
@@ -138,7 +144,9 @@ impl Deployment {
 
     /// Returns how images may be sent to the hosts.
     pub(super) fn transfer_options(&self) -> TransferOptions {
+        let pool = self.operator.certificate_store(&self.project.pool.name);
         TransferOptions {
+            blocked: Some(BlockedRecord(pool.folder().join("relay-blocked"))),
             relay: self.engines.manager.clone().filter(|_| self.operator.relay),
             interrupt: self.interrupt.clone(),
         }
@@ -162,10 +170,20 @@ impl Deployment {
 
     /// Sleeps for `duration`. Fails at once if the operator interrupts.
     pub(super) async fn pause(&self, duration: Duration) -> Result<(), StepError> {
+        self.pause_until(tokio::time::sleep(duration)).await
+    }
+
+    /// Does the same as [`Self::pause`] until `end` is ready.
+    pub(super) async fn pause_until(&self, end: impl Future<Output = ()>) -> Result<(), StepError> {
         tokio::select! {
             () = self.interrupt.cancelled() => Err(StepError::Interrupted),
-            () = tokio::time::sleep(duration) => Ok(()),
+            () = end => Ok(()),
         }
+    }
+
+    /// Lets another step start, because this one gives the engines no more work.
+    pub(super) fn only_waits(&self) {
+        self.working.cancel();
     }
 }
 

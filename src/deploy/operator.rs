@@ -17,6 +17,7 @@ use crate::hosts::openstack::{Caller, CloudInputs};
 use crate::plan::digest;
 use crate::plan::resources::images::ImageOptions;
 use hoist_engine::error::cause_chain;
+use hoist_engine::read_ahead::ReadAhead;
 use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins};
 
 /// The operator's settings for a deployment.
@@ -57,6 +58,7 @@ pub struct Operator {
     pub events: Events,
     pub interrupt: CancellationToken,
     pub audit: Audit,
+    pub read_ahead: ReadAhead,
 }
 
 impl Operator {

@@ -105,10 +105,22 @@ fn hosts_pass_an_image_on_to_each_other() {
         "x-hosts: {old: {count: 2, local: {image: hoist-test-host}}, new: {local: {image: 'hoist-test-host:13'}}}",
         false,
     );
+    pool.grow(1);
+    assert_eq!(pool.up(&[]), 1);
+
+    // Like a firewall, this leaves only overlay networks.
+    for host in &pool.hosts {
+        inside(
+            &host.id,
+            "iptables --insert INPUT --protocol tcp --syn --dport 61000:65000 --jump DROP",
+        );
+    }
     pool.limit_link("16mbit");
     pool.grow(8);
     let sent = pool.up(&[]);
     assert!((8..12).contains(&sent), "{sent} MB");
+    let record = std::fs::read_to_string(pool.project.keys().join("relay-blocked")).unwrap();
+    assert!(record.contains("did not reach each other"), "{record}");
 }
 
 #[test]

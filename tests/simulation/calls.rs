@@ -1,8 +1,12 @@
 //! Counts the calls of commands that must answer at once, and tests `up --timings`.
 
+use std::time::Duration;
+
+use hoist_engine::read_ahead::{ReadAhead, Reads};
+use hoist_engine::{Endpoint, Engine};
 use hoist_simulated_engine::Simulation;
 use hoist_test_support::Project;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::deploy::{plan, up};
 
@@ -135,4 +139,44 @@ async fn timings_show_steps_within_their_phase() {
     let log = project.stderr_of(0, &["-v", "up", "--wait"]);
     assert!(log.contains("phase{of=\"observe\"}: ended took="), "{log}");
     assert!(!log.contains("PHASE OR STEP"), "{log}");
+}
+
+/// Returns an engine that has been asked for its volumes ahead, and then got the volume `later`.
+async fn read_ahead(simulation: &Simulation) -> (Engine, ReadAhead) {
+    let socket = simulation.sockets().join("0");
+    let engine = || Engine::new("engine", &Endpoint::Unix { socket: socket.clone() }).unwrap();
+    let (recorded, recording) = (engine(), ReadAhead::expecting(Reads::new()));
+    recording.start([&recorded]);
+    recorded.volumes(&[]).await.unwrap();
+    let mut reads = recording.end();
+    // A stream must not be requested, even if the stored list has one.
+    reads.get_mut("engine").unwrap().push("/events".to_owned());
+    simulation.take_calls();
+
+    let (engine, ahead) = (engine(), ReadAhead::expecting(reads));
+    ahead.start([&engine]);
+    let mut calls = Vec::new();
+    while calls.is_empty() {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+        calls = received(&simulation.take_calls(), "engine");
+    }
+    assert_eq!(calls, ["GET /volumes"]);
+    let created = simulation.change(|state| state.send("engine", "POST", "/volumes/create", &json!({"Name": "later"})));
+    created.unwrap();
+    (engine, ahead)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn early_answer_is_not_used_twice_late_or_after_a_change() {
+    for reason in ["used", "late", "change", "lock"] {
+        let simulation = Simulation::one_engine("engine").await;
+        let (engine, ahead) = read_ahead(&simulation).await;
+        match reason {
+            "used" => drop(engine.volumes(&[]).await),
+            "late" => tokio::time::sleep(Duration::from_secs(2)).await,
+            "change" => drop(engine.remove_volume("missing", true).await),
+            _ => drop(ahead.end()),
+        }
+        assert_eq!(engine.volumes(&[]).await.unwrap().len(), 1, "{reason}");
+    }
 }

@@ -71,7 +71,8 @@ pub async fn up_within(simulation: &Simulation, compose: &str, service_timeout: 
     up_as(simulation, compose, &UpOptions::default(), &operator).await
 }
 
-async fn up_as(
+/// Deploys the project with these options and settings.
+pub async fn up_as(
     simulation: &Simulation,
     compose: &str,
     options: &UpOptions,
@@ -222,5 +223,6 @@ pub fn operator() -> Operator {
         events: Events::new(|_| {}),
         interrupt: Default::default(),
         audit: Default::default(),
+        read_ahead: Default::default(),
     }
 }

@@ -15,6 +15,8 @@ mod survival;
 use std::time::Duration;
 
 use deploy::{down, plan, up, up_within};
+use hoist::deploy::operator::Operator;
+use hoist::plan::UpOptions;
 use hoist_simulated_engine::{Refusal, Simulation};
 use serde_json::{Value, json};
 
@@ -153,6 +155,32 @@ async fn deployment_waits_for_healthchecks() {
         assert!(waits.is_err(), "{waits:?}");
         simulation.change(|state| state.hold_health(false));
         deployment.await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wait_for_a_healthcheck_does_not_delay_other_steps() {
+    let service = "{image: nginx, healthcheck: {test: [CMD, curl, localhost]}}";
+    let compose = format!("services: {{one: {service}, two: {service}}}");
+    let operator = Operator {
+        parallel: 1,
+        ..deploy::operator()
+    };
+    for simulation in [
+        Simulation::one_engine("lab-1").await,
+        Simulation::cluster(&["lab-1"]).await,
+    ] {
+        simulation.change(|state| state.hold_health(true));
+        let both_start = async {
+            let running = || simulation.change(|state| state.send("lab-1", "GET", "/containers/json", &Value::Null));
+            while running().unwrap().as_array().unwrap().len() < 2 {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+            simulation.change(|state| state.hold_health(false));
+            Ok(())
+        };
+        let options = UpOptions::default();
+        tokio::try_join!(deploy::up_as(&simulation, &compose, &options, &operator), both_start).unwrap();
     }
 }
 

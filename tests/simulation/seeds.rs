@@ -14,6 +14,7 @@ mod files;
 mod invariants;
 mod observed;
 mod regressions;
+mod round_trips;
 mod run;
 mod scenarios;
 mod watch;

@@ -38,7 +38,7 @@ pub struct GlobalArguments {
     /// Show the changes without making them
     #[arg(long, global = true)]
     pub dry_run: bool,
-    /// Number of steps that run at the same time; -1 means no limit [default: 24] [env:
+    /// Number of steps that work at the same time; -1 means no limit [default: 24] [env:
     /// COMPOSE_PARALLEL_LIMIT]
     #[arg(long, global = true, value_name = "N", allow_negative_numbers = true)]
     pub parallel: Option<i64>,

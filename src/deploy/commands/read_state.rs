@@ -12,6 +12,7 @@ use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, PoolSurvey};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::first_reads;
 use crate::hosts::Host;
 use crate::plan::resources::volumes::is_instance;
 use hoist_compose::Project;
@@ -34,6 +35,14 @@ const MOMENT: Duration = Duration::from_millis(1500);
 ///
 /// No engine answers, or the selection names an unknown service or host.
 pub async fn replicas(
+    selection: &Selection,
+    operator: &Operator,
+) -> Result<(Vec<ReplicaStatus>, Option<DeployError>), DeployError> {
+    let work = async |operator: &Operator| read_replicas(selection, operator).await;
+    first_reads::reading_ahead("ps", &selection.project, operator, work).await
+}
+
+async fn read_replicas(
     selection: &Selection,
     operator: &Operator,
 ) -> Result<(Vec<ReplicaStatus>, Option<DeployError>), DeployError> {

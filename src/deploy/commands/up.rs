@@ -20,7 +20,7 @@ use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Acquisition, Lock};
-use crate::deploy::state::{command_text, digest_key, known_projects};
+use crate::deploy::state::{command_text, digest_key, first_reads, known_projects};
 use crate::deploy::steps::builds;
 use crate::deploy::steps::execute;
 use crate::deploy::steps::images::{origin, pruning};
@@ -73,8 +73,9 @@ async fn run(
     intent: &Intent,
     named: CommandName<'_>,
 ) -> Result<(), DeployError> {
-    lock::while_holding(&project.name, operator, named.words, async |lock, operator| {
-        change(&project, operator, intent, lock, named).await
+    first_reads::reading_ahead(named.command, &project, operator, async |operator| {
+        let work = async |lock: &Lock, operator: &Operator| change(&project, operator, intent, lock, named).await;
+        lock::while_holding(&project.name, operator, named.words, work).await
     })
     .await
 }
@@ -353,7 +354,8 @@ pub async fn plan(
 ) -> Result<Plan, DeployError> {
     check_intent(project, intent)?;
     let contents = Contents::read(project)?.with_sources(project, true)?;
-    Box::pin(plan_with(project, contents, operator, intent, show_hosts)).await
+    let work = async |operator: &Operator| plan_with(project, contents, operator, intent, show_hosts).await;
+    first_reads::reading_ahead("plan", project, operator, work).await
 }
 
 /// Does the same as [`plan`] with these contents.

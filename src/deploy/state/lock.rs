@@ -230,6 +230,8 @@ impl Lock {
     }
 
     async fn take_with_engines(&self, engines: &Engines, tunnels: &[Arc<Tunnel>]) -> Result<Acquisition, DeployError> {
+        // Changes must rely only on what is read with the lock.
+        self.operator.read_ahead.end();
         let mut held = self.held.lock().await;
         if let Some(held) = &mut *held {
             held._tunnels.extend(tunnels.iter().cloned());

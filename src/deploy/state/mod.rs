@@ -6,6 +6,7 @@ pub(in crate::deploy) mod brought_images;
 pub(crate) mod command_text;
 pub mod contents;
 pub(in crate::deploy) mod digest_key;
+pub(in crate::deploy) mod first_reads;
 pub(super) mod json_file;
 pub mod known_projects;
 pub mod lock;

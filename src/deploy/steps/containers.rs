@@ -10,12 +10,11 @@ use super::{carried_volumes, container_files, container_request, endpoints, hook
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{ContainerProgress, Event, ServiceProgress};
+use crate::deploy::wait::container_watch::POLL_INTERVAL;
 use crate::plan::{ContainerPlan, ContainerReplacement, Readiness};
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
 
-/// Interval between two checks while a container starts.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a container without a healthcheck must run before it counts as up.
 const SETTLE: Duration = Duration::from_millis(300);
 /// Number of restarts after which a service that was never up counts as failed.
@@ -405,6 +404,7 @@ async fn start_and_wait(
         must_be == Readiness::Completed && policy.is_some_and(|policy| policy.maximum_retry_count.unwrap_or(0) > 0);
     let started = Instant::now();
     let mut told = None;
+    let mut changes = None;
     loop {
         let found = engine.inspect_container(id).await?;
         let restarts = found.restart_count.unwrap_or(0);
@@ -460,6 +460,17 @@ async fn start_and_wait(
             );
             told = Some(message);
         }
-        deployment.pause(POLL_INTERVAL).await?;
+        if health.is_none() && must_be == Readiness::Running {
+            deployment.pause(POLL_INTERVAL).await?;
+            continue;
+        }
+        match &mut changes {
+            // Check once more, because events before this moment are not reported.
+            None => {
+                deployment.only_waits();
+                changes = Some(deployment.containers.follow(engine, id));
+            }
+            Some(changes) => deployment.pause_until(changes.next()).await?,
+        }
     }
 }

@@ -3,10 +3,11 @@
 use tokio::time::Instant;
 
 use super::container_request;
-use super::containers::{POLL_INTERVAL, has_ended};
+use super::containers::has_ended;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::StepError;
 use crate::deploy::event::{ContainerProgress, Event};
+use crate::deploy::wait::container_watch::POLL_INTERVAL;
 use crate::deploy::wait::failure_log;
 use hoist_compose::model::{Dependency, DependencyCondition};
 use hoist_engine::observation::ObservedContainer;
@@ -20,6 +21,7 @@ pub(in crate::deploy) async fn wait(
     dependency: Dependency,
 ) -> Result<(), StepError> {
     let containers = container_request::replicas(deployment, deployment.manager()?, service).await?;
+    deployment.only_waits();
     wait_for_containers(deployment, service, &dependency, containers).await
 }
 
@@ -70,8 +72,9 @@ async fn outcome(
 ) -> Result<Result<ContainerProgress, String>, StepError> {
     use models::HealthStatusEnum as Health;
     let started = Instant::now();
+    let mut changes = deployment.containers.follow(engine, &found.id);
+    deployment.pause(POLL_INTERVAL).await?;
     while started.elapsed() <= deployment.timeout {
-        deployment.pause(POLL_INTERVAL).await?;
         let state = engine.inspect_container(&found.id).await?.state.unwrap_or_default();
         let code = state.exit_code.unwrap_or(0);
         let health = state.health.as_ref().and_then(|health| health.status);
@@ -82,11 +85,17 @@ async fn outcome(
             }
             _ if has_ended(&state) => Err(format!("exited ({code})")),
             _ if state.running != Some(true) => Err("does not run".to_owned()),
-            (DependencyCondition::CompletedSuccessfully, _) | (_, Some(Health::STARTING)) => continue,
+            (DependencyCondition::CompletedSuccessfully, _) | (_, Some(Health::STARTING)) => {
+                deployment.pause_until(changes.next()).await?;
+                continue;
+            }
             (_, Some(Health::HEALTHY)) => Ok(ContainerProgress::Healthy),
             (_, Some(Health::UNHEALTHY)) => Err("is unhealthy".to_owned()),
             // If the container is about to fail, its exit code is more informative.
-            _ if started.elapsed() < POLL_INTERVAL * 5 => continue,
+            _ if started.elapsed() < POLL_INTERVAL * 5 => {
+                deployment.pause(POLL_INTERVAL).await?;
+                continue;
+            }
             _ => Err("has no healthcheck configured".to_owned()),
         });
     }

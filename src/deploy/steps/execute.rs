@@ -1,12 +1,14 @@
 //! Executes the steps of a plan. Each step starts as soon as its dependencies are done.
 //!
 //! If a step fails, only the steps that depend on it are skipped. After an interruption, running
-//! steps may finish and no new ones start.
+//! steps may finish and no new ones start. The limit of `--parallel` does not count steps that only
+//! wait for a healthcheck or for replicas to stop.
 
 use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use super::mirror;
@@ -57,6 +59,8 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
     // never reported as skipped.
     let mut begun: BTreeSet<String> = BTreeSet::new();
     let mut running = FuturesUnordered::new();
+    // One entry for each step that counts towards the limit.
+    let mut working = FuturesUnordered::new();
     report_waiting_services(plan, deployment);
     loop {
         let unreachable: Vec<usize> = waiting
@@ -92,21 +96,30 @@ pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, Depl
                     .iter()
                     .all(|before| done.contains(before) || lost.contains(before))
             })
-            .take(deployment.parallel.saturating_sub(running.len()))
+            .take(deployment.parallel.saturating_sub(working.len()))
             .collect();
         if !deployment.interrupt.is_cancelled() {
             for index in ready {
                 waiting.remove(&index);
                 begun.extend(service_of(&plan.steps[index].action).map(str::to_owned));
-                let (action, deployment) = (plan.steps[index].action.clone(), deployment.clone());
+                let (action, mut deployment) = (plan.steps[index].action.clone(), deployment.clone());
+                deployment.working = CancellationToken::new();
+                working.push(deployment.working.clone().cancelled_owned());
+                let until_the_end = deployment.working.clone().drop_guard();
                 let name = subject(&action);
                 let step = async move { deployment.events.step(&name, carry_out(action, &deployment)).await };
                 let step = tokio::spawn(step.in_current_span());
-                running.push(async move { (index, step.await) });
+                running.push(async move {
+                    let _until_the_end = until_the_end;
+                    (index, step.await)
+                });
             }
         }
-        let Some((index, outcome)) = running.next().await else {
-            break;
+        let (index, outcome) = tokio::select! {
+            biased;
+            Some(()) = working.next() => continue,
+            Some(ended) = running.next() => ended,
+            else => break,
         };
         let action = &plan.steps[index].action;
         match outcome {

@@ -20,8 +20,8 @@ const PAUSE: Duration = Duration::from_millis(150);
 const LETTING_GO: Duration = Duration::from_secs(3);
 /// Interval between two attempts after that time.
 const LONG_PAUSE: Duration = Duration::from_secs(1);
-/// How long to wait if nothing uses the resource. Engines sometimes keep the endpoint of a removed
-/// container (seen with 20.10), and then refuse to remove its network until they restart.
+/// How long to wait if nothing uses a volume. An engine releases the volumes of a container after it
+/// has stopped listing the container.
 const UNUSED: Duration = Duration::from_secs(20);
 
 /// Removes a network of one engine or of the whole cluster.
@@ -108,9 +108,14 @@ impl RemovableResource<'_> {
         if let Some(user) = containers.iter().find(|container| stays(container)) {
             return Ok(Users::Staying(name(user)));
         }
-        Ok(containers
-            .first()
-            .map_or(Users::None, |container| Users::Leaving(name(container))))
+        Ok(match (containers.first(), self) {
+            (Some(container), _) => Users::Leaving(name(container)),
+            (None, RemovableResource::Volume { .. }) => Users::None { timeout: UNUSED },
+            // An engine releases the endpoints of a container before it removes the container. But
+            // old engines can miscount them (moby#42119), and then keep the network until they
+            // restart.
+            (None, _) => Users::None { timeout: LETTING_GO },
+        })
     }
 }
 
@@ -120,7 +125,10 @@ enum Users {
     Staying(String),
     /// A user that is stopping.
     Leaving(String),
-    None,
+    /// Nothing uses it. Waiting longer than `timeout` is useless.
+    None {
+        timeout: Duration,
+    },
     Unknown,
 }
 
@@ -203,7 +211,7 @@ where
     Search: Future<Output = Result<Users, EngineError>>,
 {
     let started = Instant::now();
-    let mut awaited = String::new();
+    let (mut awaited, mut was_unused) = (String::new(), false);
     loop {
         match remove().await {
             Ok(()) => return Ok(RemovalOutcome::Removed),
@@ -217,12 +225,16 @@ where
         }
         match users().await? {
             Users::Staying(user) => return Ok(RemovalOutcome::Used(user)),
-            Users::None if started.elapsed() > UNUSED.min(deployment.timeout / 2) => return Ok(RemovalOutcome::Held),
+            // The last user may have gone since the last attempt.
+            Users::None { .. } if !was_unused => was_unused = true,
+            Users::None { timeout } if started.elapsed() > timeout.min(deployment.timeout / 2) => {
+                return Ok(RemovalOutcome::Held);
+            }
             Users::Leaving(user) if user != awaited => {
                 wait(&user);
                 awaited = user;
             }
-            Users::Leaving(_) | Users::None | Users::Unknown => {}
+            Users::Leaving(_) | Users::None { .. } | Users::Unknown => {}
         }
         deployment.pause(LONG_PAUSE).await?;
     }

@@ -265,6 +265,7 @@ pub(in crate::deploy) async fn remove(deployment: &Deployment, service: &str, id
     deployment.report_progress(service, ServiceProgress::Removing);
     let manager = deployment.manager()?;
     unless_missing(manager.remove_service(id).await)?;
+    deployment.only_waits();
     // Tasks exist longer than their service, until their containers have stopped.
     deployment.wait_for_tasks(service, at_most(id, 0)).await?;
     deployment.report_progress(service, ServiceProgress::Removed);

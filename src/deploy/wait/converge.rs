@@ -161,6 +161,10 @@ async fn until_up(
     }
     let started = Instant::now();
     let checked = has_healthcheck(planned);
+    // Too many updates at once would exhaust the hosts.
+    if checked && old.is_empty() {
+        deployment.only_waits();
+    }
     let mut up_since: Option<Instant> = None;
     let mut no_host_since: Option<Instant> = None;
     let mut watch = blocked::StallTimer::default();

@@ -3,6 +3,7 @@
 pub(in crate::deploy) mod address_probe;
 mod blocked;
 pub(in crate::deploy) mod condition;
+pub(in crate::deploy) mod container_watch;
 pub(in crate::deploy) mod converge;
 pub(in crate::deploy) mod failure_log;
 pub(in crate::deploy) mod failure_reason;

@@ -63,9 +63,12 @@ pub fn run(seed: u64) -> Report {
 /// Runs a scenario. With a script, the seed decides only the latencies.
 pub fn run_scenario(seed: u64, scenario: Scenario, script: Option<Script>) -> Report {
     let work = move || in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), script));
-    let thread = std::thread::Builder::new()
-        .name(format!("seed {seed}"))
-        .stack_size(STACK);
+    on_large_stack(format!("seed {seed}"), work)
+}
+
+/// Runs `work` in a thread with this name, whose stack is large enough for commands.
+pub fn on_large_stack<T: Send + 'static>(name: String, work: impl FnOnce() -> T + Send + 'static) -> T {
+    let thread = std::thread::Builder::new().name(name).stack_size(STACK);
     thread.spawn(work).unwrap().join().expect("nothing panics")
 }
 

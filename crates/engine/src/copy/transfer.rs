@@ -28,7 +28,8 @@ use crate::models;
 use crate::transport::connection::Engine;
 use layers::SharedLayers;
 use link::Route;
-use relay::Relay;
+pub use relay::BlockedRecord;
+use relay::{Relay, RelayNetwork};
 
 /// Maximum number of chunks in one queue. A chunk has at most 64 KiB.
 const QUEUE: usize = 16;
@@ -50,9 +51,11 @@ type Chunks = mpsc::Receiver<io::Result<Bytes>>;
 /// How [`transfer_with`] may send an image.
 #[derive(Debug, Clone, Default)]
 pub struct TransferOptions {
-    /// A manager of the targets' cluster. With it, the targets pass the image on to each other if
-    /// that is faster than sending it to each.
+    /// A manager of the targets' cluster. With it, the targets pass the image on to each other,
+    /// unless it is tiny or sending it to each is clearly faster.
     pub relay: Option<Engine>,
+    /// Where to remember that the targets cannot reach each other outside of overlay networks.
+    pub blocked: Option<BlockedRecord>,
     /// Ends the transfer early. The relay is still removed from the hosts.
     pub interrupt: CancellationToken,
 }
@@ -235,10 +238,14 @@ impl<'a> Transfer<'a> {
                 Err(result) => drop(results.insert(target.engine.name.clone(), result)),
             }
         }
+        let networks: &[_] = match self.options.blocked.as_ref().is_some_and(BlockedRecord::is_recent) {
+            true => &[RelayNetwork::Overlay],
+            false => &[RelayNetwork::OfHosts, RelayNetwork::Overlay],
+        };
         let mut groups = Vec::new();
         for (shared, mut targets) in by_layers {
             let bytes = self.missing_bytes(shared);
-            let route = link::choose_route(&mut targets, bytes).await;
+            let route = link::choose_route(&mut targets, bytes, networks).await;
             let hosts: Vec<&str> = targets.iter().map(|target| target.engine.name.as_str()).collect();
             tracing::debug!(image = %self.image, ?hosts, layers_present = shared.count, bytes, ?route, "sending image");
             groups.push(Group { targets, shared, route });
@@ -270,16 +277,9 @@ impl<'a> Transfer<'a> {
 
     async fn deliver(&self, group: &Group<'a>, chunks: Chunks) -> Vec<Result<String, Failure>> {
         let engines: Vec<&Engine> = group.targets.iter().map(|target| target.engine).collect();
-        let manager = self.options.relay.as_ref().filter(|_| group.route.relays);
-        let mut relay = manager.map(|manager| Relay::new(manager, &engines));
+        let mut relay = None;
         let work = async {
-            let mut started = None;
-            if let Some(relay) = &mut relay {
-                match relay.start().await {
-                    Ok(()) => started = Some(relay),
-                    Err(reason) => tracing::debug!(reason, "no relay; sending the image to each host"),
-                }
-            }
+            let started = self.start_relay(&group.route, &engines, &mut relay).await;
             let loaded = match started {
                 Some(relay) => {
                     let count = |bytes| engines.iter().for_each(|engine| self.count(engine, bytes));
@@ -295,10 +295,33 @@ impl<'a> Transfer<'a> {
             join_all(verified).await
         };
         let outcomes = self.options.interrupt.run_until_cancelled(work).await;
-        if let Some(relay) = relay {
+        if let Some(relay) = &mut relay {
             relay.remove().await;
         }
         outcomes.unwrap_or_else(|| vec![Err(interrupted()); engines.len()])
+    }
+
+    /// Starts a relay on the first network of the route that works. Keeps it in `relay`, so that the
+    /// caller can remove it after an interruption.
+    async fn start_relay<'r, 'e>(
+        &'e self,
+        route: &Route,
+        engines: &'e [&'e Engine],
+        relay: &'r mut Option<Relay<'e>>,
+    ) -> Option<&'r mut Relay<'e>> {
+        let manager = self.options.relay.as_ref()?;
+        for &network in &route.relays {
+            let Err(reason) = relay.insert(Relay::new(manager, engines, network)).start().await else {
+                return relay.as_mut();
+            };
+            tracing::debug!(?network, reason, "the relay does not start");
+            if let (RelayNetwork::OfHosts, Some(blocked)) = (network, &self.options.blocked) {
+                blocked.write(&reason);
+            }
+            relay.as_mut()?.remove().await;
+            *relay = None;
+        }
+        None
     }
 
     /// Returns the id of the image that a target has loaded.

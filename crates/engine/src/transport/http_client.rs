@@ -8,12 +8,12 @@ use std::future::Future;
 use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::{Stream, TryFutureExt};
+use futures_util::{FutureExt, Stream, TryFutureExt};
 use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Either, Full, StreamBody};
 use hyper::body::{Frame, Incoming};
@@ -29,6 +29,7 @@ use tracing::Instrument;
 
 use super::endpoint::Endpoint;
 use super::in_memory::{self, Connect};
+use super::read_ahead::ReadAhead;
 use super::request::{cause_of, error_message};
 use super::tls;
 
@@ -64,6 +65,7 @@ pub(super) struct HttpClient {
     attachments: Client<Dialer, Body>,
     /// Hoist's name for the engine's host, for the log.
     host: Arc<str>,
+    read_ahead: Arc<OnceLock<ReadAhead>>,
 }
 
 impl HttpClient {
@@ -87,12 +89,37 @@ impl HttpClient {
             streams: client(Some(stream)),
             attachments: client(None),
             host: host.into(),
+            read_ahead: Arc::default(),
         })
+    }
+
+    /// Shows all further requests to `read_ahead`, which may have their answers already.
+    pub(super) fn read_ahead_with(&self, read_ahead: &ReadAhead) {
+        self.read_ahead.get_or_init(|| read_ahead.clone());
     }
 
     /// Sends a request and waits for the headers of the response. An error status becomes
     /// [`SendError::Refused`].
     pub(super) fn send(
+        &self,
+        request: Request<Body>,
+    ) -> impl Future<Output = Result<Response<Incoming>, SendError>> + Send + use<> {
+        let early = self.read_ahead.get().and_then(|ahead| ahead.take(&self.host, &request));
+        let Some(early) = early else {
+            return self.send_now(request).left_future();
+        };
+        let client = self.clone();
+        let answered = async move {
+            match early.answer().await {
+                Some(answer) => answer,
+                None => client.send_now(request).await,
+            }
+        };
+        answered.boxed().right_future()
+    }
+
+    /// Does the same as [`Self::send`], without regard to early answers.
+    pub(super) fn send_now(
         &self,
         mut request: Request<Body>,
     ) -> impl Future<Output = Result<Response<Incoming>, SendError>> + Send + use<> {

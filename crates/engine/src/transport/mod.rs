@@ -6,6 +6,7 @@ pub(crate) mod endpoint;
 pub(crate) mod http_client;
 pub mod in_memory;
 mod managers;
+pub mod read_ahead;
 pub(crate) mod registry;
 pub(crate) mod request;
 pub(crate) mod retry;

@@ -61,6 +61,7 @@ pub(super) async fn contact(
     let current = known.filter(|known| !(tls && known.certificate_is_due()));
     let connect = async || {
         let (hosts, tunnels) = reach(&present, &settings, &certificate_store, operator).await?;
+        operator.read_ahead.start(hosts.values());
         let quorum = ask(&hosts, all_run, operator).await;
         Ok::<_, DeployError>((hosts, tunnels, quorum))
     };

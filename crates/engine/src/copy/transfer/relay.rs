@@ -1,10 +1,9 @@
 //! Passes an archive from host to host, so that it leaves the operator's machine only once.
 //!
-//! Each host runs `relay.sh` in a container, on an overlay network that exists only for this
-//! transfer. So no port of a host is opened, and no firewall needs a rule. The container has an
-//! empty image and mounts the host's programs. The hosts authenticate each other by mutual TLS with
-//! keys that are valid nowhere else.
+//! Each host runs `relay.sh` in a container that has an empty image and mounts the host's programs.
+//! The hosts authenticate each other by mutual TLS with keys that are valid nowhere else.
 
+mod network;
 mod removal;
 
 use std::time::Duration;
@@ -22,14 +21,16 @@ use crate::error::{EngineError, cause_chain};
 use crate::models;
 use crate::state::labels;
 use crate::transport::connection::Engine;
+pub use network::BlockedRecord;
+pub(super) use network::RelayNetwork;
 use removal::{PREFIX, Removal};
 
 const SCRIPT: &str = include_str!("relay.sh");
-/// The port on which the containers listen.
-const PORT: &str = "2376";
+/// The ports on which a relay may listen. Linux gives none of them to outgoing connections.
+const PORTS: std::ops::Range<i32> = 61_000..65_000;
 /// Minimum size of a block in bytes. A host verifies a whole block before it passes it on.
 const BLOCK: usize = 4 << 20;
-/// Time limit for the start of the containers, and then for their connections.
+/// Time limit for the start of the containers.
 const START_LIMIT: Duration = Duration::from_secs(20);
 /// Maximum length of a script's error output in a message.
 const LONGEST_REASON: usize = 2000;
@@ -39,18 +40,23 @@ pub(super) struct Relay<'a> {
     manager: &'a Engine,
     /// In the order in which they get the archive.
     hosts: &'a [&'a Engine],
+    network: RelayNetwork,
     name: String,
+    port: i32,
     inputs: Vec<ScriptInput<'a>>,
     outputs: Vec<ScriptOutput<'a>>,
 }
 
 impl<'a> Relay<'a> {
-    pub(super) fn new(manager: &'a Engine, hosts: &'a [&'a Engine]) -> Relay<'a> {
+    pub(super) fn new(manager: &'a Engine, hosts: &'a [&'a Engine], network: RelayNetwork) -> Relay<'a> {
         let now = jiff::Timestamp::now();
         Relay {
             manager,
             hosts,
+            network,
             name: format!("{PREFIX}{}-{}", now.as_second(), now.subsec_nanosecond()),
+            // Relays of several images run at the same time.
+            port: PORTS.start + now.subsec_microsecond() % (PORTS.end - PORTS.start),
             inputs: Vec::new(),
             outputs: Vec::new(),
         }
@@ -58,44 +64,44 @@ impl<'a> Relay<'a> {
 
     /// Starts the containers and connects them.
     pub(super) async fn start(&mut self) -> Result<(), String> {
-        let late = |what: &str| format!("{what} within {} s", START_LIMIT.as_secs());
+        let late = |what: &str, limit: Duration| format!("{what} within {} s", limit.as_secs());
         let started = tokio::time::timeout(START_LIMIT, self.start_containers()).await;
-        let addresses = started.map_err(|_| late("the containers did not start"))?;
-        let addresses = addresses.map_err(|error| cause_chain(&error))?;
-        let connected = tokio::time::timeout(START_LIMIT, self.connect(&addresses)).await;
-        connected.map_err(|_| late("the hosts did not reach each other"))?
+        let addresses = started.map_err(|_| late("the containers did not start", START_LIMIT))??;
+        let limit = self.network.connect_limit();
+        let connected = tokio::time::timeout(limit, self.connect(&addresses)).await;
+        connected.map_err(|_| late("the hosts did not reach each other", limit))?
     }
 
     /// Returns the address of each container.
-    async fn start_containers(&mut self) -> Result<Vec<String>, EngineError> {
-        let network = models::NetworkCreateRequest {
-            name: self.name.clone(),
-            driver: Some("overlay".into()),
-            attachable: Some(true),
-            internal: Some(true),
-            // With the header of VXLAN, packets still fit into the networks of clouds and VPNs.
-            options: Some([("com.docker.network.driver.mtu".into(), "1350".into())].into()),
-            labels: Some([(labels::RELAY.into(), "true".into())].into()),
-            ..Default::default()
+    async fn start_containers(&mut self) -> Result<Vec<String>, String> {
+        let (network, known) = match self.network {
+            RelayNetwork::OfHosts => ("host", network::host_addresses(self.manager, self.hosts).await?),
+            RelayNetwork::Overlay => {
+                let created = network::create_overlay(self.manager, &self.name).await;
+                created.map_err(|error| cause_chain(&error))?;
+                (self.name.as_str(), Vec::new())
+            }
         };
-        self.manager.create_network(network).await?;
         let started = self.hosts.iter().enumerate().map(async |(position, host)| {
             let image = format!("{EMPTY}:{}", self.name);
             let (has_lib64, ()) = tokio::try_join!(host.has_path("/lib64"), host.create_empty_image(&image))?;
-            let body = container(image, &self.name, position, has_lib64);
+            let listen = known.get(position).map_or("0.0.0.0", String::as_str);
+            let arguments = [&position.to_string(), listen, &self.port.to_string()];
+            let body = container(image, network, &arguments, has_lib64);
             let name = format!("{}-{position}", self.name);
             host.create_container(&name, None, body).await?;
             let streams = host.attach(&name, false, true, None).await?;
             host.start_container(&name).await?;
-            let settings = host.inspect_container(&name).await?.network_settings;
-            let networks = settings.and_then(|settings| settings.networks).unwrap_or_default();
-            let address = networks.into_values().find_map(|network| network.ip_address);
-            Ok::<_, EngineError>((*host, streams, address.unwrap_or_default()))
+            let address = match known.get(position) {
+                Some(address) => address.clone(),
+                None => network::container_address(host, &name).await?,
+            };
+            Ok::<_, EngineError>((*host, streams, address))
         });
         // No call may still create something when the removal begins.
         let started: Result<Vec<_>, _> = join_all(started).await.into_iter().collect();
         let mut addresses = Vec::new();
-        for (host, streams, address) in started? {
+        for (host, streams, address) in started.map_err(|error| cause_chain(&error))? {
             self.inputs.push(ScriptInput(host, streams.input));
             self.outputs.push(ScriptOutput {
                 host,
@@ -151,9 +157,10 @@ impl<'a> Relay<'a> {
     }
 
     /// Removes the objects of this relay, and those that killed commands have left.
-    pub(super) async fn remove(self) {
+    pub(super) async fn remove(&mut self) {
         // Without their streams, the scripts end even if the removal fails.
-        drop((self.inputs, self.outputs));
+        self.inputs.clear();
+        self.outputs.clear();
         let removal = Removal {
             manager: self.manager,
             hosts: self.hosts,
@@ -177,7 +184,7 @@ fn key_lines(hosts: usize) -> Result<Vec<String>, rcgen::Error> {
     Ok((0..hosts).map(lines).collect())
 }
 
-fn container(image: String, network: &str, position: usize, has_lib64: bool) -> models::ContainerCreateBody {
+fn container(image: String, network: &str, arguments: &[&str], has_lib64: bool) -> models::ContainerCreateBody {
     let paths = ["/bin", "/lib", "/usr", "/var/run/docker.sock"].into_iter();
     let mount = |path: &str| models::Mount {
         typ: Some(models::MountType::BIND),
@@ -189,7 +196,7 @@ fn container(image: String, network: &str, position: usize, has_lib64: bool) -> 
     let strings = |words: &[&str]| Some(words.iter().map(|word| (*word).to_owned()).collect());
     models::ContainerCreateBody {
         image: Some(image),
-        cmd: strings(&["/bin/sh", "-c", SCRIPT, "relay", &position.to_string(), PORT]),
+        cmd: strings(&[&["/bin/sh", "-c", SCRIPT, "relay"], arguments].concat()),
         env: strings(&["OPENSSL_CONF=/dev/null"]),
         labels: Some([(labels::RELAY.into(), "true".into())].into()),
         attach_stdin: Some(true),

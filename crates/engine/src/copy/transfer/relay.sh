@@ -1,6 +1,6 @@
 # One host of a relay. It loads an image archive into its engine and passes it on to the next host.
 # Runs in a container that has the programs of the host. The arguments are its position, from
-# 0, and the port on which hosts listen.
+# 0, the address on which it listens, and the port on which all hosts listen.
 #
 # Hoist writes these lines to standard input:
 #   1. this host's key and certificate, and the certificates of the previous and the next host
@@ -11,7 +11,8 @@
 # shellcheck shell=sh
 set -eu
 position=$1
-port=$2
+address=$2
+port=$3
 cd "${TMPDIR:-/tmp}"
 for program in dd docker grep mkfifo openssl sleep tee timeout; do
   command -v $program >/dev/null || { echo "the host has no program \`$program\`" >&2 && exit 1; }
@@ -28,7 +29,8 @@ if [ "$position" = 0 ]; then
 else
   # The server would close the connection at the end of its input, so it gets one without an end.
   # shellcheck disable=SC2086
-  openssl s_server $tls -Verify 0 -verify_quiet -CAfile previous -4 -accept "$port" -naccept 1 <>silence >received &
+  openssl s_server $tls -Verify 0 -verify_quiet -CAfile previous -4 -accept "$address:$port" -naccept 1 \
+    <>silence >received &
   server=$!
   exec 4<received
   until grep -q ":$(printf %04X "$port") 0*:0000 0A" /proc/net/tcp; do

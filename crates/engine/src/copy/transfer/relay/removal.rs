@@ -37,9 +37,9 @@ pub(super) struct Removal<'a> {
 impl Removal<'_> {
     pub(super) async fn run(&self) {
         let removal = async {
-            let on_hosts = join_all(self.hosts.iter().map(|host| self.remove_from(host))).await;
-            self.remove_networks().await?;
-            on_hosts.into_iter().collect::<Result<(), _>>()
+            let on_hosts = join_all(self.hosts.iter().map(|host| self.remove_from(host)));
+            let (on_hosts, networks) = tokio::join!(on_hosts, self.remove_networks());
+            on_hosts.into_iter().chain([networks]).collect::<Result<(), _>>()
         };
         let reason = match tokio::time::timeout(REMOVE_LIMIT, removal).await {
             Ok(Ok(())) => return,

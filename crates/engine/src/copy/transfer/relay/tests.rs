@@ -21,7 +21,14 @@ impl Script {
         std::fs::set_permissions(&docker, std::fs::Permissions::from_mode(0o755)).unwrap();
         let path = format!("{}:{}", folder.path().display(), std::env::var("PATH").unwrap());
         let mut process = Command::new("sh")
-            .args(["-c", SCRIPT, "relay", &position.to_string(), &port.to_string()])
+            .args([
+                "-c",
+                SCRIPT,
+                "relay",
+                &position.to_string(),
+                "127.0.0.1",
+                &port.to_string(),
+            ])
             .env("PATH", path)
             .env("TMPDIR", folder.path())
             .stdin(Stdio::piped())
