@@ -96,7 +96,7 @@ fn engine_facts(project: &Project, seen: &mut HashSet<Value>) -> Facts {
         }
         for (network, endpoint) in fields(&object["NetworkSettings"]["Networks"]) {
             // Older engines add the short id.
-            let is_name = |alias: &Value| !id.as_str().unwrap().starts_with(alias.as_str().unwrap());
+            let is_name = |alias: &Value| alias.as_str() != id.as_str().unwrap().get(..12);
             note(
                 &network,
                 sorted(items(&endpoint["Aliases"]).into_iter().filter(is_name)),
