@@ -26,7 +26,7 @@ pub(super) use network::RelayNetwork;
 use removal::{PREFIX, Removal};
 
 const SCRIPT: &str = include_str!("relay.sh");
-/// The ports on which a relay may listen. Linux gives none of them to outgoing connections.
+/// The ports on which a relay may listen. By default, Linux uses none for outgoing connections.
 const PORTS: std::ops::Range<i32> = 61_000..65_000;
 /// Minimum size of a block in bytes. A host verifies a whole block before it passes it on.
 const BLOCK: usize = 4 << 20;
