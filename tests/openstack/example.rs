@@ -215,6 +215,15 @@ fn assert_only_published_ports_respond(lab: &Lab, servers: &[String; 2]) {
     }
 }
 
+/// Checks the lab: servers with the same control groups sometimes fail to start a unit.
+#[track_caller]
+fn assert_servers_share_no_control_group(lab: &Lab, [one, other]: &[String; 2]) {
+    lab.on(one, "sudo systemd-run --quiet --unit marker sleep 60");
+    let find = "find /sys/fs/cgroup -name marker.service 2>/dev/null || true";
+    assert_ne!(lab.on(one, find), "");
+    assert_eq!(lab.on(other, find), "");
+}
+
 /// Requests the page for up to 30 seconds until it is available.
 fn page(address: &str) -> String {
     let request = || {
@@ -237,6 +246,7 @@ fn example_is_deployed_to_empty_cloud_and_removed() {
     kill_up_during_docker_installation(&lab);
     lab.succeed(&["up"]);
     let servers = assert_resources(cloud);
+    assert_servers_share_no_control_group(&lab, &servers);
     let expected = [
         "22/tcp from 10.0.3.1/32",
         "2376/tcp from 10.0.3.1/32",
