@@ -62,6 +62,12 @@ test-fast: ## run the tests that need no Docker Engine
 simulate: ## run commands on a simulated pool with faults (SEEDS=2000 FIRST_SEED=0 SCENARIO=Drain)
 	SEEDS=$${SEEDS:-2000} cargo test --locked --release --test simulation seeds::invariants_hold -- --nocapture
 
+.PHONY: record-version
+record-version: ## record what this version stores in a pool, for the tests of later versions
+	cargo test --locked --test simulation --no-run
+# In its own PID namespace, the holder of the recorded locks is unknown to this machine too.
+	unshare --map-root-user --pid --fork --mount-proc cargo test --locked --test simulation record_this_version -- --ignored
+
 planted-bugs: ## check that the simulation finds five bugs that are planted in a copy of the sources
 	@setup/planted-bugs
 

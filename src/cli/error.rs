@@ -103,6 +103,7 @@ impl CliError {
                 DeployError::VolumeMove(_)
                 | DeployError::Plan(_)
                 | DeployError::EngineRefused { .. }
+                | DeployError::NewerFormat { .. }
                 | DeployError::Upgrade(_)
                 | DeployError::NotUpgraded { .. } => 12,
                 DeployError::UpgradeStopped { .. } => 40,
@@ -245,6 +246,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
             "use `local`, the name of the pool, or a name from `hoist hosts ls` or `docker context ls`".into()
         }
         DeployError::Image { hint, .. } => (*hint).into(),
+        DeployError::NewerFormat { .. } => "install the version of Hoist that the other operators use".into(),
         DeployError::OtherProjectLocked { project } => {
             format!("wait until it has finished; if it was killed, run `hoist -p {project} unlock`")
         }

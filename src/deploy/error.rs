@@ -166,6 +166,11 @@ pub enum DeployError {
         key: String,
         reason: String,
     },
+    /// A newer version of Hoist has stored data that this one must not change.
+    #[error(
+        "a newer version of Hoist has changed {place} to storage format {format}, which this version does not know"
+    )]
+    NewerFormat { place: &'static str, format: String },
     /// The project has no service with this name.
     #[error("no such service: {service} (project `{project}`)")]
     NoSuchService {

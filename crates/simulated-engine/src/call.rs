@@ -11,6 +11,8 @@ pub(crate) struct ApiCall {
     pub method: String,
     /// The decoded parts of the path, without the API version.
     pub path: Vec<String>,
+    /// The path with its parameters, as the client has sent it.
+    pub target: String,
     parameters: Vec<(String, String)>,
     pub body: Bytes,
     /// The number of changes to the simulation when the call arrived. A call that waits for an event
@@ -124,6 +126,7 @@ impl ApiCall {
         ApiCall {
             method: method.to_owned(),
             path,
+            target: target.to_owned(),
             parameters: parameters.collect(),
             body,
             arrived,
@@ -134,6 +137,13 @@ impl ApiCall {
     pub(crate) fn parameter(&self, name: &str) -> &str {
         let found = self.parameters.iter().find(|(key, _)| key == name);
         found.map_or("", |(_, value)| value)
+    }
+
+    /// Replaces the value of a parameter that the call has.
+    pub(crate) fn replace_parameter(&mut self, name: &str, value: &str) {
+        for (_, own) in self.parameters.iter_mut().filter(|(key, _)| key == name) {
+            value.clone_into(own);
+        }
     }
 
     /// Returns whether a parameter is set (moby: `httputils.BoolValue`).

@@ -268,6 +268,11 @@ impl State {
         self.now
     }
 
+    /// Gives this id to the next new object.
+    pub(crate) fn reserve_id(&mut self, id: Option<&str>) {
+        self.ids.reserve(id);
+    }
+
     pub(crate) fn note_change(&mut self) {
         self.changes += 1;
     }

@@ -3,6 +3,7 @@
 //! It needs a runtime with one thread and a paused clock.
 
 mod incidents;
+mod recording;
 mod transport;
 
 use std::collections::{BTreeSet, HashMap};
@@ -20,6 +21,7 @@ use crate::server::SharedState;
 use crate::simulation::POOL;
 use crate::state::State;
 use incidents::Incident;
+use recording::Recording;
 
 /// The time at which each new cluster is formed: 2026-01-01.
 const BEGINNING: Timestamp = Timestamp::constant(1_767_225_600, 0);
@@ -87,6 +89,7 @@ struct Run {
     /// The calls that wait for an instant, in the order in which they continue.
     queue: BTreeSet<(Instant, u64)>,
     trace: Vec<String>,
+    recording: Option<Recording>,
 }
 
 impl VirtualPool {

@@ -3,6 +3,7 @@
 use super::DeploymentSession;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
+use crate::deploy::state::format;
 use crate::deploy::state::revisions::{KEPT, Revisions};
 use crate::plan::operations::revision::{self, Applied, Revision};
 use hoist_compose::Service;
@@ -33,21 +34,23 @@ impl DeploymentSession<'_> {
         observed: &Observation,
         taken: &dyn Fn(&Service) -> bool,
     ) {
-        let kept = match self.revisions().last_services(observed).await {
-            Ok(Some(services)) if services == revision::running(observed) => self.drop_surplus(observed).await,
-            Ok(_) => self.try_to_keep(command, observed, taken).await,
-            Err(error) => Err(error),
+        let keep = async {
+            let revisions = self.revisions();
+            let last = revisions.last_services(observed).await;
+            let is_stored = matches!(&last, Ok(Some(services)) if *services == revision::running(observed));
+            if is_stored && observed.revisions.len() <= KEPT {
+                return Ok(());
+            }
+            // This command may hold no lock, so nothing has checked the format yet.
+            format::check(&self.operator.state, &self.pool.engines).await?;
+            last?;
+            match is_stored {
+                // An interrupted command has left too many.
+                true => revisions.drop_old(revisions.all().await?).await,
+                false => self.try_to_keep(command, observed, taken).await,
+            }
         };
-        self.warn_if_not_stored(kept);
-    }
-
-    /// Removes the old revisions that an interrupted command has left.
-    async fn drop_surplus(&self, observed: &Observation) -> Result<(), DeployError> {
-        let revisions = self.revisions();
-        match observed.revisions.len() > KEPT {
-            true => revisions.drop_old(revisions.all().await?).await,
-            false => Ok(()),
-        }
+        self.warn_if_not_stored(keep.await);
     }
 
     fn revisions(&self) -> Revisions {

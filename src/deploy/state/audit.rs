@@ -72,7 +72,8 @@ pub(super) async fn recorded_if_changing<T>(
     drop(running);
     let outcome = work.await;
     let ended = operator.audit.0.lock().await.take_if(|_| !is_part_of_another);
-    if let Some(command) = ended.filter(|command| command.changes || outcome.is_err()) {
+    let may_write = !matches!(outcome, Err(DeployError::NewerFormat { .. }));
+    if let Some(command) = ended.filter(|command| may_write && (command.changes || outcome.is_err())) {
         let result = match &outcome {
             Ok(_) => "succeeded",
             Err(DeployError::Interrupted { .. } | DeployError::LockLost { .. }) => "interrupted",
@@ -106,6 +107,12 @@ pub(in crate::deploy) async fn begin(operator: &Operator) {
         command.changes = true;
         command.write_start(operator).await;
     }
+}
+
+/// Returns whether the command is known to change something, and has not reached a manager yet.
+pub(super) async fn is_about_to_change(operator: &Operator) -> bool {
+    let running = operator.audit.0.lock().await;
+    (running.as_ref()).is_some_and(|command| command.changes && !command.started)
 }
 
 /// Writes further records through these engines.

@@ -23,8 +23,8 @@ use holder::Holder;
 
 use self::cluster::ClusterLock;
 use self::file::FileLock;
-use super::audit;
 use super::revisions::{self, Revisions};
+use super::{audit, format};
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
@@ -224,7 +224,8 @@ impl Lock {
     ///
     /// # Errors
     ///
-    /// [`DeployError::Locked`] if another command holds the lock and the operator does not wait.
+    /// [`DeployError::Locked`] if another command holds the lock and the operator does not wait;
+    /// [`DeployError::NewerFormat`].
     pub(in crate::deploy) async fn take(&self, pool: &Pool) -> Result<Acquisition, DeployError> {
         self.take_with_engines(&pool.engines, &pool.tunnels).await
     }
@@ -253,6 +254,8 @@ impl Lock {
         };
         let mut waited_for: Option<Holder> = None;
         loop {
+            // The holder may be a newer version that changes the format while this command waits.
+            format::check(&self.operator.state, engines).await?;
             let attempt = match &store {
                 LockStore::Cluster(lock) => lock.try_to_take().await?,
                 LockStore::File(lock) => lock.try_to_take()?,

@@ -7,6 +7,7 @@ pub(crate) mod command_text;
 pub mod contents;
 pub(in crate::deploy) mod digest_key;
 pub(in crate::deploy) mod first_reads;
+pub(in crate::deploy) mod format;
 pub(super) mod json_file;
 pub mod known_projects;
 pub mod lock;

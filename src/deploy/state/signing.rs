@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{audit, digest_key};
+use super::{audit, digest_key, format};
 use crate::bootstrap::Tunnel;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
@@ -16,7 +16,7 @@ use hoist_engine::{Engines, Signer};
 ///
 /// # Errors
 ///
-/// The pool key cannot be read.
+/// The pool key cannot be read; for a changing command, the errors of [`format::check`].
 pub(in crate::deploy) async fn attach(
     pool: &str,
     operator: &Operator,
@@ -42,6 +42,10 @@ pub(in crate::deploy) async fn attach(
         engine.sign_with(&signer);
     }
     if !key.is_empty() {
+        // Some commands change the pool without a lock.
+        if audit::is_about_to_change(operator).await {
+            format::check(&operator.state, engines).await?;
+        }
         audit::connected(pool, operator, engines, tunnels).await;
     }
     Ok(())

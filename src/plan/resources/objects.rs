@@ -179,7 +179,8 @@ pub(in crate::plan) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Obj
         !(of_file || intent.removes_orphans() && is_orphan(builder.project, own))
     });
     let stays = |found: &ObservedObject| {
-        certificates.contains(&found.name) || kept.contains(found.name.as_str()) || left.needs(found)
+        let is_needed = certificates.contains(&found.name) || kept.contains(found.name.as_str()) || left.needs(found);
+        is_needed || is_of_unknown_kind(found)
     };
     let stale: Vec<_> = configs
         .chain(secrets)
@@ -202,4 +203,17 @@ pub(in crate::plan) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Obj
     for action in stale {
         builder.push(action, after.clone(), "no longer used");
     }
+}
+
+/// Returns whether a newer version of Hoist has stored an object for a purpose that this one does not
+/// know.
+fn is_of_unknown_kind(found: &ObservedObject) -> bool {
+    let kinds = [
+        labels::CONTENT_DIGEST,
+        labels::KEPT,
+        labels::MOVED_VOLUME,
+        labels::RESTORING_VOLUME,
+    ];
+    let mut own = found.labels.keys().filter(|label| *label != labels::MAC);
+    own.any(|label| label.starts_with(labels::OWN)) && !kinds.iter().any(|kind| found.labels.contains_key(*kind))
 }

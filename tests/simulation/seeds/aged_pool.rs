@@ -20,13 +20,16 @@ use super::observed;
 /// The revisions that `shop` has had. Hoist keeps ten, so each new one removes the oldest.
 pub const REVISIONS: u32 = 11;
 
+/// The recorded versions of Hoist have signed their objects with it.
+const POOL_KEY: &str = "abababababababababababababababababababababababababababababababab";
+
 /// The files that an enrolled operator has of the pool, by name.
 static CERTIFICATES: LazyLock<Vec<(String, Vec<u8>)>> = LazyLock::new(|| {
     let state = TempDir::new().unwrap();
     let store = certificate_store(state.path());
     store.trust_or_create().unwrap();
     // The names of configs depend on this key, and the faults of a call depend on its names.
-    std::fs::write(store.folder().join("pool-key"), "ab".repeat(32)).unwrap();
+    std::fs::write(store.folder().join("pool-key"), POOL_KEY).unwrap();
     let files = std::fs::read_dir(store.folder()).unwrap().map(Result::unwrap);
     let read = |file: std::fs::DirEntry| {
         (
@@ -48,19 +51,24 @@ pub static WITHOUT_SHOP: LazyLock<Snapshot> = LazyLock::new(|| {
 /// The same pool after many deployments of `shop`, whose volume has data.
 pub static WITH_SHOP: LazyLock<Snapshot> = LazyLock::new(|| {
     prepare(&WITHOUT_SHOP, async |pool| {
-        let deployments = (0..REVISIONS).rev().map(|release| {
-            let shop = Shop {
-                // The oldest revisions have a config of their own, which goes with the last of them.
-                version: if release >= REVISIONS - 2 { 9 } else { 0 },
-                release,
-                ..Shop::default()
-            };
-            (File::Shop(shop), Command::Up)
-        });
-        run_all(pool, &deployments.collect::<Vec<_>>()).await;
+        run_all(pool, &deployments()).await;
         write_data(pool).await;
     })
 });
+
+/// Returns the commands that have given `shop` its revisions.
+pub fn deployments() -> Vec<(File, Command)> {
+    let deployments = (0..REVISIONS).rev().map(|release| {
+        let shop = Shop {
+            // The oldest revisions have a config of their own, which goes with the last of them.
+            version: if release >= REVISIONS - 2 { 9 } else { 0 },
+            release,
+            ..Shop::default()
+        };
+        (File::Shop(shop), Command::Up)
+    });
+    deployments.collect()
+}
 
 /// Runs `work` in virtual time.
 pub fn in_virtual_time<T>(work: impl Future<Output = T>) -> T {
@@ -80,7 +88,11 @@ pub fn prepare(from: &Snapshot, work: impl AsyncFnOnce(&VirtualPool)) -> Snapsho
 
 /// Runs commands that must succeed.
 pub async fn run_all(pool: &VirtualPool, commands: &[(File, Command)]) {
-    let state = state_directory();
+    run_all_in(pool, state_directory().path(), commands).await;
+}
+
+/// Does the same as [`run_all`] with this state directory.
+pub async fn run_all_in(pool: &VirtualPool, state: &Path, commands: &[(File, Command)]) {
     for (number, &(file, command)) in commands.iter().enumerate() {
         let invocation = Invocation {
             user: format!("earlier-{number}"),
@@ -88,7 +100,7 @@ pub async fn run_all(pool: &VirtualPool, commands: &[(File, Command)]) {
             command,
             waits_for_lock: false,
         };
-        let outcome = invocation.run(pool, state.path()).await;
+        let outcome = invocation.run(pool, state).await;
         assert!(outcome.ending == Ending::Succeeded, "{}", pool.trace().join("\n"));
         observed::settle(pool).await;
     }
@@ -111,7 +123,7 @@ fn certificate_store(state: &Path) -> CertificateStore {
 }
 
 /// Gives the nodes the labels of a completed bootstrap, so that commands need no SSH.
-async fn label_as_bootstrapped(pool: &VirtualPool) {
+pub async fn label_as_bootstrapped(pool: &VirtualPool) {
     let (project, state) = (commands::project(File::Blog), state_directory());
     let settings = settings(&project, &commands::operator(state.path()));
     let trust = certificate_store(state.path()).trust().unwrap().unwrap();
@@ -128,7 +140,7 @@ async fn label_as_bootstrapped(pool: &VirtualPool) {
 }
 
 /// Writes a file to the volume of `db`.
-async fn write_data(pool: &VirtualPool) {
+pub async fn write_data(pool: &VirtualPool) {
     let containers = pool.with(|state| observed::containers(state, "shop"));
     let db = containers
         .iter()

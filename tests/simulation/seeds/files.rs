@@ -13,6 +13,8 @@ pub enum File {
     /// Another project on the same pool.
     Blog,
     Shop(Shop),
+    /// The project `shop` with this text.
+    Text(&'static str),
 }
 
 /// A version of the project `shop`.
@@ -31,7 +33,7 @@ impl File {
     pub fn project(self) -> &'static str {
         match self {
             File::Blog => "blog",
-            File::Shop(_) => "shop",
+            File::Shop(_) | File::Text(_) => "shop",
         }
     }
 
@@ -41,6 +43,7 @@ impl File {
         let services = match self {
             File::Blog => "services: {blog: {image: 'ghost:5', stop_grace_period: 1s}}".to_owned(),
             File::Shop(shop) => shop.services(),
+            File::Text(text) => return text.to_owned(),
         };
         format!(
             "x-hosts: {{lab: {{ssh: [{}]}}}}

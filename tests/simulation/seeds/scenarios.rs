@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use hoist_simulated_engine::Snapshot;
+use hoist_simulated_engine::{Snapshot, State};
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::aged_pool::{self, REVISIONS, WITH_SHOP, WITHOUT_SHOP};
@@ -11,7 +12,7 @@ use super::commands::Command;
 use super::files::{File, HOSTS, Shop, WEB, WORKERS};
 use super::observed::{self, Summary};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Scenario {
     FirstUp,
     UpStartFirst,
@@ -112,15 +113,7 @@ impl Scenario {
         };
         let (mut commands, mut revisions_before) = (Vec::new(), BTreeMap::new());
         let before = aged_pool::prepare(start, async |pool| {
-            let containers = pool.with(|state| observed::containers(state, "shop"));
-            let db = containers.iter().find(|found| found.service == "db");
-            let is_free = |host: &&str| db.is_none_or(|db| db.host != *host);
-            let has_worker = |host: &&str| {
-                containers
-                    .iter()
-                    .any(|found| found.service == "worker" && found.host == *host)
-            };
-            commands = self.commands(HOSTS.into_iter().filter(is_free).find(has_worker).unwrap_or(HOSTS[0]));
+            commands = self.commands(pool.with(host_to_change));
             aged_pool::run_all(pool, &commands[..commands.len() - 1]).await;
             revisions_before = pool.with(observed::revisions);
         });
@@ -150,9 +143,9 @@ impl Scenario {
         }
     }
 
-    /// Returns the commands that prepare the scenario, and last its own. `host` has a replica of
-    /// `worker`, and not the volume.
-    fn commands(self, host: &'static str) -> Vec<(File, Command)> {
+    /// Returns the commands that prepare the scenario, and last its own. `host` comes from
+    /// [`host_to_change`].
+    pub fn commands(self, host: &'static str) -> Vec<(File, Command)> {
         let commands = match self {
             Scenario::FirstUp => vec![(OLD, Command::Up)],
             Scenario::UpStartFirst | Scenario::TwoOperators => vec![(NEW, Command::Up)],
@@ -186,4 +179,13 @@ impl Scenario {
             .map(|(shop, command)| (File::Shop(shop), command))
             .collect()
     }
+}
+
+/// Returns a host that has a replica of `worker`, and not the volume.
+pub fn host_to_change(state: &mut State) -> &'static str {
+    let containers = observed::containers(state, "shop");
+    let has = |service, host| (containers.iter()).any(|found| found.service == service && found.host == host);
+    let mut hosts = HOSTS.into_iter();
+    let found = hosts.find(|host| has("worker", *host) && !has("db", *host));
+    found.unwrap_or(HOSTS[0])
 }

@@ -2,25 +2,36 @@
 
 /// Generates pseudo-random ids that are the same in each run.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Ids(u64);
+pub(super) struct Ids {
+    counter: u64,
+    reserved: Option<String>,
+}
 
 impl Ids {
+    /// Makes `id` the next one, if it is not `None`.
+    pub(super) fn reserve(&mut self, id: Option<&str>) {
+        self.reserved = id.map(str::to_owned);
+        // A reserved id may come from this sequence, so continue with another one.
+        self.counter = self.counter.wrapping_add(1);
+    }
+
     fn next(&mut self) -> u64 {
         // SplitMix64 distributes consecutive numbers.
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        self.counter = self.counter.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.counter ^ (self.counter >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
         mixed ^ (mixed >> 31)
     }
 
     /// Returns the id of an engine's object: 64 hexadecimal digits.
     pub(super) fn of_engine(&mut self) -> String {
-        (0..4).map(|_| format!("{:016x}", self.next())).collect()
+        let reserved = self.reserved.take();
+        reserved.unwrap_or_else(|| (0..4).map(|_| format!("{:016x}", self.next())).collect())
     }
 
     /// Returns the id of a cluster's object: 25 digits and lower-case letters.
     pub(super) fn of_cluster(&mut self) -> String {
-        let mut id = String::with_capacity(25);
+        let mut id = self.reserved.take().unwrap_or_default();
         while id.len() < 25 {
             let mut number = self.next();
             for _ in 0..12 {

@@ -183,7 +183,8 @@ impl Client {
             return None;
         }
         let outcome = self.pool.0.shared.answer(sent.host, &sent.call).await;
-        if outcome.is_ok() {
+        if let Ok(answer) = &outcome {
+            self.pool.add_to_recording(sent.host, &sent.call, answer);
             self.show(sent, true);
         }
         (fault != Some(Fault::CutAfter)).then_some(outcome)

@@ -112,6 +112,10 @@ pub fn deployments() -> Vec<Sample> {
             hint: "start the builder, or choose another one with `--on` or `x-build.on`"
         },
         OtherProjectLocked { project: "blog".into() },
+        NewerFormat {
+            place: "the pool",
+            format: "2".into()
+        },
         Content {
             kind: "secret",
             key: "token".into(),

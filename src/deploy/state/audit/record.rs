@@ -24,6 +24,9 @@ pub struct AuditRecord {
     pub result: String,
     /// The hash of the previous record.
     pub previous: String,
+    /// The fields that a newer version of Hoist has added at the end. The hash covers them.
+    #[serde(flatten)]
+    pub unknown: serde_json::Map<String, serde_json::Value>,
 }
 
 impl AuditRecord {

@@ -21,8 +21,10 @@ pub struct FailedChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FailedResult {
-    Failed,
     Interrupted,
+    /// Also stands for the results that only a newer version of Hoist knows.
+    #[serde(other)]
+    Failed,
 }
 
 impl FailedResult {
