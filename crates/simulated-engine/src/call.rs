@@ -18,6 +18,8 @@ pub(crate) struct ApiCall {
     /// The number of changes to the simulation when the call arrived. A call that waits for an event
     /// concerns only later ones.
     pub arrived: u64,
+    /// For an open stream of events: the number of the first event that it has not passed yet.
+    pub next_event: Option<u64>,
 }
 
 /// An engine's answer to a call.
@@ -27,6 +29,12 @@ pub(crate) enum SimulatedResponse {
     Json(u16, Value),
     /// Frames of a log, or progress messages.
     Stream(Vec<u8>),
+    /// Lines of a stream of events that stays open. The same call with `next` as its
+    /// [`ApiCall::next_event`] waits for further ones.
+    Events {
+        lines: Vec<u8>,
+        next: u64,
+    },
     /// A tar archive, with the description of the archived path.
     Archive {
         stat: Value,
@@ -130,6 +138,7 @@ impl ApiCall {
             parameters: parameters.collect(),
             body,
             arrived,
+            next_event: None,
         }
     }
 

@@ -1,14 +1,17 @@
 //! Serves the Engine API over Unix sockets. [`State`] handles the calls.
 
 use std::convert::Infallible;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt, Full, StreamBody};
+use hyper::body::{Frame, Incoming};
 use hyper::header::{CONNECTION, CONTENT_TYPE, UPGRADE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -23,6 +26,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::call::{ApiCall, ApiResult, SimulatedResponse};
 use crate::state::State;
+
+pub(crate) type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// The state that all engines share.
 #[derive(Debug)]
@@ -83,6 +88,24 @@ impl SharedState {
             .await;
         }
     }
+
+    /// Returns the lines of the events from the number `next` on, as they happen. The stream ends
+    /// when the host stops.
+    pub(crate) fn follow_events(
+        self: Arc<Self>,
+        host: usize,
+        mut call: ApiCall,
+        next: u64,
+    ) -> impl Stream<Item = Bytes> + Send {
+        call.next_event = Some(next);
+        stream::unfold((self, call), move |(shared, mut call)| async move {
+            let Ok(SimulatedResponse::Events { lines, next }) = shared.answer(host, &call).await else {
+                return None;
+            };
+            call.next_event = Some(next);
+            Some((lines.into(), (shared, call)))
+        })
+    }
 }
 
 /// Accepts connections to the engine of a host until the task is cancelled.
@@ -104,7 +127,7 @@ async fn respond(
     shared: Arc<SharedState>,
     host: usize,
     mut request: Request<Incoming>,
-) -> Result<Response<Full<Bytes>>, Infallible> {
+) -> Result<Response<Body>, Infallible> {
     let upgrade = hyper::upgrade::on(&mut request);
     let (head, body) = request.into_parts();
     let body = body.collect().await.map(|body| body.to_bytes()).unwrap_or_default();
@@ -117,7 +140,27 @@ async fn respond(
         // The command has ended already, so its output is empty.
         tokio::spawn(async move { upgrade.await.map(drop) });
     }
-    Ok(response(outcome))
+    Ok(match outcome {
+        Ok(SimulatedResponse::Events { next, .. }) => {
+            continued(response(outcome), shared.follow_events(host, call, next).map(Ok))
+        }
+        _ => response(outcome).map(boxed),
+    })
+}
+
+pub(crate) fn boxed(body: Full<Bytes>) -> Body {
+    body.map_err(|never| match never {}).boxed_unsync()
+}
+
+/// Returns a response whose body continues with `rest`. An error closes the connection.
+pub(crate) fn continued(
+    response: Response<Full<Bytes>>,
+    rest: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+) -> Response<Body> {
+    response.map(|first| {
+        let all = boxed(first).into_data_stream().chain(rest);
+        StreamBody::new(all.map_ok(Frame::data)).boxed_unsync()
+    })
 }
 
 pub(crate) fn response(outcome: ApiResult) -> Response<Full<Bytes>> {
@@ -128,7 +171,9 @@ pub(crate) fn response(outcome: ApiResult) -> Response<Full<Bytes>> {
             "application/json",
             serde_json::to_vec(&value).unwrap_or_default(),
         ),
-        Ok(SimulatedResponse::Stream(bytes)) => (200, "application/json", bytes),
+        Ok(SimulatedResponse::Stream(bytes) | SimulatedResponse::Events { lines: bytes, .. }) => {
+            (200, "application/json", bytes)
+        }
         Ok(SimulatedResponse::Archive { stat, archive }) => {
             let stat = STANDARD.encode(stat.to_string());
             let response = Response::builder().header("X-Docker-Container-Path-Stat", stat);

@@ -173,7 +173,9 @@ impl State {
         let call = ApiCall::new(method, target, body, self.changes);
         match self.answer(index, &call)? {
             SimulatedResponse::Json(_, value) => Ok(value),
-            SimulatedResponse::Stream(lines) if target.starts_with("/events") => {
+            SimulatedResponse::Stream(lines) | SimulatedResponse::Events { lines, .. }
+                if target.starts_with("/events") =>
+            {
                 Ok(serde_json::Deserializer::from_slice(&lines)
                     .into_iter::<Value>()
                     .flatten()

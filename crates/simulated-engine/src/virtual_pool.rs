@@ -45,6 +45,12 @@ impl Snapshot {
         state.label_pool(POOL).expect("each host has a node");
         Snapshot { state, now: BEGINNING }
     }
+
+    /// Returns a new engine without a cluster.
+    pub fn of_new_engine(host: &str) -> Snapshot {
+        let state = State::new(&[host], BEGINNING);
+        Snapshot { state, now: BEGINNING }
+    }
 }
 
 /// A call that is not a query.
@@ -67,7 +73,7 @@ type Observer = Box<dyn FnMut(&mut State, Change<'_>) + Send>;
 pub struct VirtualPool(Arc<Parts>);
 
 struct Parts {
-    shared: SharedState,
+    shared: Arc<SharedState>,
     hosts: Vec<String>,
     seed: u64,
     /// The time that a call takes in each direction, in milliseconds.
@@ -102,7 +108,7 @@ impl VirtualPool {
         fastrand::seed(seed);
         VirtualPool(Arc::new(Parts {
             hosts: state.host_names().cloned().collect(),
-            shared: SharedState::new(state, from.now),
+            shared: Arc::new(SharedState::new(state, from.now)),
             seed,
             latency,
             started: Instant::now(),

@@ -101,7 +101,7 @@ pub async fn run_all_in(pool: &VirtualPool, state: &Path, commands: &[(File, Com
             waits_for_lock: false,
         };
         let outcome = invocation.run(pool, state).await;
-        assert!(outcome.ending == Ending::Succeeded, "{}", pool.trace().join("\n"));
+        assert!(outcome.ending == Ending::expected(file), "{}", pool.trace().join("\n"));
         observed::settle(pool).await;
     }
 }
@@ -115,6 +115,8 @@ pub fn state_directory() -> TempDir {
     for (name, content) in &*CERTIFICATES {
         std::fs::write(store.folder().join(name), content).unwrap();
     }
+    // The same key for a single engine.
+    std::fs::write(state.path().join("digest-key"), POOL_KEY).unwrap();
     state
 }
 

@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use hoist::deploy::commands::down::{DownOptions, down};
 use hoist::deploy::commands::rolling_upgrade::{RollingUpgrade, rolling_upgrade};
-use hoist::deploy::commands::{history, in_service, manage_hosts, move_volume, rebalance, up};
+use hoist::deploy::commands::selection::Selection;
+use hoist::deploy::commands::{history, in_service, lifecycle, manage_hosts, move_volume, rebalance, up};
+use hoist::deploy::error::StepError;
 use hoist::deploy::event::{Event, Events, ServiceProgress};
 use hoist::deploy::state::audit;
 use hoist::deploy::{DeployError, Operator};
@@ -16,10 +18,10 @@ use hoist::plan::operations::in_service::{Decision, InService};
 use hoist::plan::operations::rolling::UpgradeRequest;
 use hoist::plan::{DownPlanOptions, Intent, UpOptions};
 use hoist_compose::Project;
-use hoist_engine::EngineError;
+use hoist_engine::{Endpoint, EngineError};
 use hoist_simulated_engine::VirtualPool;
 
-use super::files::File;
+use super::files::{File, HOSTS};
 use super::observed;
 use crate::deploy::{self, Failure};
 
@@ -29,6 +31,11 @@ const LONGEST: Duration = Duration::from_secs(1800);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
     Up,
+    /// `up --detach`.
+    UpDetached,
+    /// `stop --timeout 2`.
+    Stop,
+    Start,
     /// The replicas of `web` and of `worker`.
     Scale(u64, u64),
     /// `upgrade web next`.
@@ -50,11 +57,23 @@ pub enum Command {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ending {
     Succeeded,
+    /// Each failed update was rolled back, and nothing else has failed.
+    RolledBack,
     /// Another command held the lock.
     Locked,
     Failed(String),
     Killed,
     Hung,
+}
+
+impl Ending {
+    /// Returns how a command with this file ends without faults.
+    pub fn expected(file: File) -> Ending {
+        match file.is_never_healthy() {
+            true => Ending::RolledBack,
+            false => Ending::Succeeded,
+        }
+    }
 }
 
 /// How a command ended, and its warnings.
@@ -105,12 +124,16 @@ impl Invocation {
             }
             _ => {}
         });
-        let operator = Operator {
+        let mut operator = Operator {
             user: user.clone(),
             wait_for_lock: self.waits_for_lock,
             events,
             ..operator(state)
         };
+        if self.file.is_on_one_engine() {
+            let address = VirtualPool::address(0);
+            operator.context = Ok((HOSTS[0].to_owned(), Endpoint::Tcp { address, port: 2375 }));
+        }
         pool.note(format_args!("{user} starts {command:?}"));
         let work = Box::pin(command.run(project(self.file), &operator));
         let ending = match pool.client(user).run(tokio::time::timeout(LONGEST, work)).await {
@@ -118,6 +141,11 @@ impl Invocation {
             Some(Err(_)) => Ending::Hung,
             Some(Ok(Ok(()))) => Ending::Succeeded,
             Some(Ok(Err(DeployError::Locked { .. }))) => Ending::Locked,
+            Some(Ok(Err(DeployError::Steps { failed, .. })))
+                if (failed.iter()).all(|step| matches!(step.error, StepError::RolledBack { .. })) =>
+            {
+                Ending::RolledBack
+            }
             // Its message contains the real time.
             Some(Ok(Err(DeployError::LockLost { .. }))) => Ending::Failed("the lock was lost".to_owned()),
             Some(Ok(Err(error))) => Ending::Failed(Failure::Execute(error).to_string()),
@@ -125,6 +153,9 @@ impl Invocation {
         pool.note(format_args!("{user} ends: {ending:?}"));
         // The tasks of a killed command reach no host. This only keeps them from using the processor.
         operator.interrupt.cancel();
+        if ending == Ending::Killed {
+            release_file_locks(state);
+        }
         let warnings = warnings.lock().unwrap().clone();
         Outcome {
             ending,
@@ -138,6 +169,21 @@ impl Command {
     async fn run(self, project: Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
         match self {
             Command::Up => Box::pin(up::up(project, operator, &UpOptions::default())).await,
+            Command::UpDetached => {
+                let options = UpOptions {
+                    detach: true,
+                    ..UpOptions::default()
+                };
+                Box::pin(up::up(project, operator, &options)).await
+            }
+            Command::Stop => {
+                let options = lifecycle::StopOptions {
+                    timeout: Some(Duration::from_secs(2)),
+                    dry_run: false,
+                };
+                Box::pin(lifecycle::stop(&all_services(project), operator, &options)).await
+            }
+            Command::Start => Box::pin(lifecycle::start(&all_services(project), operator, false)).await,
             Command::Scale(web, worker) => {
                 let replicas = BTreeMap::from([("web".to_owned(), web), ("worker".to_owned(), worker)]);
                 let intent = Intent::Scale {
@@ -177,6 +223,28 @@ impl Command {
                 Box::pin(down(project, operator, options)).await
             }
         }
+    }
+}
+
+/// Does what the kernel does when a process ends. Its tasks still have the files open, so each file
+/// is replaced with a copy.
+fn release_file_locks(state: &Path) {
+    for file in std::fs::read_dir(state.join("locks")).into_iter().flatten() {
+        let path = file.unwrap().path();
+        let content = std::fs::read(&path).unwrap();
+        std::fs::remove_file(&path).unwrap();
+        std::fs::write(&path, content).unwrap();
+    }
+}
+
+fn all_services(project: Arc<Project>) -> Selection {
+    Selection {
+        project,
+        by_labels: false,
+        services: Vec::new(),
+        hosts: Vec::new(),
+        index: None,
+        one_offs: false,
     }
 }
 

@@ -27,6 +27,18 @@ pub struct Shop {
     pub stops_first: bool,
     /// The file has the service `next` in place of `web`.
     pub has_next: bool,
+    pub health: Health,
+    /// The file has no hosts.
+    pub on_one_engine: bool,
+}
+
+/// The healthchecks of `web` and `worker`. With one, a failed update is rolled back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Health {
+    #[default]
+    Unchecked,
+    Passes,
+    Fails,
 }
 
 impl File {
@@ -37,11 +49,20 @@ impl File {
         }
     }
 
+    pub fn is_on_one_engine(self) -> bool {
+        matches!(self, File::Shop(shop) if shop.on_one_engine)
+    }
+
+    pub fn is_never_healthy(self) -> bool {
+        matches!(self, File::Shop(shop) if shop.health == Health::Fails)
+    }
+
     pub fn text(self) -> String {
         let machine = |host| format!("{{host: {0}, private_address: {0}}}", VirtualPool::address(host));
         let machines: Vec<String> = (0..HOSTS.len()).map(machine).collect();
         let services = match self {
             File::Blog => "services: {blog: {image: 'ghost:5', stop_grace_period: 1s}}".to_owned(),
+            File::Shop(shop) if shop.on_one_engine => return shop.services(),
             File::Shop(shop) => shop.services(),
             File::Text(text) => return text.to_owned(),
         };
@@ -60,21 +81,34 @@ impl Shop {
         let web = if self.has_next { "next" } else { "web" };
         let order = if self.stops_first { "stop-first" } else { "start-first" };
         let update = format!("{{parallelism: 1, order: {order}, monitor: 500ms}}");
+        let check = |test| format!("\n    healthcheck: {{test: [CMD, '{test}'], interval: 2s, retries: 1}}");
+        let (check, on_failure) = match self.health {
+            Health::Unchecked => (String::new(), ""),
+            health => (check(health == Health::Passes), "failure_action: rollback, "),
+        };
+        let forward = update.replace('{', &format!("{{{on_failure}"));
+        let (needs_db, db_check) = match self.on_one_engine {
+            true => (
+                "\n    depends_on: {db: {condition: service_healthy}}",
+                "\n    healthcheck: {test: [CMD, 'true'], interval: 2s}",
+            ),
+            false => ("", ""),
+        };
         format!(
             "services:
   {web}:
-    image: nginx:1.{version}
+    image: nginx:1.{version}{check}{needs_db}
     configs: [page]
     stop_grace_period: 1s
-    deploy: {{replicas: {WEB}, labels: {{release: '{release}'}}, update_config: {update}, rollback_config: {update}}}
+    deploy: {{replicas: {WEB}, labels: {{release: '{release}'}}, update_config: {forward}, rollback_config: {update}}}
   worker:
-    image: worker:1.{version}
+    image: worker:1.{version}{check}
     x-runtime: container
     restart: unless-stopped
     stop_grace_period: 1s
-    deploy: {{replicas: {WORKERS}, update_config: {update}, rollback_config: {update}}}
+    deploy: {{replicas: {WORKERS}, update_config: {forward}, rollback_config: {update}}}
   db:
-    image: postgres:17
+    image: postgres:17{db_check}
     volumes: ['data:/data']
     secrets: [password]
     stop_grace_period: 1s

@@ -76,7 +76,8 @@ impl<'a> Checks<'a> {
                 (*ending == Ending::Hung).then(|| "a command hangs".to_owned()),
             );
             if must_survive || self.pool.injected().is_empty() {
-                let survived = *ending == Ending::Succeeded || (*ending == Ending::Locked && outcomes.len() > 1);
+                let survived = *ending == Ending::expected(self.prepared.file)
+                    || (*ending == Ending::Locked && outcomes.len() > 1);
                 self.check(Invariant::Survives, (!survived).then(|| format!("{ending:?}")));
             }
         }
@@ -84,7 +85,12 @@ impl<'a> Checks<'a> {
 
     /// Checks the state at the moment at which the only command has ended.
     pub fn at_the_end_of(&mut self, outcome: &Outcome) {
-        if outcome.ending == Ending::Succeeded && self.hosts_were_healthy() {
+        let expected = Ending::expected(self.prepared.file);
+        if expected != Ending::Succeeded {
+            let problem = (outcome.ending == Ending::Succeeded).then(|| "the new version is not healthy".to_owned());
+            self.check(Invariant::TrueSuccess, problem);
+        }
+        if outcome.ending == expected && self.hosts_were_healthy() {
             let running = self.pool.with(|state| observed::running(state, "shop"));
             // Surplus replicas may still be stopping.
             let mut expected = self.prepared.running_after.iter();
@@ -97,7 +103,8 @@ impl<'a> Checks<'a> {
 
     /// Checks the state after the command has run again without faults.
     pub fn after_repetition(&mut self, repeated: &Outcome, watched: &Watched) {
-        let failure = (repeated.ending != Ending::Succeeded).then(|| format!("{:?}", repeated.ending));
+        let failure =
+            (repeated.ending != Ending::expected(self.prepared.file)).then(|| format!("{:?}", repeated.ending));
         self.check(Invariant::Converges, failure);
         let (mut found, mut expected) = (self.pool.with(observed::summary), self.prepared.after.clone());
         if matches!(self.scenario, Scenario::TwoOperators | Scenario::TwentyOperators) {
@@ -143,7 +150,7 @@ impl<'a> Checks<'a> {
             .into_iter()
             .filter(|fault| *fault == Fault::LeaderChange);
         let web = web.saturating_sub(elections.count() as u64);
-        let blog = u64::from(self.scenario != Scenario::Drain);
+        let blog = u64::from(self.scenario != Scenario::Drain && !self.prepared.file.is_on_one_engine());
         for (service, allowed) in [("shop_web", web), ("shop_worker", worker), ("blog_blog", blog)] {
             let fewest = match (service, self.scenario) {
                 ("shop_web", Scenario::Upgrade) => watched.fewest_with_next.unwrap_or(allowed),

@@ -45,7 +45,8 @@ pub fn start_after_boot(state: &mut State) {
     }
 }
 
-/// Returns the answer of the first manager that has one.
+/// Returns the answer of the first manager that has one; `null` if there is no such object, or no
+/// cluster.
 pub fn of_cluster(state: &mut State, target: &str) -> Option<Value> {
     let mut answers = HOSTS.iter().map(|host| state.send(host, "GET", target, &Value::Null));
     answers.find_map(|answer| match answer {
@@ -145,11 +146,14 @@ pub fn summary(state: &mut State) -> Summary {
     }
     for network in list(state, "/networks")
         .iter()
-        .filter(|network| network["Scope"] == "swarm")
+        .filter(|network| network["Scope"] == "swarm" || network["Labels"].get(labels::PROJECT).is_some())
     {
         count(format!("network {}", text(&network["Name"])));
     }
     for host in HOSTS {
+        if !state.is_running(host) {
+            continue;
+        }
         for found in items(state.send(host, "GET", "/containers/json?all=1", &Value::Null).unwrap()) {
             let image = text(&found["Image"]);
             let image = image.split('@').next().unwrap_or_default();

@@ -105,3 +105,22 @@ fn up_survives_truncated_answers_of_managers() {
     };
     assert_eq!(outcome(Scenario::UpStartFirst, script).ending, Ending::Succeeded);
 }
+
+#[test]
+fn wait_for_containers_polls_after_its_events_are_cut() {
+    let count = |report: &Report, text| report.trace.iter().filter(|line| line.contains(text)).count();
+    let followed = check(Scenario::OneEngineUp, Script::default());
+    let cut = check(Scenario::OneEngineUp, fault_at("GET /events", 0, Fault::Truncated));
+    assert_eq!(cut.outcomes[0].ending, Ending::Succeeded);
+    assert!(count(&followed, "op1 < lab-1 events") > 5);
+    assert_eq!(count(&cut, "op1 < lab-1 events"), 2);
+    let inspections = |report| count(report, "op1 > lab-1 GET /containers/");
+    assert!(inspections(&followed) < inspections(&cut));
+}
+
+#[test]
+fn interrupted_update_of_containers_is_still_rolled_back() {
+    // The first new container has taken the name of the old one, which is stopped.
+    let script = fault_at("POST /containers/*/start", 0, Fault::Kill);
+    assert_eq!(outcome(Scenario::UpUnhealthy, script).ending, Ending::Killed);
+}

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::aged_pool::{self, REVISIONS, WITH_SHOP, WITHOUT_SHOP};
 use super::commands::Command;
-use super::files::{File, HOSTS, Shop, WEB, WORKERS};
+use super::files::{File, HOSTS, Health, Shop, WEB, WORKERS};
 use super::observed::{self, Summary};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,14 @@ pub enum Scenario {
     Down,
     TwoOperators,
     TwentyOperators,
+    UpHealthy,
+    UpUnhealthy,
+    Stop,
+    Start,
+    OneEngineFirstUp,
+    OneEngineUp,
+    OneEngineUnhealthy,
+    OneEngineDown,
 }
 
 /// What a scenario needs, computed once for all its seeds.
@@ -51,8 +59,15 @@ const OLD: Shop = Shop {
     release: 0,
     stops_first: false,
     has_next: false,
+    health: Health::Unchecked,
+    on_one_engine: false,
 };
 const NEW: Shop = Shop { version: 1, ..OLD };
+const ON_ONE_ENGINE: Shop = Shop {
+    health: Health::Passes,
+    on_one_engine: true,
+    ..OLD
+};
 
 impl Scenario {
     /// Returns the scenario of a seed. Those that share much of their preparation have seeds with the
@@ -65,9 +80,14 @@ impl Scenario {
             [UpStopFirst, Rollback, MoveVolume, Down],
             [ScaleUp, RollbackTo, TwoOperators, TwoOperators],
         ];
+        let further = [
+            [OneEngineFirstUp, UpHealthy, UpUnhealthy, Stop],
+            [OneEngineUp, OneEngineUnhealthy, OneEngineDown, Start],
+        ];
         match seed % 128 {
             // This one costs as much as twenty others.
             15 => TwentyOperators,
+            32..40 | 64..72 | 96..104 => further.as_flattened()[(seed % 8) as usize],
             _ => all.as_flattened()[(seed % 16) as usize],
         }
     }
@@ -90,26 +110,29 @@ impl Scenario {
     pub fn fewest_replicas(self) -> (u64, u64) {
         match self {
             Scenario::FirstUp | Scenario::Down => (0, 0),
+            Scenario::Stop | Scenario::Start | Scenario::OneEngineFirstUp | Scenario::OneEngineDown => (0, 0),
             Scenario::ScaleDown => (1, 1),
             // One replica at a time stops before its successor starts.
-            Scenario::UpStopFirst => (WEB - 1, WORKERS - 1),
+            Scenario::UpStopFirst | Scenario::OneEngineUnhealthy => (WEB - 1, WORKERS - 1),
             Scenario::ScaleUp | Scenario::Upgrade | Scenario::Confirm | Scenario::Drain => (WEB, WORKERS),
-            Scenario::Rebalance | Scenario::MoveVolume | Scenario::TwentyOperators => (WEB, WORKERS),
+            Scenario::Rebalance | Scenario::MoveVolume | Scenario::TwentyOperators | Scenario::OneEngineUp => {
+                (WEB, WORKERS)
+            }
             // A container in a network of the pool stops first in any case: docs/compose-file.md.
             _ => (WEB, WORKERS - 1),
         }
     }
 
     pub fn prepared(self) -> &'static Prepared {
-        static ALL: [OnceLock<Prepared>; 16] = [const { OnceLock::new() }; 16];
+        static ALL: [OnceLock<Prepared>; 24] = [const { OnceLock::new() }; 24];
         ALL[self as usize].get_or_init(|| self.prepare())
     }
 
     fn prepare(self) -> Prepared {
-        let start = if self == Scenario::FirstUp {
-            &*WITHOUT_SHOP
-        } else {
-            &*WITH_SHOP
+        let start = match self {
+            Scenario::FirstUp => &*WITHOUT_SHOP,
+            _ if self.commands(HOSTS[0])[0].0.is_on_one_engine() => &Snapshot::of_new_engine(HOSTS[0]),
+            _ => &*WITH_SHOP,
         };
         let (mut commands, mut revisions_before) = (Vec::new(), BTreeMap::new());
         let before = aged_pool::prepare(start, async |pool| {
@@ -127,7 +150,10 @@ impl Scenario {
             let ids = |all: Vec<observed::Container>| all.into_iter().map(|found| found.id).collect::<Vec<_>>();
             let after = pool.with(observed::summary);
             let has_moved = ids(containers_before) != ids(pool.with(|state| observed::containers(state, "shop")));
-            assert!(has_moved || after != summary_before, "{self:?} changes nothing");
+            assert!(
+                has_moved || after != summary_before || file.is_never_healthy(),
+                "{self:?} changes nothing"
+            );
             result = Some(pool.with(|state| (after, observed::running(state, "shop"), observed::revisions(state))));
         });
         let (after, running_after, revisions_after) = result.unwrap();
@@ -173,6 +199,43 @@ impl Scenario {
             Scenario::MoveVolume => vec![(OLD, Command::MoveVolume(host))],
             Scenario::Down => vec![(OLD, Command::Down)],
             Scenario::TwentyOperators => vec![(Shop { release: 100, ..OLD }, Command::Up)],
+            Scenario::UpHealthy => vec![(
+                Shop {
+                    health: Health::Passes,
+                    ..NEW
+                },
+                Command::Up,
+            )],
+            Scenario::UpUnhealthy => vec![(
+                Shop {
+                    health: Health::Fails,
+                    ..NEW
+                },
+                Command::Up,
+            )],
+            Scenario::Stop => vec![(OLD, Command::Stop)],
+            Scenario::Start => vec![(OLD, Command::Stop), (OLD, Command::Start)],
+            Scenario::OneEngineFirstUp => vec![(ON_ONE_ENGINE, Command::UpDetached)],
+            Scenario::OneEngineUp => vec![
+                (ON_ONE_ENGINE, Command::Up),
+                (
+                    Shop {
+                        version: 1,
+                        ..ON_ONE_ENGINE
+                    },
+                    Command::Up,
+                ),
+            ],
+            Scenario::OneEngineUnhealthy => {
+                let broken = Shop {
+                    version: 1,
+                    stops_first: true,
+                    health: Health::Fails,
+                    ..ON_ONE_ENGINE
+                };
+                vec![(ON_ONE_ENGINE, Command::Up), (broken, Command::Up)]
+            }
+            Scenario::OneEngineDown => vec![(ON_ONE_ENGINE, Command::Up), (ON_ONE_ENGINE, Command::Down)],
         };
         commands
             .into_iter()

@@ -52,7 +52,8 @@ pub fn watch(pool: &VirtualPool, command: Command) -> Arc<Mutex<Watched>> {
 impl Watched {
     fn check_lock(&mut self, state: &mut State, change: Change<'_>) {
         // Without a leader, the lock cannot change hands.
-        let Some(lock) = observed::of_cluster(state, "/configs/hoist-lock-shop") else {
+        let Some(lock) = observed::of_cluster(state, "/configs/hoist-lock-shop").filter(|_| state.leader().is_some())
+        else {
             return;
         };
         self.checks += 1;

@@ -18,8 +18,8 @@ pub(super) type Events = VecDeque<Event>;
 #[derive(Debug, Clone)]
 pub(super) struct Event {
     at: Timestamp,
-    /// The number of changes to the simulation at that time.
-    change: u64,
+    /// Counts the events of its engine, from 0.
+    number: u64,
     action: &'static str,
     id: String,
     name: String,
@@ -52,7 +52,7 @@ pub(super) fn time_parameter(call: &ApiCall, name: &str) -> Option<Timestamp> {
 
 impl State {
     pub(super) fn record_event(&mut self, host: usize, id: &str, action: &'static str) {
-        let (at, change) = (self.clock(host), self.changes);
+        let (at, number) = (self.clock(host), self.next_event(host));
         let host = &mut self.hosts[host];
         let container = &host.containers[id];
         if host.events.len() == KEPT {
@@ -60,7 +60,7 @@ impl State {
         }
         host.events.push_back(Event {
             at,
-            change,
+            number,
             action,
             id: id.to_owned(),
             name: container.name.clone(),
@@ -69,8 +69,11 @@ impl State {
         });
     }
 
-    /// Returns the events between `since` and `until`. An answer cannot stay open, so a call without
-    /// `until` waits for the first events and then ends.
+    fn next_event(&self, host: usize) -> u64 {
+        self.hosts[host].events.back().map_or(0, |last| last.number + 1)
+    }
+
+    /// Returns the events between `since` and `until`. Without `until`, the answer stays open.
     pub(super) fn list_events(&self, host: usize, call: &ApiCall) -> ApiResult {
         let filters = call.filters()?;
         let is_known = |name: &&String| ["type", "label", "container"].contains(&name.as_str());
@@ -81,18 +84,21 @@ impl State {
             return Err(Refusal::not_simulated("events of other objects than containers"));
         }
         let (since, until) = (time_parameter(call, "since"), time_parameter(call, "until"));
+        let next = self.next_event(host);
+        let is_past_wanted = |event: &Event| since.map_or(until.is_some(), |since| event.at >= since);
         let wanted = self.hosts[host].events.iter().filter(|event| {
             let names = |name: &String| *name == event.id || *name == event.name;
-            since.map_or(until.is_some() || event.change >= call.arrived, |since| {
-                event.at >= since
-            }) && until.is_none_or(|until| event.at <= until)
+            (call.next_event).map_or_else(|| is_past_wanted(event), |first| event.number >= first)
+                && until.is_none_or(|until| event.at <= until)
                 && has_labels(Some(&event.attributes), filters.get("label"))
                 && filters.get("container").is_none_or(|wanted| wanted.iter().any(names))
         });
         let lines: String = wanted.map(|event| format!("{}\n", event.report())).collect();
-        match until.is_none() && lines.is_empty() {
-            true => Ok(SimulatedResponse::Later),
-            false => Ok(SimulatedResponse::Stream(lines.into_bytes())),
-        }
+        let lines = lines.into_bytes();
+        Ok(match until {
+            Some(_) => SimulatedResponse::Stream(lines),
+            None if lines.is_empty() && call.next_event.is_some() => SimulatedResponse::Later,
+            None => SimulatedResponse::Events { lines, next },
+        })
     }
 }

@@ -23,7 +23,8 @@ impl VirtualPool {
             Fault::ClockSkew => other.fault == fault,
             _ => other.fault != Fault::ClockSkew,
         };
-        if self.run().incidents.iter().any(excludes) {
+        let needs_other_hosts = matches!(fault, Fault::Partition | Fault::LeaderChange);
+        if self.run().incidents.iter().any(excludes) || (needs_other_hosts && self.0.hosts.len() == 1) {
             return false;
         }
         let skew = random.i64(-600..=600);

@@ -2,18 +2,20 @@
 
 use std::future::pending;
 use std::io;
+use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::{StreamExt, stream};
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, StreamBody};
-use hyper::body::{Frame, Incoming};
+use futures_util::{Stream, StreamExt, stream};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::io::DuplexStream;
+use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -21,14 +23,12 @@ use super::{Change, Client, VirtualPool, locked};
 use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fault::{Fault, hash};
 use crate::fields::Fields;
-use crate::server::response;
+use crate::server::{Body, boxed, continued, response};
 
 /// Bytes that a connection holds in each direction.
 const BUFFER: usize = 256 * 1024;
 /// How long the client's kernel keeps a connection whose data is not acknowledged.
 const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
-
-type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A call on its way.
 struct SentCall {
@@ -93,9 +93,46 @@ impl Client {
             // The command has ended already, so its output is empty.
             tokio::spawn(async move { upgrade.await.map(drop) });
         }
-        match fault {
-            Some(Fault::Truncated) => truncated(response(outcome)).await,
-            _ => Ok(response(outcome).map(|body| body.map_err(|never| match never {}).boxed_unsync())),
+        let is_truncated = fault == Some(Fault::Truncated);
+        match outcome {
+            Ok(SimulatedResponse::Events { next, .. }) => {
+                let (sender, mut events) = mpsc::unbounded_channel();
+                // A task of its own, because `travel` must not be cancelled.
+                tokio::spawn(self.send_events(sent, next, is_truncated, sender));
+                let events = stream::poll_fn(move |context| events.poll_recv(context));
+                Ok(continued(response(outcome), events.chain(reset())))
+            }
+            _ if is_truncated => truncated(response(outcome)).await,
+            _ => Ok(response(outcome).map(boxed)),
+        }
+    }
+
+    /// Passes events on until the client closes the stream or the connection breaks. A truncated
+    /// stream ends in the middle of its second delivery, when the client already relies on it.
+    async fn send_events(
+        self,
+        sent: SentCall,
+        next: u64,
+        is_truncated: bool,
+        client: mpsc::UnboundedSender<io::Result<Bytes>>,
+    ) {
+        let mut random = fastrand::Rng::with_seed(sent.key);
+        let events = Arc::clone(&self.pool.0.shared).follow_events(sent.host, sent.call.clone(), next);
+        let mut events = pin!(events.take_until(client.closed()).enumerate());
+        while let Some((number, mut lines)) = events.next().await {
+            self.travel(&sent, &mut random).await;
+            let is_last = is_truncated && number == 1;
+            if is_last {
+                lines.truncate(lines.len() / 2);
+            }
+            if self.until_online().await.is_err() || client.send(Ok(lines)).is_err() {
+                return;
+            }
+            let (engine, end) = (&self.pool.0.hosts[sent.host], if is_last { ", truncated" } else { "" });
+            self.pool.note(format_args!("{} < {engine} events{end}", self.name));
+            if is_last {
+                return;
+            }
         }
     }
 
@@ -230,16 +267,17 @@ async fn truncated(response: Response<Full<Bytes>>) -> io::Result<Response<Body>
     if body.is_empty() {
         return Err(io::ErrorKind::ConnectionReset.into());
     }
-    let half = stream::iter([Ok(Frame::data(body.slice(..body.len() / 2)))]);
-    let failure = stream::once(async {
+    let half = Full::new(body.slice(..body.len() / 2));
+    Ok(continued(Response::from_parts(head, half), reset()))
+}
+
+/// Returns the end of a body whose connection breaks.
+fn reset() -> impl Stream<Item = io::Result<Bytes>> {
+    stream::once(async {
         // The server sends what it has while it waits for more.
         yield_now().await;
         Err(io::ErrorKind::ConnectionReset.into())
-    });
-    Ok(Response::from_parts(
-        head,
-        StreamBody::new(half.chain(failure)).boxed_unsync(),
-    ))
+    })
 }
 
 /// Removes the parts of a name that come from the real clock.
