@@ -114,10 +114,10 @@ impl Scenario {
             Scenario::ScaleDown => (1, 1),
             // One replica at a time stops before its successor starts.
             Scenario::UpStopFirst | Scenario::OneEngineUnhealthy => (WEB - 1, WORKERS - 1),
+            // A fault can start a rollback, in which containers always stop first.
+            Scenario::OneEngineUp => (WEB - 1, WORKERS - 1),
             Scenario::ScaleUp | Scenario::Upgrade | Scenario::Confirm | Scenario::Drain => (WEB, WORKERS),
-            Scenario::Rebalance | Scenario::MoveVolume | Scenario::TwentyOperators | Scenario::OneEngineUp => {
-                (WEB, WORKERS)
-            }
+            Scenario::Rebalance | Scenario::MoveVolume | Scenario::TwentyOperators => (WEB, WORKERS),
             // A container in a network of the pool stops first in any case: docs/compose-file.md.
             _ => (WEB, WORKERS - 1),
         }

@@ -1,16 +1,17 @@
 //! Decides what to do with one replica, based on the existing containers with its number.
 
-use super::{from_compose, is_paced, removal};
+use super::{from_compose, is_paced, removal, set_aside};
 use crate::plan::plan_builder::{PlanBuilder, readiness};
 use crate::plan::preflight::engine_versions;
 use crate::plan::resources::{anonymous_volumes, images};
 use crate::plan::swarm::replicas::serves;
 use crate::plan::swarm::update_order;
+use crate::plan::swarm::update_pace::OnFailure;
 use crate::plan::{
-    Action, Consequence, ContainerPlan, ContainerReplacement, Difference, Readiness, Reason, comparison,
+    Action, Consequence, ContainerPlan, ContainerReplacement, Difference, Readiness, Reason, UpdatePace, comparison,
 };
 use hoist_compose::model::{Restart, RestartCondition, Service};
-use hoist_engine::observation::{Health, ObservedContainer};
+use hoist_engine::observation::{Health, ObservedContainer, SetAside};
 use hoist_engine::{ImageName, labels};
 
 /// The change that one replica needs.
@@ -44,8 +45,24 @@ pub(super) fn change(
         let action = removal(leftover, service.stop_grace_period);
         before.push(builder.push(action, Vec::new(), "left by an interrupted run"));
     }
+    let kept = kept_for_rollback(builder, service, &planned);
     let Some(current) = keep else {
-        return Some(ReplicaChange::Create(planned));
+        // An interrupted rollback has removed the new container. As a replacement, the replica comes
+        // before those that still run, and can be rolled back again.
+        return Some(match kept.iter().find(|(_, aside)| aside.is_placeholder) {
+            Some((placeholder, _)) => ReplicaChange::Replace(ContainerReplacement {
+                container: ContainerPlan {
+                    must_be: Readiness::Running,
+                    ..planned
+                },
+                old: placeholder.id.clone(),
+                old_host: placeholder.host.clone(),
+                reason: "left by an interrupted run".into(),
+                renew_volumes: true,
+                grace: None,
+            }),
+            None => ReplicaChange::Create(planned),
+        });
     };
     let replaced = why_replace(builder, &planned, current);
     if replaced.is_some() {
@@ -68,7 +85,11 @@ pub(super) fn change(
         }
     });
     let misnamed = misnamed.filter(|_| !builder.intent.has(|options| options.no_recreate));
-    if let Some(reason) = replaced.or(misnamed) {
+    // A mere start would not restore the previous container if the new one fails.
+    let is_up = current.state == "running" && current.health.is_none_or(|health| health == Health::Healthy);
+    let has_previous = kept.iter().any(|(_, aside)| !aside.is_placeholder);
+    let unchecked = (has_previous && !is_up).then(|| "left by an interrupted run".into());
+    if let Some(reason) = replaced.or(misnamed).or(unchecked) {
         if planned.must_be == Readiness::Started && is_paced(builder, service) {
             planned.must_be = readiness(builder.project, service);
         }
@@ -115,6 +136,24 @@ pub(super) fn change(
             false => "not running".to_owned(),
         }),
     })
+}
+
+/// Returns the containers that an update with `failure_action: rollback` has set aside for a replica,
+/// if this command may continue that update.
+fn kept_for_rollback<'a>(
+    builder: &PlanBuilder<'a>,
+    service: &Service,
+    planned: &ContainerPlan,
+) -> Vec<(&'a ObservedContainer, SetAside)> {
+    let intent = builder.intent;
+    let may_replace = !intent.keeps_definitions() && !intent.has(|options| options.no_recreate || options.no_start);
+    let rolls_back = UpdatePace::of_update(&service.deploy, intent.in_service()).on_failure == OnFailure::RollBack;
+    if !may_replace || !rolls_back || readiness(builder.project, service) != Readiness::Running {
+        return Vec::new();
+    }
+    let all = set_aside(builder.situation.observed, &service.name).into_iter();
+    let all = all.filter_map(|found| Some((found, SetAside::read(&found.name)?)));
+    all.filter(|(_, aside)| aside.name == planned.name).collect()
 }
 
 /// Returns whether a container that exited with code 0 has finished its work.
