@@ -3,13 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use futures_util::future::join_all;
+
 use crate::deploy::deployment::engine_of;
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, SetAside};
-use hoist_engine::{Engine, EngineError, labels, observe};
+use hoist_engine::{Engine, EngineError, Engines, labels, observe};
 
 /// The part of a project that a command acts on.
 #[derive(Debug, Clone)]
@@ -98,9 +100,39 @@ impl Selection {
     ///
     /// No engine answers, or the project lacks one of the named services.
     pub async fn find(&self, pool: &Pool) -> Result<SelectedContainers, DeployError> {
+        let listed = observe::containers_by_engine(&self.engines(pool), &[&self.label()]).await;
+        self.select(pool, listed).await
+    }
+
+    /// Does the same as [`Self::find`] for a command that changes the containers. Each host gets the
+    /// full time limit, however fast the others are.
+    pub(super) async fn find_on_all_hosts(&self, pool: &Pool) -> Result<SelectedContainers, DeployError> {
+        let label = self.label();
+        let mut asked = Vec::new();
+        for host in self.engines(pool).hosts {
+            let (hosts, label) = ([host].into(), label.as_str());
+            asked.push(async move { observe::containers_by_engine(&Engines { manager: None, hosts }, &[label]).await });
+        }
+        let (mut containers, mut silent) = (Vec::new(), Vec::new());
+        for (found, failed) in join_all(asked).await {
+            containers.extend(found);
+            silent.extend(failed);
+        }
+        self.select(pool, (containers, silent)).await
+    }
+
+    fn engines(&self, pool: &Pool) -> Engines {
         let mut engines = pool.engines.clone();
         engines.hosts.retain(|host, _| self.has_host(host));
-        let (mut containers, mut silent) = observe::containers_by_engine(&engines, &[&self.label()]).await;
+        engines
+    }
+
+    async fn select(
+        &self,
+        pool: &Pool,
+        (mut containers, mut silent): (Vec<ObservedContainer>, Vec<EngineError>),
+    ) -> Result<SelectedContainers, DeployError> {
+        let engines = self.engines(pool);
         if !silent.is_empty() && silent.len() == engines.hosts.len() {
             return Err(DeployError::Silent { silent });
         }

@@ -124,3 +124,18 @@ fn interrupted_update_of_containers_is_still_rolled_back() {
     let script = fault_at("POST /containers/*/start", 0, Fault::Kill);
     assert_eq!(outcome(Scenario::UpUnhealthy, script).ending, Ending::Killed);
 }
+
+#[test]
+fn up_begins_with_the_replica_of_an_interrupted_rollback() {
+    // The new container is gone, and the old one does not get its name back.
+    check(
+        Scenario::UpUnhealthy,
+        fault_at("POST /containers/*/rename", 2, Fault::Error),
+    );
+}
+
+#[test]
+fn stop_waits_for_a_host_that_is_slower_than_the_others() {
+    let script = fault_at("GET /containers/json", 0, Fault::Delay);
+    assert_eq!(outcome(Scenario::Stop, script).ending, Ending::Succeeded);
+}

@@ -100,7 +100,7 @@ impl Targets {
             index: None,
             ..selection.clone()
         };
-        let (mut found, all) = tokio::try_join!(selection.find(&pool), whole.find(&pool))?;
+        let (mut found, all) = tokio::try_join!(selection.find_on_all_hosts(&pool), whole.find_on_all_hosts(&pool))?;
         let others = all
             .replicas
             .into_iter()
