@@ -36,8 +36,7 @@ fn random_service(random: &mut fastrand::Rng, name: &str) -> Value {
         let rule = format!("node.labels.rack {} a", if sometimes(2) { "==" } else { "!=" });
         spec["TaskTemplate"]["Placement"]["Constraints"] = json!([rule]);
     }
-    // The simulation starts a global task even where its port is taken. Swarm leaves it pending.
-    if sometimes(6) && spec["Mode"]["Global"].is_null() {
+    if sometimes(6) {
         let port = json!({"Protocol": "tcp", "TargetPort": 80, "PublishedPort": 80, "PublishMode": "host"});
         spec["EndpointSpec"] = json!({"Ports": [port]});
     }

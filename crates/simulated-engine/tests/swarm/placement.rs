@@ -87,3 +87,20 @@ async fn replicas_start_while_healthchecks_wait() {
     assert_eq!(status(&simulation), "completed");
     assert_eq!(tasks(&simulation), ["lab-1 running"]);
 }
+
+#[tokio::test]
+async fn global_task_waits_for_its_port_and_its_memory() {
+    let port = json!({"Ports": [{"Protocol": "tcp", "TargetPort": 80, "PublishedPort": 80, "PublishMode": "host"}]});
+    let memory = json!({"Reservations": {"MemoryBytes": 5_i64 << 30}});
+    for (ports, resources) in [(port, json!({})), (json!({}), memory)] {
+        let mut first = service(1, &json!({"Constraints": ["node.hostname == lab-2"]}));
+        (first["EndpointSpec"], first["TaskTemplate"]["Resources"]) = (ports, resources);
+        let mut global = first.clone();
+        (global["Name"], global["Mode"]) = (json!("agent"), json!({"Global": {}}));
+        let simulation = cluster_with(first).await;
+        simulation.change(|state| send(state, "POST", "/services/create", &global));
+        assert_eq!(tasks(&simulation), ["lab-2 pending", "lab-2 running"]);
+        simulation.change(|state| send(state, "DELETE", "/services/web", &Value::Null));
+        assert_eq!(tasks(&simulation), ["lab-2 running"]);
+    }
+}

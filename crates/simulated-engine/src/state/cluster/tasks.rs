@@ -152,7 +152,7 @@ impl State {
         };
         let task = &cluster.tasks[id];
         let node = match &task.node {
-            Some(node) => Ok(node.clone()),
+            Some(node) => self.check_node(node, task).map(|()| node.clone()),
             None => self.choose_node(&task.service, &task.template, &task.ports),
         };
         match node {
