@@ -27,6 +27,13 @@ const ELECTION: RetryPolicy = RetryPolicy {
     attempts: u32::MAX,
     limit: Duration::from_secs(45),
 };
+/// The retry policy for a connection that breaks during a call, if no other manager answers instead.
+const BROKEN: RetryPolicy = RetryPolicy {
+    first: Duration::from_millis(50),
+    longest: Duration::from_millis(100),
+    attempts: 3,
+    limit: Duration::from_secs(5),
+};
 /// If a manager has not answered a read after this time, another one is asked too.
 const HEDGE: Duration = Duration::from_secs(2);
 /// Interval between pings to a manager that processes a change, and time limit for each ping.
@@ -43,7 +50,16 @@ pub(super) enum CallRoute {
 impl CallRoute {
     pub(super) async fn send(self, request: Request<Body>) -> Result<Response<Incoming>, SendError> {
         match self {
-            CallRoute::Engine(http_client) => http_client.send(request).await,
+            CallRoute::Engine(http_client) => match ClusterCall::of(request) {
+                // Commands find their manager with such a read.
+                Ok(call) if call.kind == ClusterCallKind::Read => {
+                    let read = || async { call.receive(http_client.send(call.request()).await?).await };
+                    let is_truncated = |failure: &ManagerFailure| matches!(failure.error(), SendError::Truncated(_));
+                    (retry(BROKEN, is_truncated, read).await).map_err(ManagerFailure::into_error)
+                }
+                Ok(call) => http_client.send(call.request()).await,
+                Err(request) => http_client.send(*request).await,
+            },
             CallRoute::Cluster(managers) => managers.send(request).await,
         }
     }
@@ -90,9 +106,11 @@ impl Managers {
                 ClusterCallKind::Change { .. } => self.change(&call).await,
             }
         };
-        retry(ELECTION, has_no_leader, round)
-            .await
-            .map_err(ManagerFailure::into_error)
+        retry(ELECTION, has_no_leader, || {
+            retry(BROKEN, ManagerFailure::is_broken_connection, round)
+        })
+        .await
+        .map_err(ManagerFailure::into_error)
     }
 
     /// Asks each manager once, starting with the one that answered last. Asks the next one when a
@@ -203,6 +221,15 @@ impl ManagerFailure {
         match (&self, &next) {
             (ManagerFailure::NoLeader(_), ManagerFailure::TryAnother(_)) => self,
             _ => next,
+        }
+    }
+
+    /// Returns whether the engine was reached, and the call may be sent to it again.
+    fn is_broken_connection(&self) -> bool {
+        match self {
+            ManagerFailure::TryAnother(SendError::Truncated(_)) => true,
+            ManagerFailure::TryAnother(SendError::Connection(error)) => !error.is_connect(),
+            _ => false,
         }
     }
 
