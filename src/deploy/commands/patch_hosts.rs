@@ -19,8 +19,8 @@ use crate::deploy::hosts::pool::{Pool, PoolSurvey, survey};
 use crate::deploy::hosts::settings::settings;
 use crate::deploy::hosts::{engine_warnings, patch_host, update_hosts};
 use crate::deploy::operator::Operator;
-use crate::deploy::state::command_text;
 use crate::deploy::state::lock::{self, Lock};
+use crate::deploy::state::{audit, command_text};
 use crate::hosts::Host;
 use crate::hosts::patch_status::PatchStatus;
 use crate::plan::operations::host_patches::{self, EngineRefusal, HostPatch, PatchRequest};
@@ -84,10 +84,17 @@ pub async fn patch(
         ("--reboot", request.reboot),
     ];
     let words = command_text::of("hosts patch", &flags, names);
-    let (pool, record) = lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        patch_with_lock(project, operator, lock, names, request).await
-    })
-    .await?;
+    let work = async {
+        let (hosts, first) = first_survey(project, operator, names).await?;
+        // Any command of another project could activate a host in its turn, or stop a second manager.
+        let mut projects = lock::projects_in_cluster(&first.engines).await?;
+        projects.insert(project.name.clone());
+        lock::while_holding_all(&projects, operator, &words, &first, async |locks, operator| {
+            patch_with_locks(project, operator, locks, &hosts, request).await
+        })
+        .await
+    };
+    let (pool, record) = audit::recorded(&project.name, operator, &words, work).await?;
     // This is the very last change, because a repeated command reboots all hosts from here on.
     if let Some(manager) = pool.engines.manager.as_ref().filter(|_| request.reboot) {
         record.write(manager).await?;
@@ -117,14 +124,12 @@ fn refused(request: &PatchRequest, refusal: EngineRefusal) -> DeployError {
     DeployError::EngineRefused { version, refusal }
 }
 
-/// Returns the pool, and the record of reboots without those of this command.
-async fn patch_with_lock(
+/// Returns the chosen hosts, and their pool with a manager.
+async fn first_survey(
     project: &Project,
     operator: &Operator,
-    lock: &Lock,
     names: &[String],
-    request: &PatchRequest,
-) -> Result<(Pool, RebootRecord), DeployError> {
+) -> Result<(Vec<Host>, Pool), DeployError> {
     let first = survey(project, operator).await?;
     let hosts = chosen(project, &first, names)?;
     let first = match first.engines.manager {
@@ -132,16 +137,31 @@ async fn patch_with_lock(
         // An interrupted run may have stopped the only manager.
         None => settled_survey(project, operator, &hosts).await?,
     };
-    if first.engines.manager.is_none() {
-        return Err(first.not_ready(project));
+    Ok((hosts, pool_of(project, &first, &[])?))
+}
+
+/// Lets the locks use the engines of this pool.
+async fn switch_engines(locks: &BTreeMap<String, Lock>, pool: &Pool) -> Result<(), DeployError> {
+    for lock in locks.values() {
+        lock.take(pool).await?;
     }
-    lock.take_if_led(&first).await?;
-    let asked = ask(project, operator, &hosts, request.os || request.engine.is_some()).await?;
+    Ok(())
+}
+
+/// Returns the pool, and the record of reboots without those of this command.
+async fn patch_with_locks(
+    project: &Project,
+    operator: &Operator,
+    locks: &BTreeMap<String, Lock>,
+    hosts: &[Host],
+    request: &PatchRequest,
+) -> Result<(Pool, RebootRecord), DeployError> {
+    let asked = ask(project, operator, hosts, request.os || request.engine.is_some()).await?;
     let statuses = asked.complete()?;
     // Asking takes time, and may have waited for a host that an interrupted run has stopped.
-    let survey = settled_survey(project, operator, &hosts).await?;
-    let mut pool = pool_of(project, &survey, &hosts)?;
-    lock.take(&pool).await?;
+    let survey = settled_survey(project, operator, hosts).await?;
+    let mut pool = pool_of(project, &survey, hosts)?;
+    switch_engines(locks, &pool).await?;
 
     let now = jiff::Timestamp::now().as_second();
     let mut record = RebootRecord::read(&pool.nodes, now);
@@ -165,14 +185,14 @@ async fn patch_with_lock(
     let running = running_containers(&pool, &due).await;
     let updated = update_hosts::update_with_patches(&work, due.clone(), &patches, &mut pool).await;
     if pool.engines.manager.is_some() {
-        // A reboot ends the tunnels through which the lock was taken.
-        lock.take(&pool).await?;
+        // A reboot ends the tunnels through which the locks were taken.
+        switch_engines(locks, &pool).await?;
     }
     updated?;
     warn_of_stopped(operator, &running, &running_containers(&pool, &due).await);
     ended(std::mem::take(&mut pool.failed), due.len())?;
     if !request.reboot {
-        warn_of_required_reboots(project, operator, &hosts).await?;
+        warn_of_required_reboots(project, operator, hosts).await?;
     }
     if let Some(manager) = pool.engines.manager.as_ref().filter(|_| request.engine.is_some()) {
         engine_warnings::warn(operator, &manager.nodes().await?);

@@ -64,7 +64,7 @@ pub async fn save(
         if !missing.is_empty() && !options.skip_unreachable {
             return Err(BackupError::HostsMissing { hosts: missing }.into());
         }
-        let names = project_names(manager, &engines).await?;
+        let names = project_names(&engines).await?;
         let mut locked = names.clone();
         locked.insert(member.name.clone());
         lock::while_holding_all(&locked, operator, "save", &pool, async |_, operator| {
@@ -101,12 +101,8 @@ fn answering(pool: &Pool) -> (Engines, Vec<String>) {
 }
 
 /// Returns the projects that have revisions, services or containers.
-async fn project_names(manager: &Engine, engines: &Engines) -> Result<BTreeSet<String>, EngineError> {
-    let revisions = manager.configs(&[labels::REVISION]).await?.into_iter();
-    let mut names: BTreeSet<String> =
-        (revisions.filter_map(|mut found| found.labels.remove(labels::REVISION))).collect();
-    let services = manager.services(&[labels::PROJECT]).await?.into_iter();
-    names.extend(services.filter_map(|mut found| found.labels.remove(labels::PROJECT)));
+async fn project_names(engines: &Engines) -> Result<BTreeSet<String>, EngineError> {
+    let mut names = lock::projects_in_cluster(engines).await?;
     for engine in engines.hosts.values() {
         let containers = engine.containers(&[labels::PROJECT]).await?.into_iter();
         names.extend(containers.filter_map(|mut found| found.labels.remove(labels::PROJECT)));

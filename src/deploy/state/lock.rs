@@ -18,7 +18,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-pub(in crate::deploy) use all_projects::while_holding_all;
+pub(in crate::deploy) use all_projects::{projects_in_cluster, while_holding_all};
 use holder::Holder;
 
 use self::cluster::ClusterLock;

@@ -6,6 +6,20 @@ use super::Lock;
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
+use hoist_engine::{EngineError, Engines, labels};
+
+/// Returns the projects that have revisions or services in the cluster.
+pub(in crate::deploy) async fn projects_in_cluster(engines: &Engines) -> Result<BTreeSet<String>, EngineError> {
+    let Some(manager) = &engines.manager else {
+        return Ok(BTreeSet::new());
+    };
+    let revisions = manager.configs(&[labels::REVISION]).await?.into_iter();
+    let mut names: BTreeSet<String> =
+        (revisions.filter_map(|mut found| found.labels.remove(labels::REVISION))).collect();
+    let services = manager.services(&[labels::PROJECT]).await?.into_iter();
+    names.extend(services.filter_map(|mut found| found.labels.remove(labels::PROJECT)));
+    Ok(names)
+}
 
 /// Runs `work` with the locks of these projects, by name. The [`Operator`] that it receives is
 /// interrupted if one of them is lost. The caller writes the audit records.
