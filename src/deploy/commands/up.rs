@@ -20,7 +20,7 @@ use crate::deploy::session::{DeploymentSession, observe_project, situation};
 use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Acquisition, Lock};
-use crate::deploy::state::{command_text, digest_key, first_reads, known_projects};
+use crate::deploy::state::{command_text, digest_key, first_reads, known_projects, paused_for_save};
 use crate::deploy::steps::builds;
 use crate::deploy::steps::execute;
 use crate::deploy::steps::images::{origin, pruning};
@@ -167,8 +167,9 @@ pub(in crate::deploy) async fn change_with(
                 }
                 observation => observation?,
             };
+            let is_paused = paused_for_save::affects(&observed, &pool.engines).await?;
             let mut unchanged = None;
-            if quiet {
+            if quiet && !is_paused {
                 let plan = events.phase("plan", async { session.plan(&observed, intent) }).await?;
                 unchanged = Some(plan).filter(Plan::is_empty);
             }
@@ -179,7 +180,13 @@ pub(in crate::deploy) async fn change_with(
                 }
                 observed = events.phase("observe", session.observe()).await?;
             }
-            services(&session, observed, unchanged, intent, &built, named.words).await
+            let mut resumed = 0;
+            if is_paused {
+                resumed = paused_for_save::resume(&pool.engines, events).await?;
+                observed = events.phase("observe", session.observe()).await?;
+            }
+            let changes = services(&session, observed, unchanged, intent, &built, named.words).await;
+            changes.map(|changes| changes + resumed)
         }
         Err(error) => Err(error),
     };

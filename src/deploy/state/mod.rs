@@ -11,5 +11,6 @@ pub(in crate::deploy) mod format;
 pub(super) mod json_file;
 pub mod known_projects;
 pub mod lock;
+pub(in crate::deploy) mod paused_for_save;
 pub(in crate::deploy) mod revisions;
 pub(in crate::deploy) mod signing;

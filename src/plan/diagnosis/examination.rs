@@ -99,6 +99,8 @@ pub struct ClusterState {
     pub networks: Vec<ObservedNetwork>,
     /// The labels of the configs that lock projects.
     pub locks: Vec<BTreeMap<String, String>>,
+    /// The ids of the containers that `hoist save` has paused.
+    pub paused_for_save: BTreeSet<String>,
 }
 
 /// A running container on overlay networks.

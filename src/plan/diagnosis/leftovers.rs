@@ -47,6 +47,17 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
         add(Severity::Note, &network.name, cause, command);
     }
     for container in examined.hosts.iter().flat_map(|host| host.containers.iter().flatten()) {
+        // A killed save leaves its locks too, so they do not tell whether it still runs.
+        if container.state == "paused" && state.paused_for_save.contains(&container.id) {
+            let project = container.labels.get(labels::PROJECT).unwrap_or(&examined.project);
+            let cause = "a `hoist save` that is running or was killed has paused the container".to_owned();
+            add(
+                Severity::Warning,
+                &container.name,
+                cause,
+                format!("{} up", hoist_for(project, examined)),
+            );
+        }
         let kinds = [(labels::RELAY, "an image"), (labels::HOLDS_VOLUME, "a volume")];
         if let Some((_, kind)) = kinds.iter().find(|(label, _)| container.labels.contains_key(*label)) {
             let cause = format!("the container belongs to a copy of {kind} that is running or was interrupted");

@@ -12,6 +12,7 @@ use crate::bootstrap::pki::{self, TrustError};
 use crate::deploy::error::DeployError;
 use crate::deploy::hosts::{pool, trust};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::paused_for_save;
 use crate::plan::diagnosis::examination::{ClusterState, Examination, ExaminedHost, Replica};
 use crate::plan::diagnosis::probes;
 use hoist_compose::Project;
@@ -93,13 +94,14 @@ async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Resul
 }
 
 async fn cluster_state(manager: &Engine) -> Result<ClusterState, EngineError> {
-    let (nodes, services, tasks, addresses, mut networks, locks) = tokio::try_join!(
+    let (nodes, services, tasks, addresses, mut networks, locks, paused) = tokio::try_join!(
         manager.nodes(),
         manager.services(&[]),
         manager.tasks(&[]),
         manager.task_attachments(),
         manager.networks(&[]),
         manager.configs(&[labels::LOCK]),
+        paused_for_save::all(manager),
     )?;
     networks.retain(|network| network.host.is_none() && network.driver == "overlay");
     let locks: Vec<BTreeMap<String, String>> = locks.into_iter().map(|lock| lock.labels).collect();
@@ -110,6 +112,7 @@ async fn cluster_state(manager: &Engine) -> Result<ClusterState, EngineError> {
         addresses,
         networks,
         locks,
+        paused_for_save: paused.into_iter().flat_map(|list| list.names.into_keys()).collect(),
     })
 }
 

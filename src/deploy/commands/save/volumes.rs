@@ -9,18 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Saving, not_read};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::{ContainerProgress, Event, ResourceKind};
+use crate::deploy::state::paused_for_save;
 use crate::plan::operations::backup::SavedVolume;
 use crate::plan::resources::volumes::{self, Pins};
 use hoist_compose::Project;
-use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};
 use hoist_engine::{Engine, EngineError, Observation, labels};
-
-/// The name of the config that lists the paused containers.
-const PAUSED: &str = "hoist-paused-for-save";
-
-/// The host of paused containers, and their names by id.
-type PausedContainers = (String, BTreeMap<String, String>);
 
 impl Saving<'_> {
     pub(super) async fn save_volumes(&mut self, projects: &[(Project, Observation)]) -> Result<(), DeployError> {
@@ -92,10 +86,7 @@ impl Saving<'_> {
         if containers.is_empty() {
             return Ok(());
         }
-        let list = serde_json::json!((&engine.name, &containers)).to_string();
-        let own = [(labels::PAUSED_FOR_SAVE.to_owned(), "true".to_owned())].into();
-        let name = hoist_engine::objects::object_name(&format!("{PAUSED}-{}", engine.name));
-        self.manager.create_config(&name, &own, list.as_bytes()).await?;
+        paused_for_save::store(self.manager, &engine.name, &containers).await?;
         for (id, name) in containers {
             match engine.pause_container(&id).await {
                 // It has ended in the meantime.
@@ -108,23 +99,7 @@ impl Saving<'_> {
 
     /// Lets the containers continue that this run or a killed one has paused.
     pub(super) async fn resume_paused(&self) -> Result<(), DeployError> {
-        for config in self.manager.versioned_configs(&[labels::PAUSED_FOR_SAVE]).await? {
-            let (host, containers): PausedContainers = serde_json::from_slice(&config.content())
-                .map_err(|error| not_read("the pool", &format!("the list of paused containers: {error}")))?;
-            let Some(engine) = self.engines.hosts.get(&host) else {
-                continue;
-            };
-            let mut outcome = Ok(());
-            for found in engine.containers(&[]).await? {
-                if found.state == "paused" && containers.contains_key(&found.id) {
-                    let resumed = engine.unpause_container(&found.id).await;
-                    let report = |()| self.report_container(engine, found.name, ContainerProgress::Unpaused);
-                    outcome = outcome.and(resumed.map(report));
-                }
-            }
-            outcome?;
-            unless_missing(self.manager.remove_config(&config.id).await)?;
-        }
+        paused_for_save::resume(self.engines, &self.operator.events).await?;
         Ok(())
     }
 
