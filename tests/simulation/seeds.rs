@@ -14,6 +14,7 @@ mod files;
 mod invariants;
 mod newer_version;
 mod observed;
+mod pool_commands;
 mod recorded_versions;
 mod regressions;
 mod round_trips;

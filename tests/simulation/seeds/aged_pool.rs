@@ -126,7 +126,12 @@ fn certificate_store(state: &Path) -> CertificateStore {
 
 /// Gives the nodes the labels of a completed bootstrap, so that commands need no SSH.
 pub async fn label_as_bootstrapped(pool: &VirtualPool) {
-    let (project, state) = (commands::project(File::Blog), state_directory());
+    label_as_bootstrapped_with(pool, File::Blog).await;
+}
+
+/// Does the same as [`label_as_bootstrapped`] for the hosts of another file.
+pub async fn label_as_bootstrapped_with(pool: &VirtualPool, file: File) {
+    let (project, state) = (commands::project(file), state_directory());
     let settings = settings(&project, &commands::operator(state.path()));
     let trust = certificate_store(state.path()).trust().unwrap().unwrap();
     let trust = json!({"pool_id": trust.record().pool_id, "generation": 1}).to_string();

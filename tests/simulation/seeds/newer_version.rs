@@ -35,7 +35,7 @@ fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path) + Send + 'static) {
 }
 
 /// Runs `work` with a manager that signs as Hoist does.
-async fn as_newer<T>(pool: &VirtualPool, state: &Path, work: impl AsyncFnOnce(&Engine) -> T) -> T {
+pub async fn as_hoist<T>(pool: &VirtualPool, state: &Path, work: impl AsyncFnOnce(&Engine) -> T) -> T {
     let key = hoist::bootstrap::pki::pool_key(state, "lab").unwrap().unwrap();
     let signed = async {
         let address = VirtualPool::address(0);
@@ -46,7 +46,7 @@ async fn as_newer<T>(pool: &VirtualPool, state: &Path, work: impl AsyncFnOnce(&E
     pool.client("newer").run(signed).await.unwrap()
 }
 
-async fn store(manager: &Engine, name: &str, labels: &[(&str, &str)], content: &[u8]) {
+pub async fn store(manager: &Engine, name: &str, labels: &[(&str, &str)], content: &[u8]) {
     let labels = labels.iter().map(|&(key, value)| (key.to_owned(), value.to_owned()));
     manager.create_config(name, &labels.collect(), content).await.unwrap();
 }
@@ -84,7 +84,7 @@ fn changed_file() -> File {
 #[test]
 fn unknown_labels_and_objects_of_a_newer_version_stay() {
     on_pool(async |pool, file, state| {
-        as_newer(pool, state, async |manager| {
+        as_hoist(pool, state, async |manager| {
             let own = [(labels::PROJECT, "shop"), (UNKNOWN, "1")];
             store(manager, "hoist-later-shop", &own, b"-").await;
             let labelled = manager.modify_service("shop_web", |found| {
@@ -119,7 +119,7 @@ fn records_with_unknown_fields_are_read_and_continued() {
             revision["later"],
             revision["services"]["web"]["later"],
         ) = (12.into(), 1.into(), 1.into());
-        as_newer(pool, state, async |manager| {
+        as_hoist(pool, state, async |manager| {
             let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
             serde_json::to_writer(&mut encoder, &revision).unwrap();
             let own = [(labels::REVISION, "shop"), (labels::REVISION_NUMBER, "12")];
@@ -166,11 +166,16 @@ async fn append_audit_record(manager: &Engine) {
 #[test]
 fn no_command_changes_a_pool_with_a_newer_format() {
     on_pool(async |pool, file, state| {
-        as_newer(pool, state, async |manager| {
+        as_hoist(pool, state, async |manager| {
             // A killed command has left its lock, and has not stored its revision.
             store_lock(manager).await;
             raise_format(manager).await;
-            manager.remove_config("hoist-revision-shop-11").await.unwrap();
+            for number in 3..=11 {
+                manager
+                    .remove_config(&format!("hoist-revision-shop-{number}"))
+                    .await
+                    .unwrap();
+            }
         })
         .await;
         observed::settle(pool).await;
@@ -199,10 +204,10 @@ fn no_command_changes_a_pool_with_a_newer_format() {
 #[test]
 fn format_can_change_while_a_command_waits_for_the_lock() {
     on_pool(async |pool, _, state| {
-        as_newer(pool, state, store_lock).await;
+        as_hoist(pool, state, store_lock).await;
         let at_once = run(pool, state, changed_file(), Command::Up, false).await;
         assert_eq!(at_once.ending, Ending::Locked);
-        let newer = as_newer(pool, state, async |manager| {
+        let newer = as_hoist(pool, state, async |manager| {
             tokio::time::sleep(Duration::from_secs(20)).await;
             raise_format(manager).await;
             manager.remove_config("hoist-lock-shop").await.unwrap();
