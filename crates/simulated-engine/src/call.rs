@@ -11,11 +11,15 @@ pub(crate) struct ApiCall {
     pub method: String,
     /// The decoded parts of the path, without the API version.
     pub path: Vec<String>,
+    /// The path with its parameters, as the client has sent it.
+    pub target: String,
     parameters: Vec<(String, String)>,
     pub body: Bytes,
     /// The number of changes to the simulation when the call arrived. A call that waits for an event
     /// concerns only later ones.
     pub arrived: u64,
+    /// For an open stream of events: the number of the first event that it has not passed yet.
+    pub next_event: Option<u64>,
 }
 
 /// An engine's answer to a call.
@@ -25,6 +29,12 @@ pub(crate) enum SimulatedResponse {
     Json(u16, Value),
     /// Frames of a log, or progress messages.
     Stream(Vec<u8>),
+    /// Lines of a stream of events that stays open. The same call with `next` as its
+    /// [`ApiCall::next_event`] waits for further ones.
+    Events {
+        lines: Vec<u8>,
+        next: u64,
+    },
     /// A tar archive, with the description of the archived path.
     Archive {
         stat: Value,
@@ -124,9 +134,11 @@ impl ApiCall {
         ApiCall {
             method: method.to_owned(),
             path,
+            target: target.to_owned(),
             parameters: parameters.collect(),
             body,
             arrived,
+            next_event: None,
         }
     }
 
@@ -134,6 +146,13 @@ impl ApiCall {
     pub(crate) fn parameter(&self, name: &str) -> &str {
         let found = self.parameters.iter().find(|(key, _)| key == name);
         found.map_or("", |(_, value)| value)
+    }
+
+    /// Replaces the value of a parameter that the call has.
+    pub(crate) fn replace_parameter(&mut self, name: &str, value: &str) {
+        for (_, own) in self.parameters.iter_mut().filter(|(key, _)| key == name) {
+            value.clone_into(own);
+        }
     }
 
     /// Returns whether a parameter is set (moby: `httputils.BoolValue`).

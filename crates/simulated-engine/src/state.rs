@@ -173,7 +173,9 @@ impl State {
         let call = ApiCall::new(method, target, body, self.changes);
         match self.answer(index, &call)? {
             SimulatedResponse::Json(_, value) => Ok(value),
-            SimulatedResponse::Stream(lines) if target.starts_with("/events") => {
+            SimulatedResponse::Stream(lines) | SimulatedResponse::Events { lines, .. }
+                if target.starts_with("/events") =>
+            {
                 Ok(serde_json::Deserializer::from_slice(&lines)
                     .into_iter::<Value>()
                     .flatten()
@@ -266,6 +268,11 @@ impl State {
     fn tick(&mut self) -> Timestamp {
         self.now += jiff::SignedDuration::from_nanos(1000);
         self.now
+    }
+
+    /// Gives this id to the next new object.
+    pub(crate) fn reserve_id(&mut self, id: Option<&str>) {
+        self.ids.reserve(id);
     }
 
     pub(crate) fn note_change(&mut self) {

@@ -3,6 +3,7 @@
 //! It needs a runtime with one thread and a paused clock.
 
 mod incidents;
+mod recording;
 mod transport;
 
 use std::collections::{BTreeSet, HashMap};
@@ -20,6 +21,7 @@ use crate::server::SharedState;
 use crate::simulation::POOL;
 use crate::state::State;
 use incidents::Incident;
+use recording::Recording;
 
 /// The time at which each new cluster is formed: 2026-01-01.
 const BEGINNING: Timestamp = Timestamp::constant(1_767_225_600, 0);
@@ -41,6 +43,12 @@ impl Snapshot {
         let mut state = State::new(hosts, BEGINNING);
         state.form_cluster();
         state.label_pool(POOL).expect("each host has a node");
+        Snapshot { state, now: BEGINNING }
+    }
+
+    /// Returns a new engine without a cluster.
+    pub fn of_new_engine(host: &str) -> Snapshot {
+        let state = State::new(&[host], BEGINNING);
         Snapshot { state, now: BEGINNING }
     }
 }
@@ -65,7 +73,7 @@ type Observer = Box<dyn FnMut(&mut State, Change<'_>) + Send>;
 pub struct VirtualPool(Arc<Parts>);
 
 struct Parts {
-    shared: SharedState,
+    shared: Arc<SharedState>,
     hosts: Vec<String>,
     seed: u64,
     /// The time that a call takes in each direction, in milliseconds.
@@ -87,6 +95,7 @@ struct Run {
     /// The calls that wait for an instant, in the order in which they continue.
     queue: BTreeSet<(Instant, u64)>,
     trace: Vec<String>,
+    recording: Option<Recording>,
 }
 
 impl VirtualPool {
@@ -99,7 +108,7 @@ impl VirtualPool {
         fastrand::seed(seed);
         VirtualPool(Arc::new(Parts {
             hosts: state.host_names().cloned().collect(),
-            shared: SharedState::new(state, from.now),
+            shared: Arc::new(SharedState::new(state, from.now)),
             seed,
             latency,
             started: Instant::now(),
