@@ -42,7 +42,7 @@ pub use ready::{bootstrap, prepare};
 pub use ssh::options::interactive;
 pub use ssh::reach::reach;
 pub use ssh::root_shell::RootShell;
-pub use ssh::session::{ScriptOutput, SshSession};
+pub use ssh::session::{ScriptOutput, SshSession, in_memory};
 pub use ssh::tunnel::Tunnel;
 
 use crate::hosts::Host;

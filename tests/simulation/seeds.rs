@@ -11,6 +11,7 @@
 mod aged_pool;
 mod commands;
 mod files;
+mod hosts;
 mod invariants;
 mod observed;
 mod regressions;
@@ -26,6 +27,8 @@ use scenarios::Scenario;
 
 /// The number of seeds without `SEEDS`.
 const SEEDS: u64 = 140;
+/// The same for the scenarios that change hosts.
+const HOST_SEEDS: u64 = 12;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
 
@@ -35,10 +38,10 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 /// Runs seeds, and fails with the trace of the first one that violates an invariant.
-fn check(seeds: impl Iterator<Item = u64>) {
+fn check<S: Copy + std::fmt::Debug>(reports: impl Iterator<Item = Report<S>>) {
     let (mut count, mut calls, mut checks, mut faults) = (0, 0, 0, BTreeMap::new());
     let (mut first, mut failed) = (None, 0);
-    for report in seeds.map(run) {
+    for report in reports {
         let Report { seed, scenario, .. } = report;
         (count, calls, checks) = (count + 1, calls + report.calls, checks + report.checks);
         for fault in &report.faults {
@@ -73,7 +76,8 @@ fn check_part(part: u64) {
     check(
         (first..first + variable("SEEDS").unwrap_or(SEEDS))
             .filter(|seed| seed % PARTS == part)
-            .filter(is_chosen),
+            .filter(is_chosen)
+            .map(run),
     );
 }
 
@@ -95,6 +99,35 @@ fn invariants_hold_for_moves_between_hosts() {
 #[test]
 fn invariants_hold_for_upgrade_down_and_many_operators() {
     check_part(3);
+}
+
+fn check_hosts(part: u64) {
+    let first = variable("FIRST_SEED").unwrap_or(0);
+    let only = std::env::var("SCENARIO").unwrap_or_default();
+    let is_chosen = |seed: &u64| only.is_empty() || format!("{:?}", hosts::HostScenario::of(*seed)) == only;
+    let seeds = first..first + variable("SEEDS").unwrap_or(HOST_SEEDS);
+    check(seeds.filter(|seed| seed % 2 == part).filter(is_chosen).map(hosts::run));
+}
+
+#[test]
+fn invariants_hold_for_bootstrap_restart_and_removal() {
+    check_hosts(0);
+}
+
+#[test]
+fn invariants_hold_for_new_host_reload_and_reboot() {
+    check_hosts(1);
+}
+
+#[test]
+fn same_seed_gives_the_same_trace_of_hosts() {
+    let first = variable("FIRST_SEED").unwrap_or(0);
+    for seed in first..first + variable("SEEDS").unwrap_or(2) {
+        let (one, other) = (hosts::run(seed).trace, hosts::run(seed).trace);
+        let differing = one.iter().zip(&other).find(|(one, other)| one != other);
+        assert_eq!(differing, None, "seed {seed}");
+        assert_eq!(one.len(), other.len(), "seed {seed}");
+    }
 }
 
 #[test]

@@ -17,4 +17,4 @@ pub use comparable::comparable;
 pub use fault::{Fault, Faults, PlannedFault};
 pub use simulation::Simulation;
 pub use state::{ImageConfig, State};
-pub use virtual_pool::{Change, Client, Snapshot, VirtualPool};
+pub use virtual_pool::{Change, Client, SentScript, Snapshot, VirtualPool};

@@ -10,6 +10,7 @@ mod events;
 mod faults;
 mod identity;
 mod images;
+mod machines;
 mod measurements;
 mod networks;
 mod objects;

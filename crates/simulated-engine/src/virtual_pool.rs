@@ -3,6 +3,7 @@
 //! It needs a runtime with one thread and a paused clock.
 
 mod incidents;
+mod scripts;
 mod transport;
 
 use std::collections::{BTreeSet, HashMap};
@@ -20,6 +21,7 @@ use crate::server::SharedState;
 use crate::simulation::POOL;
 use crate::state::State;
 use incidents::Incident;
+pub use scripts::SentScript;
 
 /// The time at which each new cluster is formed: 2026-01-01.
 const BEGINNING: Timestamp = Timestamp::constant(1_767_225_600, 0);
@@ -41,6 +43,16 @@ impl Snapshot {
         let mut state = State::new(hosts, BEGINNING);
         state.form_cluster();
         state.label_pool(POOL).expect("each host has a node");
+        Snapshot { state, now: BEGINNING }
+    }
+
+    /// Returns hosts whose engines have never run, and do not start at a boot.
+    pub fn of_bare_hosts(hosts: &[&str]) -> Snapshot {
+        let mut state = State::new(hosts, BEGINNING);
+        for host in hosts {
+            state.stop_engine(host);
+            state.enable_engine(host, false);
+        }
         Snapshot { state, now: BEGINNING }
     }
 }

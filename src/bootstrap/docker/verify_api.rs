@@ -9,12 +9,13 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use rustls_pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
+use tokio_util::either::Either;
 
 use hoist_engine::error::cause_chain;
-use hoist_engine::{ClientIdentity, Endpoint, tls};
+use hoist_engine::{ClientIdentity, Endpoint, in_memory, tls};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of an answer in bytes. A usual answer to `GET /version` has about 1 kB.
@@ -107,10 +108,12 @@ async fn in_plaintext(address: &str, port: u16) -> Result<ApiResponse, VerifyErr
     ask(connect(address, port).await?).await
 }
 
-async fn connect(address: &str, port: u16) -> Result<TcpStream, VerifyError> {
-    within(TcpStream::connect((address, port)))
-        .await
-        .map_err(VerifyError::Unreachable)
+async fn connect(address: &str, port: u16) -> Result<Either<TcpStream, DuplexStream>, VerifyError> {
+    let stream = match in_memory::current() {
+        None => within(TcpStream::connect((address, port)).map_ok(Either::Left)).await,
+        Some(connect) => within(connect(&format!("tcp://{address}:{port}")).map_ok(Either::Right)).await,
+    };
+    stream.map_err(VerifyError::Unreachable)
 }
 
 async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> Result<ApiResponse, VerifyError> {

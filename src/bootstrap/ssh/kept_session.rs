@@ -1,7 +1,9 @@
 //! Keeps the SSH connection of a bootstrap for the steps that follow it, which saves their logins.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use super::session::SshSession;
 use crate::bootstrap::{BootstrapError, ReadyHost};
@@ -35,7 +37,7 @@ impl ReadyHost {
     pub(in crate::bootstrap) async fn session(&self, timeout: Duration) -> Result<Arc<SshSession>, BootstrapError> {
         if let Some(kept) = &self.kept_session
             && kept.since.elapsed() < LIFETIME
-            && kept.session.master.check().await.is_ok()
+            && kept.session.is_open().await
         {
             return Ok(Arc::clone(&kept.session));
         }

@@ -29,7 +29,8 @@ pub struct RootShell {
 impl SshSession {
     /// Starts a shell as root. `step` names its purpose in errors.
     pub async fn root_shell(self, step: &'static str) -> Result<RootShell, BootstrapError> {
-        let mut command = Arc::clone(&self.master).arc_command("sh");
+        let master = (self.master()).map_err(|error| failed(&self, step, cause_chain(&error)))?;
+        let mut command = Arc::clone(&master.session).arc_command("sh");
         command.args(["-c", BECOME_ROOT]);
         command
             .stdin(Stdio::piped())

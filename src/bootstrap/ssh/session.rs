@@ -7,6 +7,8 @@
 //! it leaves its `ssh` process running if the caller cancels. The crate only handles the sessions
 //! over the master.
 
+pub mod in_memory;
+
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -54,11 +56,23 @@ pub(super) const BECOME_ROOT: &str = "if [ \"$(id -u)\" = 0 ]; then exec sh -s; 
 /// A connection to one host. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct SshSession {
-    pub(in crate::bootstrap) master: Arc<openssh::Session>,
+    transport: Transport,
     permits: Semaphore,
     host: String,
+}
+
+#[derive(Debug)]
+enum Transport {
+    OpenSsh(Master),
+    InMemory(Box<dyn in_memory::Connection>),
+}
+
+/// The master process of a connection.
+#[derive(Debug)]
+pub(super) struct Master {
+    pub session: Arc<openssh::Session>,
     /// The directory for sockets of this connection. It is removed with the connection.
-    pub(in crate::bootstrap) directory: PathBuf,
+    pub directory: PathBuf,
 }
 
 /// The result of a script on the host.
@@ -129,21 +143,19 @@ impl SshSession {
         };
         let connect = || {
             let took = move || format!("{:.0?}", started.elapsed());
-            launch_master(host, control_directory, deadline)
+            log_in(host, control_directory, deadline)
                 .inspect_ok(move |_| tracing::debug!(took = %took(), "connected"))
                 .inspect_err(|failure| tracing::debug!(reason = failure.reason, "no connection"))
         };
         let span = tracing::debug_span!("ssh", host = %host.name, address = %host.login.address);
-        let directory = retry(ATTEMPTS.within(timeout), is_temporary, connect)
+        let transport = retry(ATTEMPTS.within(timeout), is_temporary, connect)
             .instrument(span)
             .await
             .map_err(|failure| failure.into_error(host, started.elapsed()))?;
-        let path = directory.path().to_path_buf();
         Ok(SshSession {
-            master: Arc::new(openssh::Session::new_native_mux(directory)),
+            transport,
             permits: Semaphore::new(SESSIONS),
             host: host.name.clone(),
-            directory: path,
         })
     }
 
@@ -200,6 +212,22 @@ impl SshSession {
         &self.host
     }
 
+    /// Returns the master process, which a simulated host does not have.
+    pub(super) fn master(&self) -> Result<&Master, openssh::Error> {
+        match &self.transport {
+            Transport::OpenSsh(master) => Ok(master),
+            Transport::InMemory(_) => Err(openssh::Error::Disconnected),
+        }
+    }
+
+    /// Returns whether the connection has not ended.
+    pub(super) async fn is_open(&self) -> bool {
+        match &self.transport {
+            Transport::OpenSsh(master) => master.session.check().await.is_ok(),
+            Transport::InMemory(connection) => connection.is_open(),
+        }
+    }
+
     async fn run_with_command(
         &self,
         command: &str,
@@ -225,9 +253,13 @@ impl SshSession {
             output: Vec::new(),
         };
         let _permit = self.permits.acquire().await.map_err(|error| lost(&error))?;
+        let master = match &self.transport {
+            Transport::OpenSsh(master) => master,
+            Transport::InMemory(connection) => return connection.run(script).await.map_err(|error| lost(&error)),
+        };
         let started = Instant::now();
-        let mut child = self
-            .master
+        let mut child = master
+            .session
             .shell(command)
             .stdin(openssh::Stdio::piped())
             .stdout(openssh::Stdio::piped())
@@ -260,6 +292,19 @@ impl SshSession {
             Err(error) => Err(lost(&error)),
         }
     }
+}
+
+/// Tries once to log in.
+async fn log_in(host: &Host, control_directory: &Path, deadline: Instant) -> Result<Transport, ConnectFailure> {
+    if let Some(connect) = in_memory::current() {
+        let connected = connect(&host.login.address).await;
+        return connected.map(Transport::InMemory).map_err(|log| classify(&log, false));
+    }
+    let directory = launch_master(host, control_directory, deadline).await?;
+    Ok(Transport::OpenSsh(Master {
+        directory: directory.path().to_path_buf(),
+        session: Arc::new(openssh::Session::new_native_mux(directory)),
+    }))
 }
 
 async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant) -> Result<TempDir, ConnectFailure> {

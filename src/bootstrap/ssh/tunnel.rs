@@ -22,7 +22,7 @@ pub(in crate::bootstrap) type Occupant = openssh::Child<std::sync::Arc<openssh::
 #[derive(Debug)]
 pub struct Tunnel {
     socket: PathBuf,
-    _occupant: Occupant,
+    _occupant: Option<Occupant>,
     session: SshSession,
 }
 
@@ -54,8 +54,10 @@ impl SshSession {
             reason: cause_chain(&error),
             output: Vec::new(),
         };
-        let socket = self.directory.join("docker.sock");
-        self.master
+        let master = self.master().map_err(failed)?;
+        let socket = master.directory.join("docker.sock");
+        master
+            .session
             .request_port_forward(
                 ForwardType::Local,
                 Socket::UnixSocket {
@@ -76,14 +78,17 @@ impl SshSession {
     }
 
     /// Keeps the connection open until the returned process is dropped, even if no command runs.
-    pub(in crate::bootstrap) async fn occupy(&self) -> Result<Occupant, BootstrapError> {
-        std::sync::Arc::clone(&self.master)
+    /// The connection to a simulated host needs no process.
+    pub(in crate::bootstrap) async fn occupy(&self) -> Result<Option<Occupant>, BootstrapError> {
+        let Ok(master) = self.master() else { return Ok(None) };
+        std::sync::Arc::clone(&master.session)
             .arc_command("cat")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .await
+            .map(Some)
             .map_err(|error| BootstrapError::Step {
                 host: self.host().to_string(),
                 step: "keeping the SSH connection open",

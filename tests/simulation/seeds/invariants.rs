@@ -30,6 +30,8 @@ pub enum Invariant {
     /// As many replicas run as the update rules demand.
     EnoughReplicas,
     VolumeOnOneHost,
+    /// Hoist stops no engine that the majority of the managers needs.
+    KeepsQuorum,
 }
 
 pub type Violation = (Invariant, String);

@@ -26,9 +26,9 @@ const SURVIVABLE: [Fault; 5] = [
 ];
 
 /// The result of a seed.
-pub struct Report {
+pub struct Report<S = Scenario> {
     pub seed: u64,
-    pub scenario: Scenario,
+    pub scenario: S,
     pub faults: Vec<Fault>,
     /// The results of the commands that met the faults.
     pub outcomes: Vec<Outcome>,

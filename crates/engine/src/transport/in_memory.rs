@@ -22,6 +22,7 @@ pub async fn connecting_with<T>(connect: Connect, work: impl Future<Output = T>)
     CONNECT.scope(connect, work).await
 }
 
-pub(super) fn current() -> Option<Connect> {
+/// Returns the function that replaces the network in this task, if there is one.
+pub fn current() -> Option<Connect> {
     CONNECT.try_with(Arc::clone).ok()
 }

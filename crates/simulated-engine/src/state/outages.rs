@@ -3,6 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::State;
+use super::machines::Machine;
 use crate::call::Refusal;
 use crate::fields::Fields;
 
@@ -12,6 +13,8 @@ const LOST: i64 = 255;
 /// What is wrong with a host.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Condition {
+    pub machine: Machine,
+    /// Its engine does not run.
     pub is_stopped: bool,
     is_isolated: bool,
     has_full_disk: bool,
@@ -25,10 +28,20 @@ impl State {
     /// Cuts the power of a host: its containers end, and its engine answers no call. The cluster
     /// notices this when heartbeats are overdue.
     pub fn stop_host(&mut self, host: &str) {
+        self.stop_engine(host);
+        if let Some(host) = self.hosts.get_mut(host) {
+            host.condition.machine.is_off = true;
+            host.condition.machine.shutdowns += 1;
+        }
+    }
+
+    /// Stops the engine of a host, with the same effects. The host keeps its power.
+    pub fn stop_engine(&mut self, host: &str) {
         let Some(host) = self.hosts.get_index_of(host).filter(|_| self.is_running(host)) else {
             return;
         };
         self.hosts[host].condition.is_stopped = true;
+        self.hosts[host].condition.machine.stopped_at = self.now;
         let running = self.hosts[host].containers.values().filter(|found| found.is_running());
         let running: Vec<String> = running.map(|container| container.id.clone()).collect();
         for id in &running {
@@ -42,6 +55,16 @@ impl State {
     /// Starts a stopped host. Its engine starts containers by their restart policies, and its node
     /// returns to the cluster.
     pub fn start_host(&mut self, host: &str) {
+        let Some(machine) = self.hosts.get_mut(host).map(|host| &mut host.condition.machine) else {
+            return;
+        };
+        if std::mem::take(&mut machine.is_off) && !machine.is_disabled {
+            self.start_engine(host);
+        }
+    }
+
+    /// Starts the stopped engine of a host that has power.
+    pub fn start_engine(&mut self, host: &str) {
         let Some(host) = self.hosts.get_index_of(host).filter(|_| !self.is_running(host)) else {
             return;
         };
@@ -63,7 +86,7 @@ impl State {
         self.note_change();
     }
 
-    /// Returns whether a host exists and has power.
+    /// Returns whether a host exists and its engine runs.
     pub fn is_running(&self, host: &str) -> bool {
         self.hosts.get(host).is_some_and(|host| !host.condition.is_stopped)
     }

@@ -31,15 +31,15 @@ const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
 type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// A call on its way.
-struct SentCall {
-    host: usize,
-    call: ApiCall,
+pub(super) struct SentCall {
+    pub host: usize,
+    pub call: ApiCall,
     /// Such as `POST /services/create`.
-    text: String,
+    pub text: String,
     /// See [`Change::name`].
-    name: String,
+    pub name: String,
     /// The same in each run of a seed, and different for each call.
-    key: u64,
+    pub key: u64,
 }
 
 impl Client {
@@ -112,11 +112,7 @@ impl Client {
         }
         // Clients send filters in any order.
         let query: u64 = head.uri.query().unwrap_or_default().bytes().map(u64::from).sum();
-        let same = hash((&self.name, host, &text, &name, query));
-        let mut run = self.pool.run();
-        let occurrence = run.occurrences.entry(same).or_default();
-        *occurrence += 1;
-        let key = hash((self.pool.0.seed, same, *occurrence));
+        let key = self.key(hash((&self.name, host, &text, &name, query)));
         Ok(SentCall {
             host,
             call,
@@ -126,11 +122,25 @@ impl Client {
         })
     }
 
-    /// Waits for the latency of one direction. Calls that arrive within the same millisecond
-    /// continue in the order of their keys, because the order of timers is not defined.
-    async fn travel(&self, sent: &SentCall, random: &mut fastrand::Rng) {
-        let due = Instant::now() + Duration::from_millis(random.u64(self.pool.0.latency.clone()));
-        let turn = (due, sent.key);
+    /// Counts a call with this hash, and returns its [`SentCall::key`].
+    pub(super) fn key(&self, same: u64) -> u64 {
+        let mut run = self.pool.run();
+        let occurrence = run.occurrences.entry(same).or_default();
+        *occurrence += 1;
+        hash((self.pool.0.seed, same, *occurrence))
+    }
+
+    /// Waits for the latency of one direction.
+    pub(super) async fn travel(&self, sent: &SentCall, random: &mut fastrand::Rng) {
+        let latency = Duration::from_millis(random.u64(self.pool.0.latency.clone()));
+        self.wait_in_order(latency, sent.key).await;
+    }
+
+    /// Waits for some time. Calls that are due within the same millisecond continue in the order of
+    /// their keys, because the order of timers is not defined.
+    pub(super) async fn wait_in_order(&self, duration: Duration, key: u64) {
+        let due = Instant::now() + duration;
+        let turn = (due, key);
         self.pool.run().queue.insert(turn);
         sleep_until(due).await;
         while self.pool.run().queue.first() != Some(&turn) {
@@ -139,7 +149,7 @@ impl Client {
         self.pool.run().queue.remove(&turn);
     }
 
-    fn fault_for(&self, sent: &SentCall, random: &mut fastrand::Rng) -> Option<Fault> {
+    pub(super) fn fault_for(&self, sent: &SentCall, random: &mut fastrand::Rng) -> Option<Fault> {
         let fault = {
             let mut run = self.pool.run();
             let is_due = run.changes >= run.faults.after;
@@ -166,20 +176,9 @@ impl Client {
         match fault {
             Some(Fault::Error) => return Some(Err(Refusal::failed("input/output error"))),
             Some(Fault::WrongVersion) => return Some(Err(Refusal::of_manager("Unknown", "update out of sequence"))),
-            Some(Fault::CutBefore) => return None,
-            Some(Fault::Delay) => sleep(Duration::from_millis(random.u64(500..8000))).await,
-            Some(Fault::ClientOffline) => {
-                *locked(&self.offline_until) = Instant::now() + Duration::from_secs(random.u64(5..120));
-            }
-            Some(Fault::Kill) => {
-                self.killed.send_replace(true);
-                if random.bool() {
-                    return None;
-                }
-            }
             _ => {}
         }
-        if !self.is_running(sent.host) {
+        if !self.arrives(fault, random).await || !self.is_running(sent.host) {
             return None;
         }
         let outcome = self.pool.0.shared.answer(sent.host, &sent.call).await;
@@ -187,6 +186,23 @@ impl Client {
             self.show(sent, true);
         }
         (fault != Some(Fault::CutAfter)).then_some(outcome)
+    }
+
+    /// Applies a fault of the client or of the network. Returns whether the call reaches its host.
+    pub(super) async fn arrives(&self, fault: Option<Fault>, random: &mut fastrand::Rng) -> bool {
+        match fault {
+            Some(Fault::CutBefore) => return false,
+            Some(Fault::Delay) => sleep(Duration::from_millis(random.u64(500..8000))).await,
+            Some(Fault::ClientOffline) => {
+                *locked(&self.offline_until) = Instant::now() + Duration::from_secs(random.u64(5..120));
+            }
+            Some(Fault::Kill) => {
+                self.killed.send_replace(true);
+                return !random.bool();
+            }
+            _ => {}
+        }
+        true
     }
 
     fn show(&self, sent: &SentCall, is_done: bool) {
@@ -202,7 +218,7 @@ impl Client {
     }
 
     /// Waits until the client can send and receive, which a killed one never can.
-    async fn until_online(&self) -> io::Result<()> {
+    pub(super) async fn until_online(&self) -> io::Result<()> {
         let left = locked(&self.offline_until).saturating_duration_since(Instant::now());
         if !left.is_zero() {
             sleep(left.min(UNACKNOWLEDGED)).await;

@@ -19,6 +19,15 @@ impl SimulatedCluster {
         format!("SWMTKN-1-{}-{role}{rotations}", self.id)
     }
 
+    /// Returns its id if the engine of this host is a member.
+    pub(in crate::state) fn id_on(&self, host: usize) -> Option<&str> {
+        self.nodes.values().any(|node| node.is_of(host)).then_some(&self.id)
+    }
+
+    pub(in crate::state) fn managing_hosts(&self) -> impl Iterator<Item = usize> {
+        self.managers().map(|node| node.host)
+    }
+
     fn managers(&self) -> impl Iterator<Item = &SimulatedNode> {
         self.nodes.values().filter(|node| node.is_manager())
     }

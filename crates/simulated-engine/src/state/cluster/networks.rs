@@ -81,7 +81,17 @@ impl State {
         );
         let network = networks.get(found.ok()?)?;
         let is_known = self.managed(host).is_ok() || !self.connected(host, &network.id).is_empty();
-        is_known.then_some(network)
+        (is_known || self.has_task_in(host, &network.id)).then_some(network)
+    }
+
+    /// Returns whether a host has a task in a network. Workers learn of networks from their tasks.
+    fn has_task_in(&self, host: usize, network: &str) -> bool {
+        let cluster = self.formed();
+        let is_target = |attachment: &Value| attachment.text("Target") == network;
+        cluster.tasks.values().filter(|task| task.may_run()).any(|task| {
+            let node = task.node.as_ref().and_then(|node| cluster.nodes.get(node));
+            node.is_some_and(|node| node.is_of(host)) && task.template.items("Networks").iter().any(is_target)
+        })
     }
 
     /// Returns the networks of the cluster that a host's engine lists: all of them on a manager, and

@@ -1,0 +1,12 @@
+//! Runs the commands that change hosts on simulated machines, which they reach over simulated SSH.
+
+mod connections;
+mod machine;
+mod regressions;
+mod run;
+mod scenarios;
+mod script;
+mod shell;
+
+pub use run::run;
+pub use scenarios::HostScenario;

@@ -1,0 +1,1 @@
+//! Repeats the faults with which seeds have found bugs in changes of hosts.

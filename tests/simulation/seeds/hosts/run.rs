@@ -1,0 +1,135 @@
+//! Runs one seed: a change of hosts with faults, then the same command without, then the checks.
+
+use hoist_simulated_engine::{Fault, Faults, PlannedFault};
+
+use super::machine::Machines;
+use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, machine_summary, summary};
+use crate::seeds::aged_pool::in_virtual_time;
+use crate::seeds::commands::Ending;
+use crate::seeds::invariants::{Invariant, Violation};
+use crate::seeds::observed;
+use crate::seeds::run::{Report, on_large_stack};
+
+/// What happens to a scenario in place of the choices of a seed.
+pub struct Planned {
+    pub command: HostCommand,
+    pub faults: Vec<PlannedFault>,
+}
+
+pub fn run(seed: u64) -> Report<HostScenario> {
+    run_scenario(seed, HostScenario::of(seed), None).0
+}
+
+/// Runs a scenario. Also returns how the command that met the faults has ended.
+pub fn run_scenario(seed: u64, scenario: HostScenario, planned: Option<Planned>) -> (Report<HostScenario>, Ending) {
+    let work = move || in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), planned));
+    on_large_stack(format!("seed {seed}"), work)
+}
+
+async fn run_prepared(
+    seed: u64,
+    scenario: HostScenario,
+    prepared: &Prepared,
+    planned: Option<Planned>,
+) -> (Report<HostScenario>, Ending) {
+    let mut random = fastrand::Rng::with_seed(seed);
+    // Waits poll more often with fast calls, which costs processor time.
+    let latency = random.choice([30..=300, 100..=400, 200..=500]).unwrap();
+    let machines = Machines::new(&prepared.before.hosts, seed, latency);
+    let (pool, state) = (&machines.pool, prepared.before.state_directory());
+    pool.with(|state| state.reset_lowest_ready());
+    let repeats_at_once = planned.is_some() || random.bool();
+    let (command, faults) = match planned {
+        Some(Planned { command, faults }) => {
+            let faults = Faults {
+                planned: faults,
+                ..Faults::default()
+            };
+            (command, faults)
+        }
+        None => (
+            *random.choice(scenario.commands()).unwrap(),
+            faults(prepared.changes, &mut random),
+        ),
+    };
+    pool.note(format_args!("seed {seed}: {scenario:?}, {faults:?}"));
+    pool.inject(faults);
+    let mut checks = Vec::new();
+
+    let ending = command.run("op1", &prepared.project, &machines, state.path()).await;
+    let were_healthy = !pool.injected().iter().any(|fault| fault.harms_replicas());
+    let unless = |holds: bool, ending: &Ending| (!holds).then(|| format!("{ending:?}"));
+    checks.push((Invariant::Ends, unless(ending != Ending::Hung, &ending)));
+    if pool.injected().is_empty() {
+        checks.push((Invariant::Survives, unless(ending == Ending::Succeeded, &ending)));
+    }
+    if ending == Ending::Succeeded && were_healthy {
+        let (found, mut expected) = (machine_summary(&machines), prepared.after.clone());
+        expected.retain(|title, _| title.starts_with("lab-"));
+        checks.push((Invariant::TrueSuccess, observed::difference(&found, &expected)));
+    }
+
+    machines.repair();
+    if !repeats_at_once {
+        observed::settle(pool).await;
+    }
+    let repeated = command.run("again", &prepared.project, &machines, state.path()).await;
+    observed::settle(pool).await;
+    checks.push((Invariant::Converges, unless(repeated == Ending::Succeeded, &repeated)));
+    if repeated == Ending::Succeeded {
+        let difference = observed::difference(&summary(&machines), &prepared.after);
+        checks.push((Invariant::Converges, difference));
+    }
+    if scenario == HostScenario::Reboot {
+        let skipped = machines.list().into_iter().find(|machine| machine.boot == 0);
+        let problem = skipped.map(|machine| format!("{} has not rebooted", machine.name));
+        checks.push((Invariant::Converges, problem));
+    }
+    let harmful_stop = machines.list().into_iter().find_map(|machine| machine.harmful_stop);
+    checks.push((Invariant::KeepsQuorum, harmful_stop));
+    let shared = pool.with(|state| state.volumes_used_on_two_hosts());
+    checks.push((Invariant::VolumeOnOneHost, shared.into_iter().next()));
+    if were_healthy && scenario != HostScenario::FirstHosts {
+        for (service, replicas) in MOVABLE {
+            let fewest = pool.with(|state| state.lowest_ready(service));
+            let problem = format!("only {fewest} of {replicas} replicas of `{service}` were ready");
+            checks.push((Invariant::EnoughReplicas, (fewest < replicas).then_some(problem)));
+        }
+    }
+    let trace = pool.trace();
+    // Hoist may get over such a refusal, but real engines would have done something else.
+    let unknown = trace.iter().find(|line| line.contains("(501)"));
+    checks.push((Invariant::Converges, unknown.cloned()));
+    let report = Report {
+        seed,
+        scenario,
+        faults: pool.injected(),
+        outcomes: Vec::new(),
+        calls: pool.calls(),
+        checks: checks.len() as u64,
+        violations: violations(checks),
+        trace,
+    };
+    (report, ending)
+}
+
+fn violations(checks: Vec<(Invariant, Option<String>)>) -> Vec<Violation> {
+    let violated = |(invariant, problem): (Invariant, Option<String>)| Some((invariant, problem?));
+    checks.into_iter().filter_map(violated).collect()
+}
+
+/// Chooses the faults of a seed. Each seed has only some kinds, so that frequent early failures do
+/// not hide what the other kinds cause.
+fn faults(changes: u64, random: &mut fastrand::Rng) -> Faults {
+    // These decide most about the state that a repetition finds.
+    let kinds = || Fault::ALL.into_iter().chain([Fault::Kill, Fault::HostDeath]);
+    Faults {
+        kinds: (0..random.u8(1..=3))
+            .filter_map(|_| random.choice(kinds().collect::<Vec<_>>()))
+            .collect(),
+        one_in: random.u32(1..6),
+        after: random.u64(..changes),
+        limit: random.usize(1..=4),
+        ..Faults::default()
+    }
+}

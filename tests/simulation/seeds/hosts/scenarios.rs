@@ -1,0 +1,270 @@
+//! The scenarios that change hosts: their files, their commands, and their results without faults.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock, OnceLock};
+use std::time::Duration;
+
+use hoist::deploy::commands::{manage_hosts, patch_hosts, up};
+use hoist::deploy::event::{Event, Events};
+use hoist::deploy::{DeployError, HostOptions, Operator};
+use hoist::plan::UpOptions;
+use hoist::plan::operations::host_patches::PatchRequest;
+use hoist_compose::Project;
+use hoist_engine::error::cause_chain;
+use hoist_engine::labels;
+use hoist_simulated_engine::VirtualPool;
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::connections::run_as;
+use super::machine::{CA, CERTIFICATE, HostsSnapshot, KEY, Machine, Machines, OPERATORS, POOL_KEY, RECORD};
+use crate::deploy::{self, Failure};
+use crate::seeds::aged_pool::in_virtual_time;
+use crate::seeds::commands::{Ending, operator};
+use crate::seeds::observed::{self, Summary};
+
+/// A command that runs longer than this, in virtual time, counts as one that never ends.
+const LONGEST: Duration = Duration::from_secs(1800);
+/// The services that can move, with their replicas.
+pub const MOVABLE: [(&str, u64); 2] = [("shop_web", 3), ("shop_api", 1)];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HostScenario {
+    /// Three bare machines, and an operator who has no keys yet.
+    FirstHosts,
+    /// A third host, so that one manager becomes three.
+    AddHost,
+    RestartEngines,
+    ReloadEngines,
+    /// Three managers become one.
+    RemoveHost,
+    Reboot,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HostCommand {
+    Up,
+    /// `hosts up`. It takes no lock, so its repetition meets the scripts of a killed one.
+    HostsUp,
+    /// `hosts patch --reboot`.
+    Reboot,
+}
+
+/// The machines, and the state directory of their operator.
+#[derive(Clone)]
+pub struct Start {
+    pub hosts: HostsSnapshot,
+    files: BTreeMap<PathBuf, Vec<u8>>,
+}
+
+/// A scenario, and what it does without faults.
+pub struct Prepared {
+    pub before: &'static Start,
+    pub project: Arc<Project>,
+    pub after: Summary,
+    /// The number of logins, scripts and calls that are no queries.
+    pub changes: u64,
+}
+
+static BARE: LazyLock<Start> = LazyLock::new(|| Start {
+    hosts: HostsSnapshot::bare(),
+    files: BTreeMap::new(),
+});
+static TWO_HOSTS: LazyLock<Start> = LazyLock::new(|| without_faults(&BARE, &project(2, ""), HostCommand::Up).0);
+static THREE_HOSTS: LazyLock<Start> = LazyLock::new(|| without_faults(&BARE, &project(3, ""), HostCommand::Up).0);
+
+impl HostScenario {
+    const ALL: [HostScenario; 6] = [
+        HostScenario::FirstHosts,
+        HostScenario::AddHost,
+        HostScenario::RestartEngines,
+        HostScenario::ReloadEngines,
+        HostScenario::RemoveHost,
+        HostScenario::Reboot,
+    ];
+
+    pub fn of(seed: u64) -> HostScenario {
+        Self::ALL[usize::try_from(seed).unwrap() % Self::ALL.len()]
+    }
+
+    /// Returns the commands that give the same result.
+    pub fn commands(self) -> &'static [HostCommand] {
+        match self {
+            HostScenario::FirstHosts => &[HostCommand::Up],
+            HostScenario::Reboot => &[HostCommand::Reboot],
+            _ => &[HostCommand::Up, HostCommand::HostsUp],
+        }
+    }
+
+    /// Runs the scenario without faults, once for all seeds.
+    pub fn prepared(self) -> &'static Prepared {
+        static ALL: [OnceLock<Prepared>; HostScenario::ALL.len()] = [const { OnceLock::new() }; _];
+        ALL[self as usize].get_or_init(|| {
+            let (before, project): (&Start, _) = match self {
+                HostScenario::FirstHosts => (&BARE, project(3, "")),
+                HostScenario::AddHost => (&TWO_HOSTS, project(3, "")),
+                HostScenario::RestartEngines => (&THREE_HOSTS, project(3, "log-level: warn")),
+                HostScenario::ReloadEngines => (&THREE_HOSTS, project(3, "max-concurrent-downloads: 5")),
+                HostScenario::RemoveHost => (&THREE_HOSTS, project(2, "")),
+                HostScenario::Reboot => (&THREE_HOSTS, project(3, "")),
+            };
+            let (_, after, changes) = without_faults(before, &project, self.commands()[0]);
+            Prepared {
+                before,
+                project,
+                after,
+                changes,
+            }
+        })
+    }
+}
+
+/// Returns the project `shop` on the first hosts, with these settings of their engines.
+fn project(hosts: usize, daemon: &str) -> Arc<Project> {
+    let addresses: Vec<String> = (0..hosts).map(VirtualPool::address).collect();
+    let [(_, web), (_, api)] = MOVABLE;
+    let file = format!(
+        "x-hosts: {{lab: {{ssh: [{}]}}}}
+x-pool: {{name: lab, docker: {{daemon: {{{daemon}}}}}}}
+services:
+  web: {{image: 'nginx:1.0', stop_grace_period: 1s, deploy: {{replicas: {web}}}}}
+  api: {{image: 'api:1.0', stop_grace_period: 1s, deploy: {{replicas: {api}}}}}
+  db: {{image: 'postgres:17', stop_grace_period: 1s, volumes: ['data:/data']}}
+volumes: {{data: {{}}}}
+",
+        addresses.join(", ")
+    );
+    Arc::new(deploy::load_as("shop", &file))
+}
+
+fn without_faults(from: &Start, project: &Arc<Project>, command: HostCommand) -> (Start, Summary, u64) {
+    in_virtual_time(async {
+        let (machines, state) = (Machines::new(&from.hosts, 0, 200..=400), from.state_directory());
+        let ending = command.run("earlier", project, &machines, state.path()).await;
+        assert!(ending == Ending::Succeeded, "{}", machines.pool.trace().join("\n"));
+        observed::settle(&machines.pool).await;
+        let mut files = BTreeMap::new();
+        read_files(state.path(), Path::new(""), &mut files);
+        let hosts = machines.snapshot();
+        (Start { hosts, files }, summary(&machines), machines.pool.changes())
+    })
+}
+
+impl Start {
+    pub fn state_directory(&self) -> TempDir {
+        // Hoist waits until each file is on the disk, which takes no time in memory.
+        let state = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
+        for (path, content) in &self.files {
+            let path = state.path().join(path);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, content).unwrap();
+        }
+        state
+    }
+}
+
+fn read_files(root: &Path, folder: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>) {
+    for entry in std::fs::read_dir(root.join(folder)).unwrap().map(Result::unwrap) {
+        let path = folder.join(entry.file_name());
+        match entry.file_type().unwrap().is_dir() {
+            true => read_files(root, &path, files),
+            false => drop(files.insert(path, std::fs::read(entry.path()).unwrap())),
+        }
+    }
+}
+
+impl HostCommand {
+    /// Runs the command as `user`, with the state directory `state`.
+    pub async fn run(self, user: &str, project: &Arc<Project>, machines: &Machines, state: &Path) -> Ending {
+        let (pool, name) = (machines.pool.clone(), user.to_owned());
+        let operator = Operator {
+            user: user.to_owned(),
+            wait_for_lock: true,
+            service_timeout: Duration::from_secs(120),
+            events: Events::new(move |event| {
+                if let Event::Warning { message, .. } = event {
+                    pool.note(format_args!("{name} warns: {message}"));
+                }
+            }),
+            ..operator(state)
+        };
+        machines.pool.note(format_args!("{user} starts {self:?}"));
+        let work = tokio::time::timeout(LONGEST, Box::pin(self.call(project, &operator)));
+        let ending = match run_as(user, machines, work).await {
+            None => Ending::Killed,
+            Some(Err(_)) => Ending::Hung,
+            Some(Ok(Ok(()))) => Ending::Succeeded,
+            // Its message contains the real time.
+            Some(Ok(Err(DeployError::LockLost { .. }))) => Ending::Failed("the lock was lost".to_owned()),
+            Some(Ok(Err(DeployError::Hosts { failed, .. }))) => {
+                let causes: Vec<String> = failed.iter().map(|host| cause_chain(&host.error)).collect();
+                Ending::Failed(causes.join("; "))
+            }
+            Some(Ok(Err(error))) => Ending::Failed(Failure::Execute(error).to_string()),
+        };
+        machines.pool.note(format_args!("{user} ends: {ending:?}"));
+        // The tasks of a killed command reach no host. This only keeps them from using the processor.
+        operator.interrupt.cancel();
+        ending
+    }
+
+    async fn call(self, project: &Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
+        match self {
+            HostCommand::Up => Box::pin(up::up(Arc::clone(project), operator, &UpOptions::default())).await,
+            HostCommand::HostsUp => Box::pin(manage_hosts::up(project, operator, HostOptions::default())).await,
+            HostCommand::Reboot => {
+                let request = PatchRequest {
+                    reboot: true,
+                    ..PatchRequest::default()
+                };
+                Box::pin(patch_hosts::patch(project, operator, &[], &request)).await
+            }
+        }
+    }
+}
+
+/// Describes the machines and everything on them, except for what may differ between correct runs.
+pub fn summary(machines: &Machines) -> Summary {
+    let mut all = machine_summary(machines);
+    if all.values().any(|value| value == "stopped") {
+        return all;
+    }
+    all.extend(machines.pool.with(observed::summary));
+    // Any host may be a manager, and the keys are random.
+    all.retain(|title, _| !title.ends_with(" Role") && !title.ends_with(labels::TRUST));
+    all.insert(
+        "managers".to_owned(),
+        machines.pool.with(|state| state.managers().len()).into(),
+    );
+    all
+}
+
+/// Describes the files, packages and engines of the machines.
+pub fn machine_summary(machines: &Machines) -> Summary {
+    let (list, mut all) = (machines.list(), Summary::new());
+    for machine in &list {
+        let name = machine.name;
+        for (path, file) in &machine.files {
+            let first_with_it = || list.iter().find(|other| other.read(path) == Some(&file.text));
+            let content = match path.as_str() {
+                RECORD | POOL_KEY | CA => format!("as on {}", first_with_it().unwrap().name),
+                CERTIFICATE | KEY | OPERATORS => "random".to_owned(),
+                _ => file.text.clone(),
+            };
+            all.insert(format!("{name} {path}"), json!([file.mode, content]));
+        }
+        all.insert(format!("{name} units"), json!(machine.enabled_units));
+        all.insert(format!("{name} engine"), engine_state(machines, machine).into());
+    }
+    all
+}
+
+fn engine_state(machines: &Machines, machine: &Machine) -> &'static str {
+    machines.pool.with(|state| match state.cluster_of(machine.name) {
+        _ if !state.is_running(machine.name) => "stopped",
+        _ if !machine.runs_with_its_files() => "runs with former files",
+        Some(_) => "in the cluster",
+        None => "in no cluster",
+    })
+}
