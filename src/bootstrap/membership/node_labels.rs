@@ -73,6 +73,7 @@ pub(super) fn label_change(host: &ReadyHost, node: &ObservedNode) -> NodeChange 
     NodeChange {
         remove_labels: before
             .split(',')
+            .chain([labels::LEAVING])
             .filter(|name| !wanted.contains_key(*name) && node.labels.contains_key(*name))
             .map(str::to_string)
             .collect(),

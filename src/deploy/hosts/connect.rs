@@ -19,7 +19,6 @@ use crate::hosts::providers::Providers;
 use crate::hosts::{CreateProgress, Host, HostRequest};
 use crate::plan::operations::host_updates;
 use hoist_compose::Project;
-use hoist_compose::model::HostUpdates;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
@@ -130,13 +129,15 @@ impl<'a> HostChangeContext<'a> {
                 manager: None,
                 hosts: engines_of(&ready),
             };
-            let pace = &project.pool.host_updates;
-            let allowed = wait_until_it_may_stop(&host.name, &engines, self.nodes, pace);
-            let restarted = match allowed.await {
+            let manager = engines.find_manager().await;
+            let restarted = match self.wait_until_they_may_stop(&[&host.name], manager.as_ref()).await {
                 Ok(()) => self.restart(&host).await,
-                Err(error) => Err(HostFailure {
+                Err(reason) => Err(HostFailure {
                     host: host.name.clone(),
-                    error,
+                    error: HostFailureCause::NotUpdated {
+                        host: host.name.clone(),
+                        reason,
+                    },
                 }),
             };
             match restarted {
@@ -222,6 +223,34 @@ impl<'a> HostChangeContext<'a> {
         };
         signing::attach(&project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         Ok(Connected { pool, deferred })
+    }
+
+    /// Waits until the engines of these hosts may stop. Any engine that stopped earlier must be
+    /// running again first. Without a manager, the nodes before any change decide.
+    ///
+    /// # Errors
+    ///
+    /// The reason why the engines may not stop.
+    pub(super) async fn wait_until_they_may_stop(
+        &self,
+        hosts: &[&str],
+        manager: Option<&Engine>,
+    ) -> Result<(), String> {
+        let pace = &self.project.pool.host_updates;
+        let waited = wait_until(REJOIN_TIMEOUT, Duration::from_millis(300), || async {
+            let found = match manager {
+                Some(manager) => manager.nodes().await,
+                None => Ok(self.nodes.to_vec()),
+            };
+            Ok::<_, EngineError>(match found {
+                Ok(nodes) => host_updates::blocker(hosts, &nodes, pace).map_or(Waiting::Ready(()), Waiting::Pending),
+                Err(error) => Waiting::Pending(error.to_string()),
+            })
+        });
+        waited.await.map_err(|error| match error {
+            WaitError::TimedOut { last, .. } => last,
+            failed @ WaitError::Failed(_) => failed.to_string(),
+        })
     }
 
     /// Bootstraps a host and allows its engine to stop.
@@ -332,38 +361,4 @@ fn report_progress(operator: &Operator, host: &str, progress: bootstrap::Bootstr
 fn order(project: &Project, host: &Host) -> (usize, u32) {
     let group = project.hosts.get_index_of(&host.group).unwrap_or(usize::MAX);
     (group, crate::hosts::groups::host_number(host).unwrap_or(u32::MAX))
-}
-
-/// Waits until a host's engine may stop. Any engine that stopped earlier must be running again
-/// first.
-///
-/// `nodes` is the initial state of the cluster, for use while no manager answers.
-///
-/// # Errors
-///
-/// [`HostFailureCause::NotUpdated`] with the reason why the engine may not stop.
-async fn wait_until_it_may_stop(
-    host: &str,
-    engines: &Engines,
-    nodes: &[ObservedNode],
-    pace: &HostUpdates,
-) -> Result<(), HostFailureCause> {
-    let manager = engines.find_manager().await;
-    let waited = wait_until(REJOIN_TIMEOUT, Duration::from_millis(300), || async {
-        let found = match &manager {
-            Some(manager) => manager.nodes().await,
-            None => Ok(nodes.to_vec()),
-        };
-        Ok::<_, EngineError>(match found {
-            Ok(nodes) => host_updates::blocker(&[host], &nodes, pace).map_or(Waiting::Ready(()), Waiting::Pending),
-            Err(error) => Waiting::Pending(error.to_string()),
-        })
-    });
-    waited.await.map_err(|error| HostFailureCause::NotUpdated {
-        host: host.to_owned(),
-        reason: match error {
-            WaitError::TimedOut { last, .. } => last,
-            failed @ WaitError::Failed(_) => failed.to_string(),
-        },
-    })
 }

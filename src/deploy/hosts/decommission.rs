@@ -6,15 +6,17 @@
 use std::time::Duration;
 
 use super::drain_host::{Purpose, activate, close, drain};
-use crate::bootstrap;
+use super::trust;
+use crate::bootstrap::{self, BootstrapError};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::HostProgress;
 use crate::deploy::operator::Operator;
 use crate::hosts::providers::Providers;
 use crate::hosts::{Host, ProviderKind};
 use hoist_engine::error::cause_chain;
+use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, Engines};
+use hoist_engine::{Engine, Engines, labels};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
@@ -100,10 +102,13 @@ async fn one(
         drain(&host.name, engines, operator, Purpose::Leave).await?;
         report_progress(HostProgress::Removing);
         let remaining = remaining_engine(host, engines).await;
+        if let Some(node) = ObservedNode::of_host(nodes, &host.name).filter(|_| host.provider == ProviderKind::Ssh) {
+            release_machine(host, node, remaining.is_some(), engines, operator).await?;
+        }
         let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
         if let Some(engine) = remaining {
             // The node of a demoted manager may be removed while its engine reconnects.
-            super::trust::leave_pool(host, engine, operator).await?;
+            bootstrap::leave(host, engine, &operator.runtime).await?;
             super::firewall::release(host, nodes, operator).await?;
         }
         let provider = providers.of_host(host)?;
@@ -130,6 +135,42 @@ async fn one(
             })
         }
     }
+}
+
+/// Deletes the pool key on a machine that outlives its removal. This comes before the node is
+/// removed, because only the node leads the next run to a machine that the file no longer lists.
+async fn release_machine(
+    host: &Host,
+    node: &ObservedNode,
+    answers: bool,
+    engines: &Engines,
+    operator: &Operator,
+) -> Result<(), BootstrapError> {
+    match engines.manager.as_ref().filter(|_| answers) {
+        Some(manager) => {
+            let change = NodeChange {
+                set_labels: [(labels::LEAVING.to_owned(), "true".to_owned())].into(),
+                ..NodeChange::default()
+            };
+            let marked = manager.change_node(&node.id, &change).await;
+            marked.map_err(|source| BootstrapError::Engine {
+                host: host.name.clone(),
+                action: "labelling its node".to_owned(),
+                source: Box::new(source),
+            })?;
+            trust::delete_pool_key(host, operator).await;
+        }
+        // After an interrupted removal, the engine may have left. It does so without the key.
+        None if node.labels.contains_key(labels::LEAVING) => {}
+        None => trust::warn_of_pool_key(
+            operator,
+            format!(
+                "host `{}` does not answer, so its machine keeps the pool key",
+                host.name
+            ),
+        ),
+    }
+    Ok(())
 }
 
 /// Returns the engine of a machine that outlives its removal, if it answers and is a node of this

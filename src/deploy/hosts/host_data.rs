@@ -8,17 +8,19 @@ use futures_util::future::join_all;
 
 use crate::hosts::Host;
 use crate::plan::resources::host_data::HostData;
-use hoist_engine::Engines;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Engines, labels};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns the data on each host, by host name. Omits hosts that do not answer and never joined the
-/// cluster, because they hold none of its data.
+/// cluster, because they hold none of its data. The same applies to a host whose removal was
+/// interrupted: its data was checked then, and it is still drained.
 pub async fn of(hosts: &[&Host], engines: &Engines, nodes: &[ObservedNode]) -> BTreeMap<String, HostData> {
     let asked = hosts.iter().map(|host| async {
-        let known = ObservedNode::of_host(nodes, &host.name).is_some();
+        let is_leaving = |node: &ObservedNode| !node.active && node.labels.contains_key(labels::LEAVING);
+        let known = ObservedNode::of_host(nodes, &host.name).is_some_and(|node| !is_leaving(node));
         let volumes = match engines.hosts.get(&host.name) {
             Some(engine) => Some(engine.with_timeout(ANSWER_LIMIT).volumes(&[]).await),
             None => None,

@@ -3,23 +3,26 @@
 use super::connect::HostChangeContext;
 use super::settings::settings;
 use crate::bootstrap::patch::HostAccess;
-use crate::bootstrap::{BootstrapError, BootstrapProgress, BootstrapSettings, OnBootstrapProgress, ReadyHost};
-use crate::deploy::error::HostFailure;
+use crate::bootstrap::{BootstrapProgress, BootstrapSettings, OnBootstrapProgress, ReadyHost};
+use crate::deploy::error::{HostFailure, HostFailureCause};
 use crate::deploy::event::HostProgress;
 use crate::deploy::operator::Operator;
 use crate::hosts::Host;
 use crate::plan::operations::host_patches::HostPatch;
+use hoist_engine::Engine;
 use hoist_engine::error::cause_chain;
 
-/// Updates a host whose engine may stop now. The bootstrap at the end verifies the engine.
+/// Updates a drained host. `turn` names all hosts of its turn. The bootstrap at the end verifies
+/// the engine.
 pub(super) async fn update(
     work: &HostChangeContext<'_>,
     host: &Host,
     patch: Option<&HostPatch>,
+    turn: &[&str],
+    manager: &Engine,
 ) -> Result<ReadyHost, HostFailure> {
-    let Some(patch) = patch else {
-        return work.restart(host).await;
-    };
+    let no_patch = HostPatch::default();
+    let patch = patch.unwrap_or(&no_patch);
     let operator = work.operator;
     let settings = settings(work.project, operator);
     let progress = |progress: BootstrapProgress| operator.report_host(&host.name, HostProgress::Bootstrap(progress));
@@ -28,6 +31,12 @@ pub(super) async fn update(
     if patch.packages {
         Box::pin(access.update_packages()).await.map_err(failed)?;
     }
+    // The drain and the packages can take minutes, in which another host may have gone down.
+    let allowed = work.wait_until_they_may_stop(turn, Some(manager)).await;
+    allowed.map_err(|reason| {
+        let name = host.name.clone();
+        failure(host, operator, HostFailureCause::NotUpdated { host: name, reason })
+    })?;
     match &patch.install {
         Some(version) => Box::pin(access.install_engine(version)).await.map_err(failed)?,
         None if patch.restart => Box::pin(access.request_restart()).await.map_err(failed)?,
@@ -60,11 +69,12 @@ pub(in crate::deploy) fn access<'a>(
 }
 
 /// Reports a failed step, and returns it as the failure of its host.
-pub(in crate::deploy) fn failure(host: &Host, operator: &Operator, error: BootstrapError) -> HostFailure {
+pub(in crate::deploy) fn failure(host: &Host, operator: &Operator, error: impl Into<HostFailureCause>) -> HostFailure {
+    let error = error.into();
     let reason = cause_chain(&error);
     operator.report_host(&host.name, HostProgress::Failed { reason });
     HostFailure {
         host: host.name.clone(),
-        error: error.into(),
+        error,
     }
 }

@@ -447,6 +447,8 @@ fn why_unready(
         Some(reason) => differences.extend(reason.differences),
         None if !node.ready => return Some("does not answer the cluster".into()),
         None if node.labels.contains_key(labels::UPDATING) => return Some("its update was interrupted".into()),
+        // It needs the pool key again.
+        None if node.labels.contains_key(labels::LEAVING) => return Some("its removal was interrupted".into()),
         None => {}
     }
     (!differences.is_empty()).then(|| differences.into())

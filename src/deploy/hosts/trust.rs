@@ -200,13 +200,22 @@ pub(super) async fn maintain(
 /// Makes a machine that outlives its removal leave the cluster, and deletes the pool key there.
 pub(super) async fn leave_pool(host: &Host, engine: &Engine, operator: &Operator) -> Result<(), BootstrapError> {
     bootstrap::leave(host, engine, &operator.runtime).await?;
-    if let Err(error) = pki::release(host, &operator.runtime).await {
-        operator.events.emit(Event::Warning {
-            message: error.to_string(),
-            hint: Some("delete /etc/hoist/pool-key on the machine".to_owned()),
-        });
-    }
+    delete_pool_key(host, operator).await;
     Ok(())
+}
+
+/// Deletes the pool key on a machine, or warns that it stays.
+pub(super) async fn delete_pool_key(host: &Host, operator: &Operator) {
+    if let Err(error) = pki::release(host, &operator.runtime).await {
+        warn_of_pool_key(operator, error.to_string());
+    }
+}
+
+pub(super) fn warn_of_pool_key(operator: &Operator, message: String) {
+    operator.events.emit(Event::Warning {
+        message,
+        hint: Some("delete /etc/hoist/pool-key on the machine".to_owned()),
+    });
 }
 
 pub(super) fn warn(operator: &Operator, error: &BootstrapError) {

@@ -245,7 +245,7 @@ async fn one_turn(
     // Ignore interruptions until the hosts are active again. Otherwise, a host would stay drained.
     let updates = hosts
         .iter()
-        .map(|host| patch_host::update(work, host, patches.get(&host.name)));
+        .map(|host| patch_host::update(work, host, patches.get(&host.name), &names, &manager));
     let updated = join_all(updates).await;
     let (mut failed, mut ready) = (Vec::new(), Vec::new());
     for outcome in updated {

@@ -68,6 +68,8 @@ pub const TRUST: &str = "dev.hoist.trust";
 pub const MACHINE: &str = "dev.hoist.machine";
 /// On a node that is drained while its engine is updated. The next run makes the node active again.
 pub const UPDATING: &str = "dev.hoist.updating";
+/// On the drained node of an `ssh` host whose machine is giving up its pool key and its membership.
+pub const LEAVING: &str = "dev.hoist.leaving";
 /// On a node: `true` if the kernel has IPVS, which virtual IPs and the routing mesh need.
 pub const IPVS: &str = "dev.hoist.ipvs";
 /// On a node: `true` if the kernel has ESP, which encrypted overlay networks need.

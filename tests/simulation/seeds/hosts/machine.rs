@@ -78,6 +78,12 @@ impl Machine {
         self.files.insert(path.to_owned(), File { mode, text });
     }
 
+    /// Deletes what a machine must not keep when it has left its pool.
+    pub fn release(&mut self) {
+        self.files.remove(POOL_KEY);
+        self.files.remove(OPERATORS);
+    }
+
     /// Returns whether the engine has read the files as they are now.
     pub fn runs_with_its_files(&self) -> bool {
         (ENGINE_FILES.iter()).all(|path| self.loaded.get(*path) == self.files.get(*path))
@@ -203,8 +209,8 @@ impl Machines {
             };
             let absent: Vec<&str> = managers.iter().copied().filter(is_known_absent).collect();
             let votes = state.is_running(machine.name) && managers.contains(&machine.name);
-            // A single manager has no majority to lose.
-            if votes && managers.len() > 1 && 2 * (absent.len() + 1) >= managers.len() {
+            // One or two managers have no majority during any restart.
+            if votes && managers.len() > 2 && 2 * (absent.len() + 1) >= managers.len() {
                 let name = machine.name;
                 let problem = format!("the engine of {name} stopped while {absent:?} of {managers:?} did not run");
                 machine.harmful_stop.get_or_insert(problem);

@@ -1,1 +1,59 @@
 //! Repeats the faults with which seeds have found bugs in changes of hosts.
+
+use hoist_simulated_engine::{Fault, PlannedFault};
+
+use super::run::{Planned, run_scenario};
+use super::scenarios::HostScenario;
+use crate::seeds::commands::Ending;
+
+/// Checks that all faults happen and all invariants hold. Returns the end of the command that has
+/// met the faults, and the trace until then.
+fn check(
+    scenario: HostScenario,
+    faults: &[(&'static str, usize, Fault)],
+    dying_host: Option<&'static str>,
+) -> (Ending, String) {
+    let planned = Planned {
+        command: *scenario.commands().last().unwrap(),
+        faults: (faults.iter())
+            .map(|&(call, skip, fault)| PlannedFault { call, skip, fault })
+            .collect(),
+        dying_host,
+    };
+    let (report, ending) = run_scenario(0, scenario, Some(planned));
+    let trace = report.trace.join("\n");
+    // The test harness shows this only if the test fails.
+    println!("{trace}");
+    let planned = faults.len() + usize::from(dying_host.is_some());
+    assert_eq!(report.faults.len(), planned, "the call of a fault was not sent");
+    assert_eq!(report.violations, []);
+    (ending, trace.split("again starts").next().unwrap().to_owned())
+}
+
+#[test]
+fn no_engine_stops_if_a_manager_dies_during_the_drain() {
+    let (ending, trace) = check(HostScenario::RestartEngines, &[], Some("lab-3"));
+    let names_the_reason = matches!(&ending, Ending::Failed(error) if error.contains("lose the majority"));
+    assert!(names_the_reason, "{ending:?}");
+    assert!(!trace.contains("the engine stops"));
+}
+
+#[test]
+fn removal_continues_after_the_engine_has_left() {
+    // The managers are asked to rotate the join tokens between the leave and the node's removal.
+    let faults = [("POST /swarm/update", 0, Fault::Kill)];
+    let (_, trace) = check(HostScenario::RemoveHost, &faults, None);
+    assert!(trace.contains("POST /swarm/leave : ok") && !trace.contains("DELETE /nodes/"));
+}
+
+#[test]
+fn pool_key_is_deleted_before_the_node_is_removed() {
+    let (_, trace) = check(HostScenario::RemoveHost, &[("POST /swarm/leave", 1, Fault::Kill)], None);
+    assert!(trace.contains("DELETE /nodes/"));
+}
+
+#[test]
+fn removal_of_a_dead_host_warns_about_the_pool_key() {
+    let (_, trace) = check(HostScenario::RemoveHost, &[], Some("lab-3"));
+    assert!(trace.contains("delete /etc/hoist/pool-key on the machine"));
+}

@@ -1,11 +1,15 @@
 //! Runs one seed: a change of hosts with faults, then the same command without, then the checks.
 
-use hoist_simulated_engine::{Fault, Faults, PlannedFault};
+use std::sync::Arc;
 
-use super::machine::Machines;
+use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
+use tokio::sync::Notify;
+
+use super::machine::{Machines, POOL_KEY};
 use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, machine_summary, summary};
 use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::commands::Ending;
+use crate::seeds::files::HOSTS;
 use crate::seeds::invariants::{Invariant, Violation};
 use crate::seeds::observed;
 use crate::seeds::run::{Report, on_large_stack};
@@ -14,6 +18,8 @@ use crate::seeds::run::{Report, on_large_stack};
 pub struct Planned {
     pub command: HostCommand,
     pub faults: Vec<PlannedFault>,
+    /// This host dies when the command first changes a node, and is off until the repetition.
+    pub dying_host: Option<&'static str>,
 }
 
 pub fn run(seed: u64) -> Report<HostScenario> {
@@ -38,9 +44,16 @@ async fn run_prepared(
     let machines = Machines::new(&prepared.before.hosts, seed, latency);
     let (pool, state) = (&machines.pool, prepared.before.state_directory());
     pool.with(|state| state.reset_lowest_ready());
-    let repeats_at_once = planned.is_some() || random.bool();
+    let repeats_at_once = planned.is_none() && random.bool();
     let (command, faults) = match planned {
-        Some(Planned { command, faults }) => {
+        Some(Planned {
+            command,
+            faults,
+            dying_host,
+        }) => {
+            if let Some(host) = dying_host {
+                kill_at_change_of_node(pool, host);
+            }
             let faults = Faults {
                 planned: faults,
                 ..Faults::default()
@@ -56,7 +69,8 @@ async fn run_prepared(
     pool.inject(faults);
     let mut checks = Vec::new();
 
-    let ending = command.run("op1", &prepared.project, &machines, state.path()).await;
+    let (ending, warnings) = command.run("op1", &prepared.project, &machines, state.path()).await;
+    follow_hints(&machines, &warnings);
     let were_healthy = !pool.injected().iter().any(|fault| fault.harms_replicas());
     let unless = |holds: bool, ending: &Ending| (!holds).then(|| format!("{ending:?}"));
     checks.push((Invariant::Ends, unless(ending != Ending::Hung, &ending)));
@@ -73,7 +87,7 @@ async fn run_prepared(
     if !repeats_at_once {
         observed::settle(pool).await;
     }
-    let repeated = command.run("again", &prepared.project, &machines, state.path()).await;
+    let (repeated, _) = command.run("again", &prepared.project, &machines, state.path()).await;
     observed::settle(pool).await;
     checks.push((Invariant::Converges, unless(repeated == Ending::Succeeded, &repeated)));
     if repeated == Ending::Succeeded {
@@ -111,6 +125,29 @@ async fn run_prepared(
         trace,
     };
     (report, ending)
+}
+
+fn kill_at_change_of_node(pool: &VirtualPool, host: &'static str) {
+    let changed = Arc::new(Notify::new());
+    let (waiting, own) = (Arc::clone(&changed), pool.clone());
+    pool.observe(move |_, change| {
+        if change.call.starts_with("POST /nodes/") {
+            changed.notify_one();
+        }
+    });
+    tokio::spawn(async move {
+        waiting.notified().await;
+        own.kill_host(host);
+    });
+}
+
+/// Deletes the pool key on the removed machine if a warning asks the operator to do so.
+fn follow_hints(machines: &Machines, warnings: &[String]) {
+    let asks = |warning: &&String| warning.contains(&format!("delete {POOL_KEY}"));
+    for warning in warnings.iter().filter(asks) {
+        let host = HOSTS.iter().position(|host| warning.contains(host)).unwrap();
+        machines.with(host, |machine, _| machine.release());
+    }
 }
 
 fn violations(checks: Vec<(Invariant, Option<String>)>) -> Vec<Violation> {

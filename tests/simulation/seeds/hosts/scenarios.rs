@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 
 use hoist::deploy::commands::{manage_hosts, patch_hosts, up};
@@ -141,7 +141,7 @@ volumes: {{data: {{}}}}
 fn without_faults(from: &Start, project: &Arc<Project>, command: HostCommand) -> (Start, Summary, u64) {
     in_virtual_time(async {
         let (machines, state) = (Machines::new(&from.hosts, 0, 200..=400), from.state_directory());
-        let ending = command.run("earlier", project, &machines, state.path()).await;
+        let (ending, _) = command.run("earlier", project, &machines, state.path()).await;
         assert!(ending == Ending::Succeeded, "{}", machines.pool.trace().join("\n"));
         observed::settle(&machines.pool).await;
         let mut files = BTreeMap::new();
@@ -175,16 +175,26 @@ fn read_files(root: &Path, folder: &Path, files: &mut BTreeMap<PathBuf, Vec<u8>>
 }
 
 impl HostCommand {
-    /// Runs the command as `user`, with the state directory `state`.
-    pub async fn run(self, user: &str, project: &Arc<Project>, machines: &Machines, state: &Path) -> Ending {
+    /// Runs the command as `user`, with the state directory `state`. Also returns its warnings and hints.
+    pub async fn run(
+        self,
+        user: &str,
+        project: &Arc<Project>,
+        machines: &Machines,
+        state: &Path,
+    ) -> (Ending, Vec<String>) {
+        let warnings = Arc::new(Mutex::new(Vec::new()));
+        let heard = Arc::clone(&warnings);
         let (pool, name) = (machines.pool.clone(), user.to_owned());
         let operator = Operator {
             user: user.to_owned(),
             wait_for_lock: true,
             service_timeout: Duration::from_secs(120),
             events: Events::new(move |event| {
-                if let Event::Warning { message, .. } = event {
-                    pool.note(format_args!("{name} warns: {message}"));
+                if let Event::Warning { message, hint } = event {
+                    let warning = format!("{message}; {}", hint.unwrap_or_default());
+                    pool.note(format_args!("{name} warns: {warning}"));
+                    heard.lock().unwrap().push(warning);
                 }
             }),
             ..operator(state)
@@ -206,7 +216,8 @@ impl HostCommand {
         machines.pool.note(format_args!("{user} ends: {ending:?}"));
         // The tasks of a killed command reach no host. This only keeps them from using the processor.
         operator.interrupt.cancel();
-        ending
+        let warnings = warnings.lock().unwrap().clone();
+        (ending, warnings)
     }
 
     async fn call(self, project: &Arc<Project>, operator: &Operator) -> Result<(), DeployError> {

@@ -68,10 +68,7 @@ impl Shell {
             Kind::Boot => return Ok(format!("{:08x}-1\n", self.boot)),
             Kind::Status => return self.status(script).await,
             Kind::WriteTrust => self.write_trust(script).await?,
-            Kind::Release => self.with(|machine, _| {
-                machine.files.remove(POOL_KEY);
-                machine.files.remove(OPERATORS);
-            }),
+            Kind::Release => self.with(|machine, _| machine.release()),
             Kind::WriteFiles => self.write_files(script).await?,
             Kind::Install => self.install(script).await?,
             Kind::Activate => self.activate(script).await?,
