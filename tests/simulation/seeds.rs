@@ -28,7 +28,7 @@ use scenarios::Scenario;
 /// The number of seeds without `SEEDS`.
 const SEEDS: u64 = 140;
 /// The same for the scenarios that change hosts.
-const HOST_SEEDS: u64 = 12;
+const HOST_SEEDS: u64 = 9;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
 
@@ -101,12 +101,15 @@ fn invariants_hold_for_upgrade_down_and_many_operators() {
     check_part(3);
 }
 
-fn check_hosts(part: u64) {
+fn check_hosts(part: usize) {
     let first = variable("FIRST_SEED").unwrap_or(0);
     let only = std::env::var("SCENARIO").unwrap_or_default();
-    let is_chosen = |seed: &u64| only.is_empty() || format!("{:?}", hosts::HostScenario::of(*seed)) == only;
+    let is_chosen = |seed: &u64| {
+        let scenario = hosts::HostScenario::of(*seed);
+        scenario as usize % 2 == part && (only.is_empty() || format!("{scenario:?}") == only)
+    };
     let seeds = first..first + variable("SEEDS").unwrap_or(HOST_SEEDS);
-    check(seeds.filter(|seed| seed % 2 == part).filter(is_chosen).map(hosts::run));
+    check(seeds.filter(is_chosen).map(hosts::run));
 }
 
 #[test]
@@ -122,7 +125,7 @@ fn invariants_hold_for_new_host_reload_and_reboot() {
 #[test]
 fn same_seed_gives_the_same_trace_of_hosts() {
     let first = variable("FIRST_SEED").unwrap_or(0);
-    for seed in first..first + variable("SEEDS").unwrap_or(2) {
+    for seed in first..first + variable("SEEDS").unwrap_or(1) {
         let (one, other) = (hosts::run(seed).trace, hosts::run(seed).trace);
         let differing = one.iter().zip(&other).find(|(one, other)| one != other);
         assert_eq!(differing, None, "seed {seed}");

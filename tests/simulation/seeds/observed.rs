@@ -150,6 +150,9 @@ pub fn summary(state: &mut State) -> Summary {
         count(format!("network {}", text(&network["Name"])));
     }
     for host in HOSTS {
+        if !state.is_running(host) {
+            continue;
+        }
         for found in items(state.send(host, "GET", "/containers/json?all=1", &Value::Null).unwrap()) {
             let image = text(&found["Image"]);
             let image = image.split('@').next().unwrap_or_default();

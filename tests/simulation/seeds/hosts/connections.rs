@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
-use super::machine::{CA, CERTIFICATE, File, KEY, Machines, has_tls};
+use super::machine::{CA, CERTIFICATE, File, KEY, Machines, has_tls, listen_address};
 use super::script::{Kind, Script};
 use super::shell::{Shell, Stop};
 use crate::seeds::files::HOSTS;
@@ -159,10 +159,15 @@ impl Connection {
 /// carry plain HTTP/1.1 in a simulation, and pass.
 fn with_tls(connect: tcp::Connect, machines: Machines) -> tcp::Connect {
     Arc::new(move |endpoint| {
-        let (address, _) = endpoint.trim_start_matches("tcp://").split_once(':').unwrap();
+        let (address, port) = endpoint.trim_start_matches("tcp://").split_once(':').unwrap();
         let (host, machines, engine) = (host_at(address), machines.clone(), connect(endpoint));
+        let port = port.to_owned();
         Box::pin(async move {
             let engine = engine.await?;
+            let listen = machines.with(host, |machine, _| listen_address(&machine.loaded));
+            if !listen.ends_with(&format!(":{port}")) {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
             let (near, far) = tokio::io::duplex(64 * 1024);
             tokio::spawn(serve(far, engine, machines, host));
             Ok(near)

@@ -131,6 +131,13 @@ pub fn has_tls(files: &BTreeMap<String, File>) -> bool {
     settings.is_some_and(|settings| settings["tlsverify"] == true)
 }
 
+/// Returns the address and port of the TCP socket in these files; empty if there is none.
+pub fn listen_address(files: &BTreeMap<String, File>) -> String {
+    let mut lines = files.get(TCP_SOCKET).into_iter().flat_map(|file| file.text.lines());
+    let address = lines.find_map(|line| line.strip_prefix("ListenStream="));
+    address.unwrap_or_default().to_owned()
+}
+
 /// The machines and their engines at one time.
 #[derive(Clone)]
 pub struct HostsSnapshot {

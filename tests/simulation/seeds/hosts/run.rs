@@ -103,7 +103,7 @@ async fn run_prepared(
     checks.push((Invariant::KeepsQuorum, harmful_stop));
     let shared = pool.with(|state| state.volumes_used_on_two_hosts());
     checks.push((Invariant::VolumeOnOneHost, shared.into_iter().next()));
-    if were_healthy && scenario != HostScenario::FirstHosts {
+    if were_healthy && !matches!(scenario, HostScenario::FirstHosts | HostScenario::RemoveAllHosts) {
         for (service, replicas) in MOVABLE {
             let fewest = pool.with(|state| state.lowest_ready(service));
             let problem = format!("only {fewest} of {replicas} replicas of `{service}` were ready");

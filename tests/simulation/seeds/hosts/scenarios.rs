@@ -26,6 +26,8 @@ use crate::seeds::observed::{self, Summary};
 
 /// A command that runs longer than this, in virtual time, counts as one that never ends.
 const LONGEST: Duration = Duration::from_secs(1800);
+/// A setting that engines cannot reload.
+const RESTARTING: &str = "daemon: {log-level: warn}";
 /// The services that can move, with their replicas.
 pub const MOVABLE: [(&str, u64); 2] = [("shop_web", 3), ("shop_api", 1)];
 
@@ -40,6 +42,11 @@ pub enum HostScenario {
     /// Three managers become one.
     RemoveHost,
     Reboot,
+    /// The engines of a worker and of the only manager restart.
+    RestartOnlyManager,
+    /// The Docker API gets another port.
+    ChangePort,
+    RemoveAllHosts,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +54,8 @@ pub enum HostCommand {
     Up,
     /// `hosts up`. It takes no lock, so its repetition meets the scripts of a killed one.
     HostsUp,
+    /// `hosts down --force`.
+    HostsDown,
     /// `hosts patch --reboot`.
     Reboot,
 }
@@ -75,13 +84,16 @@ static TWO_HOSTS: LazyLock<Start> = LazyLock::new(|| without_faults(&BARE, &proj
 static THREE_HOSTS: LazyLock<Start> = LazyLock::new(|| without_faults(&BARE, &project(3, ""), HostCommand::Up).0);
 
 impl HostScenario {
-    const ALL: [HostScenario; 6] = [
+    const ALL: [HostScenario; 9] = [
         HostScenario::FirstHosts,
         HostScenario::AddHost,
         HostScenario::RestartEngines,
         HostScenario::ReloadEngines,
         HostScenario::RemoveHost,
         HostScenario::Reboot,
+        HostScenario::RestartOnlyManager,
+        HostScenario::ChangePort,
+        HostScenario::RemoveAllHosts,
     ];
 
     pub fn of(seed: u64) -> HostScenario {
@@ -93,6 +105,7 @@ impl HostScenario {
         match self {
             HostScenario::FirstHosts => &[HostCommand::Up],
             HostScenario::Reboot => &[HostCommand::Reboot],
+            HostScenario::RemoveAllHosts => &[HostCommand::HostsDown],
             _ => &[HostCommand::Up, HostCommand::HostsUp],
         }
     }
@@ -104,10 +117,12 @@ impl HostScenario {
             let (before, project): (&Start, _) = match self {
                 HostScenario::FirstHosts => (&BARE, project(3, "")),
                 HostScenario::AddHost => (&TWO_HOSTS, project(3, "")),
-                HostScenario::RestartEngines => (&THREE_HOSTS, project(3, "log-level: warn")),
-                HostScenario::ReloadEngines => (&THREE_HOSTS, project(3, "max-concurrent-downloads: 5")),
+                HostScenario::RestartEngines => (&THREE_HOSTS, project(3, RESTARTING)),
+                HostScenario::ReloadEngines => (&THREE_HOSTS, project(3, "daemon: {max-concurrent-downloads: 5}")),
                 HostScenario::RemoveHost => (&THREE_HOSTS, project(2, "")),
-                HostScenario::Reboot => (&THREE_HOSTS, project(3, "")),
+                HostScenario::Reboot | HostScenario::RemoveAllHosts => (&THREE_HOSTS, project(3, "")),
+                HostScenario::RestartOnlyManager => (&TWO_HOSTS, project(2, RESTARTING)),
+                HostScenario::ChangePort => (&THREE_HOSTS, project(3, "port: 2400")),
             };
             let (_, after, changes) = without_faults(before, &project, self.commands()[0]);
             Prepared {
@@ -120,13 +135,13 @@ impl HostScenario {
     }
 }
 
-/// Returns the project `shop` on the first hosts, with these settings of their engines.
-fn project(hosts: usize, daemon: &str) -> Arc<Project> {
+/// Returns the project `shop` on the first hosts, with these settings under `x-pool.docker`.
+fn project(hosts: usize, docker: &str) -> Arc<Project> {
     let addresses: Vec<String> = (0..hosts).map(VirtualPool::address).collect();
     let [(_, web), (_, api)] = MOVABLE;
     let file = format!(
         "x-hosts: {{lab: {{ssh: [{}]}}}}
-x-pool: {{name: lab, docker: {{daemon: {{{daemon}}}}}}}
+x-pool: {{name: lab, docker: {{{docker}}}}}
 services:
   web: {{image: 'nginx:1.0', stop_grace_period: 1s, deploy: {{replicas: {web}}}}}
   api: {{image: 'api:1.0', stop_grace_period: 1s, deploy: {{replicas: {api}}}}}
@@ -224,6 +239,7 @@ impl HostCommand {
         match self {
             HostCommand::Up => Box::pin(up::up(Arc::clone(project), operator, &UpOptions::default())).await,
             HostCommand::HostsUp => Box::pin(manage_hosts::up(project, operator, HostOptions::default())).await,
+            HostCommand::HostsDown => Box::pin(manage_hosts::down(project, operator, true)).await,
             HostCommand::Reboot => {
                 let request = PatchRequest {
                     reboot: true,
@@ -238,7 +254,7 @@ impl HostCommand {
 /// Describes the machines and everything on them, except for what may differ between correct runs.
 pub fn summary(machines: &Machines) -> Summary {
     let mut all = machine_summary(machines);
-    if all.values().any(|value| value == "stopped") {
+    if machines.pool.with(|state| state.leader().is_none()) {
         return all;
     }
     all.extend(machines.pool.with(observed::summary));

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::machine::{
     CA, CERTIFICATE, DAEMON_JSON, KEY, Machine, Machines, NEXT_KEY, OPERATORS, POOL_KEY, Package, RECORD, TCP_SOCKET,
-    UNFINISHED, Work,
+    UNFINISHED, Work, listen_address,
 };
 use super::script::{Kind, Script};
 use crate::seeds::files::HOSTS;
@@ -311,9 +311,7 @@ fn facts(machine: &Machine, state: &State, host: usize) -> String {
     ));
     lines.extend(machine.read(UNFINISHED).map(|_| "pending=yes".to_owned()));
     lines.extend(state.cluster_of(name).map(|_| "in_cluster=yes".to_owned()));
-    let mut socket = machine.read(TCP_SOCKET).unwrap_or_default().lines();
-    let listen = socket.find_map(|line| line.strip_prefix("ListenStream="));
-    lines.push(format!("listen={}", listen.unwrap_or_default()));
+    lines.push(format!("listen={}", listen_address(&machine.files)));
     lines.extend((machine.read(FIRST_CONTAINER)).map(|record| format!("first_container={record}")));
     for unit in ["docker.service", "docker.socket", "docker-tcp.socket"] {
         let active = if is_active(machine, state, unit) { "" } else { "in" };
