@@ -4,6 +4,7 @@
 
 mod incidents;
 mod recording;
+mod scripts;
 mod transport;
 
 use std::collections::{BTreeSet, HashMap};
@@ -22,6 +23,7 @@ use crate::simulation::POOL;
 use crate::state::State;
 use incidents::Incident;
 use recording::Recording;
+pub use scripts::SentScript;
 
 /// The time at which each new cluster is formed: 2026-01-01.
 const BEGINNING: Timestamp = Timestamp::constant(1_767_225_600, 0);
@@ -49,6 +51,16 @@ impl Snapshot {
     /// Returns a new engine without a cluster.
     pub fn of_new_engine(host: &str) -> Snapshot {
         let state = State::new(&[host], BEGINNING);
+        Snapshot { state, now: BEGINNING }
+    }
+
+    /// Returns hosts whose engines have never run, and do not start at a boot.
+    pub fn of_bare_hosts(hosts: &[&str]) -> Snapshot {
+        let mut state = State::new(hosts, BEGINNING);
+        for host in hosts {
+            state.stop_engine(host);
+            state.enable_engine(host, false);
+        }
         Snapshot { state, now: BEGINNING }
     }
 }
