@@ -1,7 +1,7 @@
 # Builds, tests and demonstrates Hoist. `make help` lists the targets. Most of them install missing
 # packages first, so that they also work on a new machine.
-# Only the benchmarks, `simulate`, `install` and `dist` use a release build. The tests need the debug
-# build anyway, and Hoist spends most of its time waiting for hosts and engines.
+# Only the benchmarks, `install` and `dist` use a release build. The tests need the debug build
+# anyway, and Hoist spends most of its time waiting for hosts and engines.
 
 # The folder in which Cargo puts its build output.
 BUILT := $(or $(CARGO_TARGET_DIR),target)
@@ -60,7 +60,7 @@ test-fast: ## run the tests that need no Docker Engine
 
 .PHONY: simulate planted-bugs
 simulate: ## run commands on a simulated pool with faults (SEEDS=2000 FIRST_SEED=0 SCENARIO=Drain)
-	SEEDS=$${SEEDS:-2000} cargo test --locked --release --test simulation seeds::invariants_hold -- --nocapture
+	SEEDS=$${SEEDS:-2000} cargo test --locked --profile fast --test simulation seeds::invariants_hold -- --nocapture
 
 .PHONY: record-version
 record-version: ## record what this version stores in a pool, for the tests of later versions

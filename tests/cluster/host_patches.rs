@@ -183,8 +183,8 @@ fn under_load(project: &Project, words: &[&str], kill: bool) -> usize {
         "{words:?}: {killed} kills, {took:.0?}, {} requests, {} failed, {} connections to another address",
         tally.requests, tally.failures, tally.failovers
     );
-    assert_all_active(&hosts);
     assert_eq!(tally.failures, 0, "{:#?}", tally.reasons);
+    assert_all_active(&hosts);
     killed
 }
 
