@@ -98,7 +98,7 @@ impl<'a> HostChangeContext<'a> {
             };
             operator.report_host(name, progress);
         }
-        let work = join_all(all.into_iter().map(|wanted| self.one_host(&settings, wanted)));
+        let work = join_all(all.into_iter().map(|wanted| self.prepare(&settings, wanted)));
         let outcomes = tokio::select! {
             // Work that has started on a host may or may not finish. The next run continues from
             // either state.
@@ -272,6 +272,21 @@ impl<'a> HostChangeContext<'a> {
                 },
                 host: host.name,
             }),
+        }
+    }
+
+    /// Does the same as [`Self::one_host`], and tries once more if a deferred engine does not answer.
+    /// Such a host restarts without a drain, which one lost call must not cause.
+    async fn prepare(
+        &self,
+        settings: &bootstrap::BootstrapSettings,
+        wanted: DesiredHost,
+    ) -> Result<(Host, Prepared), HostFailure> {
+        match self.one_host(settings, wanted).await? {
+            (host, Prepared::Deferred(Deferred { host: None, .. })) => {
+                self.one_host(settings, DesiredHost::Existing(host)).await
+            }
+            prepared => Ok(prepared),
         }
     }
 

@@ -58,18 +58,23 @@ pub enum Purpose {
     Update,
 }
 
-/// Returns the node of a host. If only the host's engine says that it is up, first gives a new
-/// leader time to hear from it: after an election, no node is ready, but all replicas run.
-async fn node_of(host: &str, engines: &Engines, manager: &Engine) -> Result<Option<ObservedNode>, EngineError> {
+/// Returns the nodes for the drain of a host. First gives a new leader time to hear from all of
+/// them, and from this host if its engine answers: after an election, no node is ready, but all
+/// replicas run.
+async fn reported_nodes(host: &str, engines: &Engines, manager: &Engine) -> Result<Vec<ObservedNode>, EngineError> {
     let started = Instant::now();
+    let engine = engines.hosts.get(host).map(|engine| engine.with_timeout(PING_LIMIT));
     loop {
-        let node = ObservedNode::of_host(&manager.nodes().await?, host).cloned();
-        let engine = engines.hosts.get(host).map(|engine| engine.with_timeout(PING_LIMIT));
-        let may_report = node.as_ref().is_some_and(|node| !node.ready) && started.elapsed() < NEW_LEADER;
-        match engine.filter(|_| may_report) {
-            Some(engine) if engine.ping().await.is_ok() => tokio::time::sleep(INTERVAL).await,
-            _ => return Ok(node),
+        let nodes = manager.nodes().await?;
+        let may_report = match (ObservedNode::of_host(&nodes, host), &engine) {
+            (Some(node), _) if node.ready => nodes.iter().any(|other| other.unknown),
+            (Some(_), Some(engine)) => engine.ping().await.is_ok(),
+            _ => false,
+        };
+        if !may_report || started.elapsed() >= NEW_LEADER {
+            return Ok(nodes);
         }
+        tokio::time::sleep(INTERVAL).await;
     }
 }
 
@@ -95,7 +100,8 @@ pub async fn drain(
         return Ok(false);
     };
     let draining_it = |source| during(host, source);
-    let Some(node) = node_of(host, engines, manager).await.map_err(draining_it)? else {
+    let nodes = reported_nodes(host, engines, manager).await.map_err(draining_it)?;
+    let Some(node) = ObservedNode::of_host(&nodes, host) else {
         return Ok(false);
     };
     if !node.ready {
@@ -106,7 +112,7 @@ pub async fn drain(
         };
     }
     replicas::undo_killed_drain(manager).await.map_err(draining_it)?;
-    let found = plan_drain(host, engines, manager).await.map_err(draining_it)?;
+    let found = plan_drain(host, &nodes, engines, manager).await.map_err(draining_it)?;
     announce(host, &found, operator);
     serving::announce_ports(
         host,
@@ -241,7 +247,12 @@ pub(super) async fn set(manager: &Engine, node: &str, availability: Availability
     manager.change_node(node, &change).await
 }
 
-async fn plan_drain(host: &str, engines: &Engines, manager: &Engine) -> Result<Draining, EngineError> {
+async fn plan_drain(
+    host: &str,
+    nodes: &[ObservedNode],
+    engines: &Engines,
+    manager: &Engine,
+) -> Result<Draining, EngineError> {
     let containers = async {
         let Some(engine) = engines.hosts.get(host) else {
             return Vec::new();
@@ -250,9 +261,8 @@ async fn plan_drain(host: &str, engines: &Engines, manager: &Engine) -> Result<D
         // Replicas of an engine that does not answer can still move.
         listed.unwrap_or_default()
     };
-    let (nodes, services, tasks, containers) =
-        tokio::join!(manager.nodes(), manager.services(&[]), manager.tasks(&[]), containers);
-    Ok(draining(host, &nodes?, &services?, &tasks?, &containers))
+    let (services, tasks, containers) = tokio::join!(manager.services(&[]), manager.tasks(&[]), containers);
+    Ok(draining(host, nodes, &services?, &tasks?, &containers))
 }
 
 fn announce(host: &str, found: &Draining, operator: &Operator) {

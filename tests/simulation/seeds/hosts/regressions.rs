@@ -57,3 +57,22 @@ fn removal_of_a_dead_host_warns_about_the_pool_key() {
     let (_, trace) = check(HostScenario::RemoveHost, &[], Some("lab-3"));
     assert!(trace.contains("delete /etc/hoist/pool-key on the machine"));
 }
+
+#[test]
+fn host_is_drained_although_its_api_has_failed_once() {
+    let faults = [("GET /version", 0, Fault::Error)];
+    let (ending, _) = check(HostScenario::RestartOnlyManager, &faults, None);
+    assert_eq!(ending, Ending::Succeeded);
+}
+
+#[test]
+fn drain_counts_on_other_hosts_just_after_an_election() {
+    let faults = [("GET /services", 23, Fault::LeaderChange)];
+    let (ending, trace) = check(HostScenario::RestartOnlyManager, &faults, None);
+    assert_eq!(ending, Ending::Succeeded);
+    // The plan of a drain lists the containers of its host.
+    let (_, later) = trace.split_once("<== LeaderChange").unwrap();
+    let until_next_change = later.split(" POST ").next().unwrap();
+    let is_before_plan = until_next_change.contains("lab-1 GET /containers/json");
+    assert!(is_before_plan, "adjust the number of calls before the election");
+}
