@@ -1,7 +1,8 @@
 //! Runs Hoist's commands on a simulated pool, in virtual time and with faults from a seed. See
 //! docs/reliability.md.
 //!
-//! `SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1` prints the trace of each one.
+//! `SEEDS`, `HOST_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1` prints the trace of
+//! each one.
 
 #![expect(
     clippy::print_stdout,
@@ -30,8 +31,8 @@ use scenarios::Scenario;
 
 /// The number of seeds without `SEEDS`.
 const SEEDS: u64 = 140;
-/// The same for the scenarios that change hosts.
-const HOST_SEEDS: u64 = 9;
+/// Without `HOST_SEEDS`, the scenarios that change hosts get one seed for this many of the others.
+const SEEDS_PER_HOST_SEED: u64 = 16;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
 
@@ -111,7 +112,8 @@ fn check_hosts(part: usize) {
         let scenario = hosts::HostScenario::of(*seed);
         scenario as usize % 2 == part && (only.is_empty() || format!("{scenario:?}") == only)
     };
-    let seeds = first..first + variable("SEEDS").unwrap_or(HOST_SEEDS);
+    let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_HOST_SEED);
+    let seeds = first..first + variable("HOST_SEEDS").unwrap_or(share);
     check(seeds.filter(is_chosen).map(hosts::run));
 }
 
@@ -128,7 +130,7 @@ fn invariants_hold_for_new_host_reload_and_reboot() {
 #[test]
 fn same_seed_gives_the_same_trace_of_hosts() {
     let first = variable("FIRST_SEED").unwrap_or(0);
-    for seed in first..first + variable("SEEDS").unwrap_or(1) {
+    for seed in first..first + variable("HOST_SEEDS").unwrap_or(1) {
         let (one, other) = (hosts::run(seed).trace, hosts::run(seed).trace);
         let differing = one.iter().zip(&other).find(|(one, other)| one != other);
         assert_eq!(differing, None, "seed {seed}");
@@ -139,7 +141,7 @@ fn same_seed_gives_the_same_trace_of_hosts() {
 #[test]
 fn same_seed_gives_the_same_trace() {
     let first = variable("FIRST_SEED").unwrap_or(16);
-    for seed in first..first + variable("SEEDS").unwrap_or(16) {
+    for seed in first..first + 16 {
         let (one, other) = (run(seed).trace, run(seed).trace);
         let differing = one.iter().zip(&other).find(|(one, other)| one != other);
         assert_eq!(differing, None, "seed {seed}");
