@@ -20,6 +20,10 @@ use hoist::plan::UpOptions;
 use hoist_simulated_engine::{Refusal, Simulation};
 use serde_json::{Value, json};
 
+/// The system's allocator takes a fifth of the time of a seed.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// A project with all kinds of objects and both runtimes.
 const SHOP: &str = "
 services:

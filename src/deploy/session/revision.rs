@@ -7,8 +7,9 @@ use crate::deploy::state::format;
 use crate::deploy::state::revisions::{KEPT, Revisions};
 use crate::plan::operations::revision::{self, Applied, Revision};
 use hoist_compose::Service;
-use hoist_engine::Observation;
 use hoist_engine::error::cause_chain;
+use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Observation, labels};
 
 impl DeploymentSession<'_> {
     /// Stores the deployed state as a revision, unless it equals the last one. If that fails, only
@@ -69,6 +70,16 @@ impl DeploymentSession<'_> {
         }
     }
 
+    /// Returns a host that has gone down during this command, unless all services are Swarm services.
+    fn lost_host<'a>(&self, observed: &'a Observation) -> Option<&'a str> {
+        let in_swarm = |name| (observed.services.iter()).any(|found| found.labels.get(labels::SERVICE) == Some(name));
+        if self.project.services.keys().all(in_swarm) {
+            return None;
+        }
+        let mut hosts = observed.unreachable.iter().map(|(host, _)| host.as_str());
+        hosts.find(|host| ObservedNode::of_host(&self.pool.nodes, host).is_some_and(|node| node.ready))
+    }
+
     async fn try_to_keep(
         &self,
         command: &str,
@@ -85,6 +96,10 @@ impl DeploymentSession<'_> {
             key: project.name.clone(),
             reason,
         };
+        if let Some(host) = self.lost_host(observed) {
+            let reason = format!("host `{host}` has stopped answering, so its containers cannot be counted");
+            return Err(unusable(reason));
+        }
         let applied = revision::applied(project, observed, self.digests(), &all, taken).map_err(unusable)?;
         if before == Some(&applied) || applied.services.is_empty() {
             return revisions.drop_old(all).await;

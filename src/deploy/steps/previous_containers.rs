@@ -15,7 +15,7 @@ use super::containers::{self, ExistingContainer, StartedContainer};
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{RestoredReplicas, StepError};
 use crate::deploy::event::{Event, ServiceProgress};
-use crate::plan::{Readiness, UpdatePace};
+use crate::plan::{ContainerReplacement, Readiness, UpdatePace};
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{Health, ObservedContainer, SetAside};
 use hoist_engine::{Observation, labels, models, observe};
@@ -65,11 +65,27 @@ async fn remove_set_aside(deployment: &Deployment, observed: &Observation, servi
 pub(in crate::deploy) async fn roll_back_failed(
     deployment: &Deployment,
     service: &str,
+    replacements: &[ContainerReplacement],
     failure: StepError,
 ) -> StepError {
     let observe_now = || observe::observe(&deployment.engines, &deployment.project.name, &[], None);
     let back = async {
         roll_back(deployment, &observe_now().await?, service).await?;
+        // The update may have stopped a container without setting it aside, or not have reached one
+        // that was stopped before.
+        let should_run = |found: &&ObservedContainer| {
+            let serves =
+                |one: &ContainerReplacement| one.old == found.id && one.container.must_be == Readiness::Running;
+            found.state == "exited" && replacements.iter().any(serves)
+        };
+        let observed = observe_now().await?;
+        let stopped: Vec<&ObservedContainer> = observed.containers.iter().filter(should_run).collect();
+        if stopped.is_empty() {
+            return Ok(restored_replicas(&observed, service));
+        }
+        for found in stopped {
+            start_previous(deployment, service, found).await?;
+        }
         Ok(restored_replicas(&observe_now().await?, service))
     };
     let (service, reason, log) = (service.to_owned(), failure.reason(), failure.log().to_vec());
@@ -136,7 +152,7 @@ pub(in crate::deploy) async fn roll_back(
             && !is_up(renamed)
             && kept.iter().filter(|other| number(other) == number(before)).count() == 1
         {
-            changes.push(start_renamed(deployment, service, renamed).boxed());
+            changes.push(start_previous(deployment, service, renamed).boxed());
         }
     }
     batches::carry_out(deployment, service, &pace(deployment, &kept), changes).await?;
@@ -181,16 +197,16 @@ async fn restore_previous(
     })
 }
 
-/// Starts a previous container that an interrupted rollback has renamed.
-async fn start_renamed(
+/// Starts a previous container that has its own name.
+async fn start_previous(
     deployment: &Deployment,
     service: &str,
-    renamed: &ObservedContainer,
+    previous: &ObservedContainer,
 ) -> Result<StartedContainer, StepError> {
     let target = ExistingContainer {
         service: service.to_owned(),
-        host: renamed.host.clone(),
-        id: renamed.id.clone(),
+        host: previous.host.clone(),
+        id: previous.id.clone(),
         must_be: Readiness::Running,
     };
     containers::start(deployment, &target).await?;

@@ -27,7 +27,7 @@ pub(in crate::deploy) async fn replace_containers(
     match batches::carry_out(deployment, service, pace, changes.collect()).await {
         Ok(()) if keep && !in_place => previous_containers::forget_containers(deployment, service).await,
         Err(failure) if rolls_back && !matches!(failure, StepError::Interrupted) => {
-            Err(previous_containers::roll_back_failed(deployment, service, failure).await)
+            Err(previous_containers::roll_back_failed(deployment, service, replacements, failure).await)
         }
         other => other,
     }

@@ -19,7 +19,7 @@ use crate::plan::ServicePlan;
 use crate::plan::swarm::replicas;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedService, TaskState};
-use hoist_engine::services::{ServiceChange, is_empty};
+use hoist_engine::services::{ServiceChange, covers};
 use hoist_engine::{Engine, Progress, labels, models};
 
 /// How long scaling waits for an update. After that it goes ahead, because the update may be stuck.
@@ -186,21 +186,6 @@ fn differs(now: Option<models::TaskSpec>, wanted: Option<models::TaskSpec>) -> b
     match (serde_json::to_value(now), serde_json::to_value(wanted)) {
         (Ok(now), Ok(wanted)) => !covers(&now, &wanted),
         _ => true,
-    }
-}
-
-/// Returns whether `now` contains all values of `wanted`. Ignores networks, because one side refers
-/// to them by name and the other by id.
-fn covers(now: &serde_json::Value, wanted: &serde_json::Value) -> bool {
-    use serde_json::Value;
-    match (now, wanted) {
-        (Value::Object(now), Value::Object(wanted)) => wanted.iter().all(|(key, value)| {
-            key == "Networks" || value.is_null() || now.get(key).map_or(is_empty(value), |now| covers(now, value))
-        }),
-        (Value::Array(now), Value::Array(wanted)) => {
-            now.len() == wanted.len() && now.iter().zip(wanted).all(|(now, wanted)| covers(now, wanted))
-        }
-        _ => now == wanted,
     }
 }
 

@@ -9,7 +9,7 @@ pub(in crate::plan) mod one_off;
 mod provisions;
 mod replica;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub(in crate::plan) use self::provisions::provide_volume;
@@ -72,11 +72,17 @@ pub(in crate::plan) fn plan(
     };
     let numbers: Vec<u64> = match cluster {
         Some(_) => (1..=hosts.len() as u64).collect(),
-        None => numbers::choose(existing.keys().copied().collect(), hosts.len(), |number| {
-            let planned = container(number, only_engine(observed));
-            let mut found = existing[&number].iter();
-            found.all(|found| replica::why_replace(builder, &planned, found).is_some())
-        }),
+        None => {
+            let planned = |number| container(number, only_engine(observed));
+            // After an interrupted rollback, a replica may have only containers that are set aside.
+            let aside = set_aside(observed, &service.name).into_iter().map(number_of);
+            let restoring = aside.filter(|number| replica::placeholder(builder, service, &planned(*number)).is_some());
+            let taken: BTreeSet<u64> = existing.keys().copied().chain(restoring).collect();
+            numbers::choose(taken.into_iter().collect(), hosts.len(), |number| {
+                let (planned, mut found) = (planned(number), existing.get(&number).into_iter().flatten());
+                found.all(|found| replica::why_replace(builder, &planned, found).is_some())
+            })
+        }
     };
     let wanted: Vec<ContainerPlan> = (numbers.iter().zip(&hosts))
         .map(|(number, host)| container(*number, host))
@@ -215,6 +221,11 @@ fn set_aside<'a>(observed: &'a Observation, service: &str) -> Vec<&'a ObservedCo
     observed.set_aside.iter().filter(own).collect()
 }
 
+fn number_of(found: &ObservedContainer) -> u64 {
+    let label = found.labels.get(labels::CONTAINER_NUMBER);
+    label.and_then(|number| number.parse().ok()).unwrap_or(1)
+}
+
 /// Returns the service's containers by number. An interrupted replacement can leave several with
 /// the same number.
 fn existing<'a>(
@@ -226,12 +237,7 @@ fn existing<'a>(
     for found in &observed.containers {
         let own = found.labels.get(labels::SERVICE) == Some(&service.name);
         if own && !found.is_one_off() {
-            let number = found
-                .labels
-                .get(labels::CONTAINER_NUMBER)
-                .and_then(|number| number.parse().ok())
-                .unwrap_or(1);
-            by_number.entry(number).or_default().push(found);
+            by_number.entry(number_of(found)).or_default().push(found);
         }
     }
     // The container with the regular name comes first. It serves requests while its successor

@@ -139,3 +139,41 @@ fn stop_waits_for_a_host_that_is_slower_than_the_others() {
     let script = fault_at("GET /containers/json", 0, Fault::Delay);
     assert_eq!(outcome(Scenario::Stop, script).ending, Ending::Succeeded);
 }
+
+#[test]
+fn lost_answer_keeps_the_version_that_swarm_rolls_back_to() {
+    for fault in [Fault::Truncated, Fault::CutAfter] {
+        let script = fault_at("POST /services/*/update", 0, fault);
+        assert_eq!(outcome(Scenario::UpUnhealthy, script).ending, Ending::RolledBack);
+    }
+}
+
+#[test]
+fn rollback_starts_a_container_that_was_only_stopped() {
+    // The first call is for a container that an interrupted run may have left.
+    let script = fault_at("POST /containers/*/stop", 1, Fault::Truncated);
+    assert_eq!(outcome(Scenario::UpUnhealthy, script).ending, Ending::RolledBack);
+}
+
+#[test]
+fn rollback_starts_containers_that_a_reboot_has_stopped() {
+    let script = fault_at("POST /containers/create", 2, Fault::HostDeath);
+    check(Scenario::OneEngineUnhealthy, script);
+}
+
+#[test]
+fn interrupted_rollback_keeps_its_number_on_one_engine() {
+    // Two services rename two containers each before the first rollback.
+    let script = fault_at("POST /containers/*/rename", 4, Fault::CutBefore);
+    check(Scenario::OneEngineUnhealthy, script);
+}
+
+#[test]
+fn revision_does_not_miss_the_containers_of_a_lost_host() {
+    // `up` lists the volumes of each host again after its changes. The call decides which host dies.
+    let warns = |skip: &usize| {
+        let warnings = outcome(Scenario::FirstUp, fault_at("GET /volumes", *skip, Fault::HostDeath)).warnings;
+        warnings.iter().any(|text| text.contains("cannot be counted"))
+    };
+    assert_ne!((3..9).filter(warns).count(), 0);
+}

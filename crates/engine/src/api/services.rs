@@ -1,6 +1,8 @@
 //! Lists, creates, updates and removes Swarm services, and lists their tasks. The engine must be a
 //! manager.
 
+use std::sync::{Mutex, PoisonError};
+
 use bollard::query_parameters::UpdateServiceOptions;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
@@ -106,15 +108,24 @@ impl Engine {
         E: From<EngineError>,
         Change: Future<Output = Result<Option<models::ServiceSpec>, E>>,
     {
+        let last_sent = Mutex::new(None);
+        let last_sent = || last_sent.lock().unwrap_or_else(PoisonError::into_inner);
         let modify = || async {
             let Some(found) = self.service(service).await? else {
                 return Ok(Ok(ServiceChange::Missing));
             };
+            // If the answer to an update is lost, its repetition is out of sequence. Another update
+            // would make the new definition the previous one too, to which Swarm rolls back.
+            let sent = last_sent().take();
+            if let Some((before, _)) = sent.filter(|(before, spec)| has_taken_effect(&found, before, spec)) {
+                return Ok(Ok(ServiceChange::Changed(Box::new(before))));
+            }
             let spec = match change(found.clone()).await {
                 Ok(Some(spec)) => spec,
                 Ok(None) => return Ok(Ok(ServiceChange::Unchanged)),
                 Err(error) => return Ok(Err(error)),
             };
+            *last_sent() = Some((found.clone(), spec.clone()));
             self.update_service(&found.id, found.version, spec, credentials).await?;
             Ok(Ok(ServiceChange::Changed(Box::new(found))))
         };
@@ -360,6 +371,33 @@ fn same(one: &serde_json::Value, other: &serde_json::Value) -> bool {
             one.iter().zip(other).all(|(one, other)| same(one, other))
         }
         _ => one == other || (is_empty(one) && is_empty(other)),
+    }
+}
+
+/// Returns whether a service has the definition that was sent to replace that of `before`.
+fn has_taken_effect(now: &ObservedService, before: &ObservedService, sent: &models::ServiceSpec) -> bool {
+    // An engine fills in other values, but no labels.
+    let sent_labels = sent.labels.clone().unwrap_or_default().into_iter().collect();
+    if now.spec == before.spec || now.labels != sent_labels {
+        return false;
+    }
+    match (serde_json::to_value(&now.spec), serde_json::to_value(sent)) {
+        (Ok(now), Ok(sent)) => covers(&now, &sent),
+        _ => false,
+    }
+}
+
+/// Returns whether `now` contains all values of `wanted`. Ignores networks, because one side refers
+/// to them by name and the other by id.
+pub fn covers(now: &Value, wanted: &Value) -> bool {
+    match (now, wanted) {
+        (Value::Object(now), Value::Object(wanted)) => wanted.iter().all(|(key, value)| {
+            key == "Networks" || value.is_null() || now.get(key).map_or(is_empty(value), |now| covers(now, value))
+        }),
+        (Value::Array(now), Value::Array(wanted)) => {
+            now.len() == wanted.len() && now.iter().zip(wanted).all(|(now, wanted)| covers(now, wanted))
+        }
+        _ => now == wanted,
     }
 }
 

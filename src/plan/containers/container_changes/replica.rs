@@ -49,8 +49,8 @@ pub(super) fn change(
     let Some(current) = keep else {
         // An interrupted rollback has removed the new container. As a replacement, the replica comes
         // before those that still run, and can be rolled back again.
-        return Some(match kept.iter().find(|(_, aside)| aside.is_placeholder) {
-            Some((placeholder, _)) => ReplicaChange::Replace(ContainerReplacement {
+        return Some(match placeholder(builder, service, &planned) {
+            Some(placeholder) => ReplicaChange::Replace(ContainerReplacement {
                 container: ContainerPlan {
                     must_be: Readiness::Running,
                     ..planned
@@ -136,6 +136,16 @@ pub(super) fn change(
             false => "not running".to_owned(),
         }),
     })
+}
+
+/// Returns the placeholder that an interrupted rollback has left for a replica.
+pub(super) fn placeholder<'a>(
+    builder: &PlanBuilder<'a>,
+    service: &Service,
+    planned: &ContainerPlan,
+) -> Option<&'a ObservedContainer> {
+    let mut kept = kept_for_rollback(builder, service, planned).into_iter();
+    kept.find_map(|(found, aside)| aside.is_placeholder.then_some(found))
 }
 
 /// Returns the containers that an update with `failure_action: rollback` has set aside for a replica,
