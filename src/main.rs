@@ -10,6 +10,10 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The usual stack of a main thread. In a debug build, the nested futures of a step need more than
+/// Tokio's 2 MiB.
+const STACK: usize = 8 << 20;
+
 fn main() -> ExitCode {
     hoist::cli::panic::report_and_exit();
     // Two TLS stacks in this process must use the same cryptography provider. Install it before
@@ -19,7 +23,8 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let arguments = hoist::cli::Arguments::of_this_process();
-    let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = match runtime.enable_all().thread_stack_size(STACK).build() {
         Ok(runtime) => runtime,
         Err(_) => return ExitCode::FAILURE,
     };
