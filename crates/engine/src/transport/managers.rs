@@ -204,7 +204,7 @@ impl From<SendError> for ManagerFailure {
         let SendError::Refused { status, message } = &error else {
             return ManagerFailure::TryAnother(error);
         };
-        if lost_quorum(Some(*status), message) || message.contains("Manager is being prepared") {
+        if lost_quorum(Some(*status), message) || is_between_leaders(message) {
             ManagerFailure::NoLeader(error)
         } else if is_no_manager(message) {
             ManagerFailure::TryAnother(error)
@@ -350,6 +350,21 @@ fn is_no_manager(message: &str) -> bool {
     words.iter().any(|words| message.contains(words))
 }
 
+/// Returns whether a manager, or the leader to which it passes calls, starts or stops. A change may
+/// have taken effect before that (swarmkit: `raft.ErrStopped`, `raft.ErrNoRaftMember`; gRPC's codes
+/// for a closed connection; etcd: `raft.ErrProposalDropped`).
+fn is_between_leaders(message: &str) -> bool {
+    let words = [
+        "Manager is being prepared",
+        "code = Unavailable",
+        "code = Canceled",
+        "node is stopped",
+        "not yet part of a raft cluster",
+        "raft proposal dropped",
+    ];
+    words.iter().any(|words| message.contains(words))
+}
+
 impl SendError {
     /// Returns whether the call certainly changed nothing.
     fn was_not_executed(&self) -> bool {
@@ -432,6 +447,22 @@ mod tests {
         let manager = only.backed_by([]);
         assert_eq!(manager.create_config("one", &BTreeMap::new(), b"").await.unwrap(), "c1");
         assert_eq!(calls.load(Ordering::Relaxed), 3);
+    }
+
+    #[tokio::test]
+    async fn calls_outlast_a_leader_that_stops() {
+        const CLOSING: (u16, &str) = (503, "rpc error: code = Unavailable desc = transport is closing");
+        const CANCELED: (u16, &str) = (500, "rpc error: code = Canceled desc = the connection is closing");
+        let (leader, _) = engine("lab-1", vec![CLOSING]).await;
+        let (follower, _) = engine("lab-2", vec![CANCELED, (200, "[]"), CLOSING, (201, r#"{"Id":"c1"}"#)]).await;
+        let manager = leader.backed_by([&follower]);
+        assert!(manager.nodes().await.unwrap().is_empty());
+        assert_eq!(manager.create_config("one", &BTreeMap::new(), b"").await.unwrap(), "c1");
+
+        // The first network may exist, and older engines would create a second one of that name.
+        let (leader, calls) = engine("lab-1", vec![CLOSING, (201, r#"{"Id":"n1","Warning":""}"#)]).await;
+        leader.backed_by([]).create_network(network()).await.unwrap_err();
+        assert_eq!(calls.load(Ordering::Relaxed), 1);
     }
 
     #[tokio::test]
