@@ -27,4 +27,12 @@ if [ -s "$root/swarm/docker-state.json" ]; then
   certificate node "$root/swarm/certificates/swarm-node.crt"
 fi
 
+if command -v unattended-upgrade >/dev/null 2>&1 && systemctl is-enabled --quiet apt-daily-upgrade.timer 2>/dev/null; then
+  settings=$(apt-config shell days APT::Periodic::Unattended-Upgrade reboots Unattended-Upgrade::Automatic-Reboot/b)
+  case $settings in
+    *"days='0'"*) ;;
+    days=*"reboots='true'") echo reboots unattended-upgrades ;;
+  esac
+fi
+
 if ! refusal=$(perl -MSocket -MFcntl -e 1 2>&1); then echo "no-perl $(echo "$refusal" | head -n 1)"; fi

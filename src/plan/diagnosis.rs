@@ -64,6 +64,7 @@ pub enum Check {
     Ingress,
     Task,
     Engine,
+    Updates,
     Orphan,
 }
 
@@ -85,6 +86,7 @@ impl Check {
             Check::Ingress => "ingress",
             Check::Task => "task",
             Check::Engine => "engine",
+            Check::Updates => "updates",
             Check::Orphan => "orphan",
         }
     }
@@ -212,7 +214,7 @@ pub fn cure(findings: &[Finding]) -> Result<Option<&Cure>, &Finding> {
             finding.severity == Severity::Error
         }
         Check::Overlay | Check::Dns | Check::VirtualIp | Check::Ingress => false,
-        Check::Task | Check::Engine | Check::Orphan => false,
+        Check::Task | Check::Engine | Check::Updates | Check::Orphan => false,
     };
     findings.iter().find(blocks).map_or(Ok(Some(cure)), Err)
 }

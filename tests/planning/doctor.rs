@@ -218,6 +218,28 @@ fn clock_is_blamed_only_beyond_the_error_of_measurement() {
 }
 
 #[test]
+fn wrong_date_explains_a_refused_certificate() {
+    let mut examined = healthy();
+    let refusal = "received fatal alert: CertificateExpired".to_owned();
+    examined.hosts[1].answer = Some(QuorumAnswer::Silent(refusal.clone()));
+    examined.hosts[1].containers = Err(refusal);
+    only(&examined, "error certificate b", "TLS to the engine fails");
+    health(&mut examined, 1).clock = Some((-200_000.1, -200_000.0));
+    only(&examined, "error clock b", "200000 s behind");
+}
+
+#[test]
+fn automatic_reboots_of_several_hosts_are_a_warning() {
+    let mut examined = healthy();
+    health(&mut examined, 0).reboots_by_itself = true;
+    only(&examined, "note updates a", "reboots it without a drain;");
+    health(&mut examined, 2).reboots_by_itself = true;
+    let findings = diagnose(&examined);
+    assert_eq!(named(&findings), ["warning updates a", "warning updates c"]);
+    assert!(findings[0].cause.contains("at the same time as c;"), "{findings:#?}");
+}
+
+#[test]
 fn disks_inodes_memory_and_certificates_have_limits() {
     let changed = |change: fn(&mut hoist::plan::diagnosis::examination::HostHealth)| {
         let mut examined = healthy();

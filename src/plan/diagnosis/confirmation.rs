@@ -55,6 +55,7 @@ impl Confirmation {
             _ if finding.severity == Severity::Note => 1,
             // A deployment or a busy host does not cause these.
             Check::Certificate | Check::Clock | Check::Disk | Check::Inodes | Check::Port | Check::Mtu => 2,
+            Check::Updates => 1,
             _ => 3,
         };
         signs(finding).any(|sign| self.seen.get(&sign).is_some_and(|times| *times >= needed))

@@ -61,6 +61,8 @@ pub struct HostHealth {
     /// Unix times at which the certificates of the Docker API and of the node expire.
     pub engine_certificate: Option<i64>,
     pub node_certificate: Option<i64>,
+    /// Whether `unattended-upgrades` reboots the host after updates that require it.
+    pub reboots_by_itself: bool,
     /// Why the host cannot send probes.
     pub cannot_probe: Option<String>,
 }

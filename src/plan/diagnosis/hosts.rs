@@ -1,4 +1,4 @@
-//! Checks each host by itself: its engine, certificates, clock, disks and memory.
+//! Checks each host by itself: its engine, certificates, clock, disks, memory and automatic reboots.
 
 use super::examination::{Examination, ExaminedHost, FileSystem, HostHealth};
 use super::{Check, Finding, Severity, on_host, some_of, word};
@@ -15,6 +15,9 @@ const CLOCK_LIMIT: f64 = 300.0;
 
 pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let mut findings = clocks(examined);
+    let wrong_clocks = findings.iter().filter(|clock| clock.severity == Severity::Error);
+    let wrong_clocks: Vec<String> = wrong_clocks.map(|clock| clock.subject.clone()).collect();
+    findings.extend(automatic_reboots(examined));
     if let Some((reason, hint)) = &examined.refusal {
         let cause = format!("{reason}; {hint}");
         let command = "hoist pki status".to_owned();
@@ -38,7 +41,9 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     };
     findings.extend(examined.ca_expires.and_then(ca));
     for host in &examined.hosts {
-        findings.extend(engine(examined, host));
+        // A host with a wrong date refuses valid certificates, and new ones would not help.
+        let is_effect = |finding: &Finding| finding.check == Check::Certificate && wrong_clocks.contains(&host.name);
+        findings.extend(engine(examined, host).filter(|finding| !is_effect(finding)));
         match &host.health {
             Ok(health) => {
                 findings.extend(certificates(&host.name, health, examined.now));
@@ -236,6 +241,26 @@ fn memory(host: &str, health: &HostHealth) -> Option<Finding> {
     );
     let command = on_host(host, "docker stats --no-stream");
     Some(Finding::new(severity, Check::Memory, host, cause, command))
+}
+
+/// Reports hosts that reboot without a drain. All hosts get a new kernel on the same day, so several
+/// such hosts can be down at the same time.
+fn automatic_reboots(examined: &Examination) -> Vec<Finding> {
+    let reboots = |host: &&ExaminedHost| host.health.as_ref().is_ok_and(|health| health.reboots_by_itself);
+    let names: Vec<&String> = examined.hosts.iter().filter(reboots).map(|host| &host.name).collect();
+    let finding = |host: &&String| {
+        let (severity, when) = match some_of(names.iter().filter(|other| *other != host)) {
+            others if others.is_empty() => (Severity::Note, String::new()),
+            others => (Severity::Warning, format!(", possibly at the same time as {others}")),
+        };
+        let cause = format!(
+            "unattended-upgrades reboots it without a drain{when}; `hoist hosts patch --reboot` takes one host at a time"
+        );
+        let write = on_host(host, "tee /etc/apt/apt.conf.d/99no-automatic-reboot");
+        let command = format!("echo 'Unattended-Upgrade::Automatic-Reboot \"false\";' | {write}");
+        Finding::new(severity, Check::Updates, host, cause, command)
+    };
+    names.iter().map(finding).collect()
 }
 
 /// Reports what a host that answers SSH could not tell.

@@ -251,6 +251,7 @@ fn parse_health(lines: &[String]) -> HostHealth {
             // A certificate that cannot be read is as useless as an expired one.
             ("certificate", _, Some(("engine", text))) => health.engine_certificate = Some(expiry(text).unwrap_or(0)),
             ("certificate", _, Some(("node", text))) => health.node_certificate = Some(expiry(text).unwrap_or(0)),
+            ("reboots", ..) => health.reboots_by_itself = true,
             ("no-perl", ..) => health.cannot_probe = Some(value.to_owned()),
             _ => {}
         }
