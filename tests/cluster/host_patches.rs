@@ -1,6 +1,6 @@
 //! Tests `hosts patch` on three hosts under 200 requests a second, with and without kills.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ fn killed_reboots_continue_without_a_failed_request() {
     let mut left = kills();
     loop {
         let before = reboots(&hosts);
-        let killed = under_load(&project, &["hosts", "patch", "--reboot"], left > 0);
+        let killed = under_load(&project, &["hosts", "patch", "--reboot"], usize::from(left > 0));
         let once_more: Vec<u32> = before.iter().map(|count| count + 1).collect();
         assert_eq!(reboots(&hosts), once_more, "each host reboots exactly once");
         left = left.saturating_sub(killed);
@@ -54,7 +54,8 @@ fn killed_engine_updates_continue_without_a_failed_request() {
     (project.run(&["hosts", "patch", "--engine", "99"])).fails(12, &["only these versions: 26."]);
     assert_eq!(starts(), before);
 
-    let killed = under_load(&project, &words, kills() > 0);
+    // An update cannot be repeated like a reboot, and it has about 14 stages.
+    let killed = under_load(&project, &words, kills().div_ceil(10));
     assert!(killed >= kills(), "the command has fewer stages than ROUNDS");
     assert!(hosts.iter().all(|host| version(host).starts_with("26.")));
 
@@ -153,17 +154,22 @@ fn reboots(hosts: &[LocalHost]) -> Vec<u32> {
     hosts.iter().map(|host| count(host).parse().unwrap()).collect()
 }
 
-/// Repeats a command until it succeeds, and checks that no request failed. With `kill`, kills it
-/// shortly after each stage that no earlier run has reached. Returns the number of kills.
-fn under_load(project: &Project, words: &[&str], kill: bool) -> usize {
+/// Repeats a command until it succeeds, and checks that no request failed. Kills it shortly after
+/// each stage, the first `times` that a run reaches this stage. Returns the number of kills.
+fn under_load(project: &Project, words: &[&str], times: usize) -> usize {
     let hosts = project.hosts();
     let addresses: Vec<String> = hosts.iter().map(address).collect();
     let (load, started) = (Load::with_failover(&addresses, 200), Instant::now());
-    let (mut stages, mut killed) = (BTreeSet::new(), 0);
+    let (mut stages, mut killed) = (BTreeMap::new(), 0);
     let words = [&["--progress", "json"], words].concat();
     loop {
         let mut running = Running::start(&mut project.command(&words));
-        if running.read_until(|line| kill && stage(line).is_some_and(|stage| stages.insert(stage))) {
+        let mut is_due = |stage| {
+            let reached = stages.entry(stage).or_insert(0);
+            *reached += 1;
+            *reached <= times
+        };
+        if running.read_until(|line| stage(line).is_some_and(&mut is_due)) {
             std::thread::sleep(Duration::from_millis(RandomState::new().hash_one(()) % 1500));
             running.signal("-KILL");
         }
