@@ -49,7 +49,7 @@ test-bare: ## check in a minimal container that setup/ installs all programs tha
 	@setup/engine
 	@setup/bare-root setup/test-bare
 
-test-vm: ## test a project, a reboot and an engine upgrade on virtual machines (75 minutes)
+test-vm: ## test bootstrap, the routing mesh, reboots and faults on virtual machines (two hours)
 	@setup/packages
 	@tests/virtual-machines/packages
 	@setup/engine

@@ -30,6 +30,8 @@ const MAX_REASONS: usize = 20;
 pub struct Tally {
     pub requests: u64,
     pub failures: u64,
+    /// The failures of clients that keep their connection.
+    pub failures_of_kept: u64,
     /// Connections that an address did not accept, so that the client tried the next one.
     pub failovers: u64,
     /// Time, address and reason of the first failures.
@@ -51,10 +53,15 @@ impl Load {
     /// Starts two clients for each `ADDRESS:PORT`: one keeps its connection, the other one opens a
     /// new connection for each request.
     pub fn on(addresses: &[String], host: &str, path: &str) -> Load {
+        Load::with_pause(addresses, host, path, PAUSE)
+    }
+
+    /// Does the same as [`Load::on`], with this pause between two requests of a client.
+    pub fn with_pause(addresses: &[String], host: &str, path: &str, pause: Duration) -> Load {
         let clients = addresses
             .iter()
             .flat_map(|address| [true, false].map(|keep_alive| (vec![address.clone()], keep_alive)));
-        Load::start(clients, host, path)
+        Load::start(clients, host, path, pause)
     }
 
     /// Sends `rate` requests a second to a name that has all these addresses. If one accepts no
@@ -67,10 +74,10 @@ impl Load {
             own.rotate_left(number / 2 % addresses.len());
             (own, number % 2 == 0)
         });
-        Load::start(clients, "anything.example.net", "/")
+        Load::start(clients, "anything.example.net", "/", PERIOD)
     }
 
-    fn start(clients: impl Iterator<Item = (Vec<String>, bool)>, host: &str, path: &str) -> Load {
+    fn start(clients: impl Iterator<Item = (Vec<String>, bool)>, host: &str, path: &str, pause: Duration) -> Load {
         let stop = Arc::new(AtomicBool::new(false));
         let tally = Arc::new(Mutex::new(Tally::default()));
         let clients: Vec<Client> = clients
@@ -80,6 +87,7 @@ impl Load {
                 host: host.to_owned(),
                 path: path.to_owned(),
                 keep_alive,
+                pause,
                 stop: Arc::clone(&stop),
                 tally: Arc::clone(&tally),
                 began: Instant::now(),
@@ -127,6 +135,7 @@ struct Client {
     host: String,
     path: String,
     keep_alive: bool,
+    pause: Duration,
     stop: Arc<AtomicBool>,
     tally: Arc<Mutex<Tally>>,
     began: Instant,
@@ -136,8 +145,8 @@ impl Client {
     async fn run(mut self) {
         let mut kept: Option<SendRequest<Empty<Bytes>>> = None;
         // The clients start at different moments, and catch up after a slow answer.
-        let offset = PERIOD.mul_f64(fastrand::f64());
-        let mut schedule = tokio::time::interval_at(tokio::time::Instant::now() + offset, PERIOD);
+        let offset = self.pause.mul_f64(fastrand::f64());
+        let mut schedule = tokio::time::interval_at(tokio::time::Instant::now() + offset, self.pause);
         while !self.stop.load(Ordering::Relaxed) {
             let asked = tokio::time::timeout(RESPONSE_TIMEOUT, self.ask(&mut kept)).await;
             let outcome = asked.unwrap_or_else(|_| Err("no answer in time".to_owned()));
@@ -146,7 +155,7 @@ impl Client {
             }
             self.count(outcome);
             match self.others.is_empty() {
-                true => tokio::time::sleep(PAUSE).await,
+                true => tokio::time::sleep(self.pause).await,
                 false => _ = schedule.tick().await,
             }
         }
@@ -159,6 +168,7 @@ impl Client {
             Ok(body) => *tally.answers.entry(body).or_default() += 1,
             Err(reason) => {
                 tally.failures += 1;
+                tally.failures_of_kept += u64::from(self.keep_alive);
                 tally.failed_at.push((Instant::now(), self.address.clone()));
                 if tally.reasons.len() < MAX_REASONS {
                     let kind = if self.keep_alive { "kept" } else { "new" };

@@ -4,14 +4,12 @@
 //! the pool `kept` for the next run, with its state in that folder.
 
 use std::ops::{Deref, DerefMut};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
-use std::time::Instant;
 
-use hoist_test_support::Project;
+use hoist_test_support::{Project, run_parts};
 
 /// A test that needs the pool, with its name.
-pub type Part = (&'static str, fn(&Pool));
+pub type Part = hoist_test_support::Part<Pool>;
 
 /// The hosts `lab-1`, `lab-2` and `lab-3`.
 pub struct Pool(Project);
@@ -20,7 +18,6 @@ pub struct Pool(Project);
 pub struct PoolProject(Project);
 
 /// Boots the pool and runs all parts, also after one has failed.
-#[expect(clippy::print_stdout, reason = "the test prints the time of each part")]
 pub fn run(parts: &[Part]) {
     let owner = Project::new(crate::HOIST, "everyday");
     let pool = Pool(match std::env::var("KEEP_POOL") {
@@ -31,26 +28,7 @@ pub fn run(parts: &[Part]) {
         pool.0.compose(&hosts_part(&pool.0));
         pool.0.hoist(&["hosts", "up"]);
     }
-    let chosen: Vec<&Part> = match std::env::var("PARTS") {
-        Ok(names) => (names.split(','))
-            .map(|name| {
-                parts
-                    .iter()
-                    .find(|part| part.0 == name)
-                    .expect("`PARTS` names existing parts")
-            })
-            .collect(),
-        Err(_) => parts.iter().collect(),
-    };
-    let mut failed = Vec::new();
-    for (name, part) in chosen {
-        let started = Instant::now();
-        if catch_unwind(AssertUnwindSafe(|| part(&pool))).is_err() {
-            failed.push(name);
-        }
-        println!("part {name} took {:.0?}", started.elapsed());
-    }
-    assert!(failed.is_empty(), "failed parts: {failed:?}");
+    run_parts(&pool, parts);
 }
 
 fn hosts_part(project: &Project) -> String {

@@ -27,7 +27,7 @@ services:
 
 #[test]
 fn engines_are_upgraded_while_a_service_answers() {
-    let machines = Machines::boot(2);
+    let machines = Machines::boot("12-bare 12-bare", 1500);
     let project = Project::new(env!("CARGO_BIN_EXE_hoist"), "vm-engines").named_by_option();
     project.compose(&compose(&machines, "20.10"));
     project.hoist(&["hosts", "up"]);

@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use hoist_test_support::{SshLogin, isolated, run, wait_for};
 
+/// Prints a value that changes with each boot of the kernel.
+pub const BOOT_ID: &str = "cat /proc/sys/kernel/random/boot_id";
+
 /// A virtual machine.
 pub struct Machine {
     pub name: String,
@@ -26,11 +29,13 @@ pub struct Machines {
 
 impl Machines {
     /// Boots the machines, or reuses those that a failed run with `VM_KEEP` left.
-    pub fn boot(count: usize) -> Machines {
+    /// `systems` has a word for each machine, such as `12-bare` or `13-docker`.
+    pub fn boot(systems: &str, mtu: u16) -> Machines {
         let folder = folder();
         let boot_before = std::fs::read_to_string(folder.join("vm-1.pid")).ok();
         let up = Command::new(script("up"))
-            .env("VM_COUNT", count.to_string())
+            .env("VM_SYSTEMS", systems)
+            .env("VM_MTU", mtu.to_string())
             .status()
             .unwrap();
         assert!(up.success(), "the machines do not boot: {up}");
@@ -49,6 +54,17 @@ impl Machines {
             all: machines.collect(),
             kept: boot_before.is_some() && boot_before == boot_now,
         }
+    }
+
+    /// Returns a folder for the operator's state that lasts as long as the machines.
+    pub fn state(&self) -> PathBuf {
+        self.all[0].folder.join("state")
+    }
+
+    /// Returns the two addresses that this machine has in their network.
+    pub fn own_addresses(&self) -> [String; 2] {
+        let (network, _) = self.all[0].address.rsplit_once('.').unwrap();
+        [1, 2].map(|number| format!("{network}.{number}"))
     }
 
     /// Returns the `x-hosts` group with all machines.
@@ -113,12 +129,11 @@ impl Machine {
 
     /// Reboots the machine and waits until it answers SSH again. Returns the elapsed time.
     pub fn reboot(&self) -> Duration {
-        let boot = "cat /proc/sys/kernel/random/boot_id";
-        let before = self.root(boot);
+        let before = self.root(BOOT_ID);
         // The reboot closes the SSH connection, so this command may fail.
         let _ = self.try_root("systemctl reboot");
         let (_, took) = wait_for("the machine is back", Duration::from_secs(600), || {
-            match self.try_root(boot) {
+            match self.try_root(BOOT_ID) {
                 Ok(now) if now != before => Ok(()),
                 Ok(_) => Err("the machine has not stopped yet".to_owned()),
                 Err(reason) => Err(reason),

@@ -1,12 +1,16 @@
-//! Tests Hoist on virtual machines: AppArmor, virtual IPs, the routing mesh, encrypted networks, a
-//! reboot and a new engine version.
+//! Tests Hoist on virtual machines: AppArmor, virtual IPs, the routing mesh, encrypted networks,
+//! reboots, new engine versions and faults of hosts.
 //!
 //! Local hosts cannot test this, because they are containers and share the kernel of this machine.
 //! The test is slow, so only `make test-vm` runs it.
 #![expect(clippy::print_stdout, reason = "the test prints the times that it takes")]
 
 mod engine_change;
+#[expect(dead_code, reason = "`tests/cluster` uses the rest")]
+#[path = "../cluster/load.rs"]
+mod load;
 mod machines;
+mod mixed_pool;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -46,7 +50,7 @@ networks:
 
 #[test]
 fn project_runs_on_bare_virtual_machines() {
-    let machines = Machines::boot(3);
+    let machines = Machines::boot("12-bare 12-bare 12-bare", 1500);
     let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "vm");
     // With a fixed name, a run on reused machines continues the project of the failed run.
     project.name = "virtual-machines".to_owned();
