@@ -16,7 +16,7 @@ use crate::machines::{Machine, Machines};
 use crate::{PUBLISHED, ROUTED, WAIT_LIMIT, raise_heartbeat_period};
 
 const MTU: u16 = 1450;
-/// The port of the first machine that leads to the virtual IP of `web`.
+/// The port of each machine that leads to the virtual IP of `web`.
 const RELAYED: u16 = 8082;
 
 const PARTS: &[Part<Pool>] = &[
