@@ -78,9 +78,14 @@ fn pull_policies_follow_the_registry() {
         "build.yaml",
         &format!("services: {{app: {{image: '{image}', build: .}}}}"),
     );
+    // An engine stores the time of the last tag for each image, not for each name. With `busybox`
+    // as the old version, a tag of another test would count as a pull.
+    let old = format!("{}-old", project.name);
+    project.cleanup.container(&project.name).image(&image).image(&old);
+    project.write("Dockerfile", &format!("FROM busybox\nENV VERSION={old}\n"));
+    docker(&["build", "--quiet", "--tag", &old, project.folder().to_str().unwrap()]);
     project.write("Dockerfile", "FROM busybox\nENV VERSION=2\n");
-    project.cleanup.container(&project.name).image(&image);
-    docker(&["tag", "busybox", &image]);
+    docker(&["tag", &old, &image]);
     project
         .run(&["up", "-d", "--pull", "always"])
         .fails(1, &["cannot be pulled"]);
@@ -102,19 +107,19 @@ fn pull_policies_follow_the_registry() {
     ]);
     wait_for("the registry", Duration::from_secs(30), || get(&address, "/v2/"));
     project.hoist(&["-f", "build.yaml", "build", "--push"]);
-    docker(&["tag", "busybox", &image]);
+    docker(&["tag", &old, &image]);
     let id = || project.local_containers("app")[0]["Id"].as_str().unwrap().to_owned();
     project.hoist(&["up", "-d", "--pull", "always"]);
     let updated = id();
     inside(&updated, "test $VERSION = 2");
     project.hoist(&["up", "-d", "--pull=always"]);
     assert_eq!(id(), updated);
-    docker(&["tag", "busybox", &image]);
+    docker(&["tag", &old, &image]);
     project.hoist(&["pull"]);
     assert!(docker(&["image", "inspect", &image]).contains("VERSION=2"));
 
     // Tagging counts as a pull, as in Docker Compose.
-    docker(&["tag", "busybox", &image]);
+    docker(&["tag", &old, &image]);
     let up_with = |policy: &str| {
         project.write("policy.yaml", &format!("services: {{app: {{pull_policy: {policy}}}}}"));
         project.hoist(&["-f", "compose.yaml", "-f", "policy.yaml", "up", "-d"]);
