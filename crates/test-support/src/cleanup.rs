@@ -79,6 +79,9 @@ impl Cleanup {
 impl Drop for Cleanup {
     fn drop(&mut self) {
         let (filters, named) = (self.filters.get_mut().unwrap(), self.named.get_mut().unwrap());
+        if std::thread::panicking() {
+            filters.iter().for_each(|filter| print_journals(filter));
+        }
         for (kind, remove) in REMOVALS {
             let of_kind = named.iter().filter(|(known, _)| *known == kind);
             let mut names: Vec<String> = of_kind.map(|(_, name)| name.clone()).collect();
@@ -97,6 +100,20 @@ impl Drop for Cleanup {
                 let _may_be_missing = try_docker(&[remove, &names].concat());
             }
         }
+    }
+}
+
+/// Prints why engines have stopped, and their last warnings, on the local hosts that match a filter.
+/// The journals are removed with the hosts, and a rare failure may not occur again.
+#[expect(clippy::print_stdout, reason = "the test harness collects this output")]
+fn print_journals(filter: &str) {
+    let filters = ["--filter", filter, "--filter", "label=dev.hoist.host"];
+    let hosts = try_docker(&[&["ps", "--format", "{{.Names}}"][..], &filters].concat());
+    let script = "date; cat /proc/loadavg; journalctl --unit docker.service --unit containerd.service |
+        grep -E 'systemd.1.:|panic|fatal|level=(warning|error)' | grep -v 'kernel parameter' | tail -n 40 | cut -c -300";
+    for host in hosts.stdout.lines() {
+        let journal = try_docker(&["exec", host, "timeout", "20", "sh", "-c", script]);
+        println!("journal of {host}:\n{}", journal.output());
     }
 }
 
