@@ -21,6 +21,15 @@ const STARTING: RetryPolicy = RetryPolicy {
     limit: Duration::from_secs(2),
 };
 
+/// Without its size, a terminal shows wrong line breaks until the user changes the size again. The
+/// attempts end with the process.
+const RUNNING: RetryPolicy = RetryPolicy {
+    first: Duration::from_millis(200),
+    longest: Duration::from_secs(5),
+    attempts: u32::MAX,
+    limit: Duration::from_secs(600),
+};
+
 /// Why the streams ended early.
 #[derive(Debug)]
 pub enum RelayError {
@@ -40,13 +49,17 @@ pub async fn relay(attachment: Attachment, stdin: bool) -> Result<(), RelayError
     let is_raw = stdin && terminal.is_some() && io::stdin().is_terminal();
     let _raw = is_raw.then(RawMode::enter).transpose().map_err(RelayError::Input)?;
     let mut resized = signal(SignalKind::window_change()).map_err(RelayError::Input)?;
-    let sizes = async {
-        while resized.recv().await.is_some() {
-            resize(terminal.as_ref()).await;
-        }
-    };
     let sending = async {
-        resize(terminal.as_ref()).await;
+        // Input waits for the first size, but not for long.
+        let has_size = resize(terminal.as_ref(), STARTING).await;
+        let sizes = async {
+            if !has_size {
+                resize(terminal.as_ref(), RUNNING).await;
+            }
+            while resized.recv().await.is_some() {
+                resize(terminal.as_ref(), RUNNING).await;
+            }
+        };
         tokio::join!(sizes, async {
             if stdin {
                 send_input(input).await;
@@ -68,11 +81,15 @@ pub fn size() -> Option<(u16, u16)> {
     (size.ws_row > 0 && size.ws_col > 0).then_some((size.ws_row, size.ws_col))
 }
 
-async fn resize(terminal: Option<&RemoteTerminal>) {
-    if let (Some(terminal), Some((rows, columns))) = (terminal, size()) {
-        // The process may have ended already.
-        let _refused = retry(STARTING, |_: &EngineError| true, || terminal.resize(rows, columns)).await;
-    }
+/// Sends the current size, if there is one. Returns `false` if all attempts have failed.
+async fn resize(terminal: Option<&RemoteTerminal>, policy: RetryPolicy) -> bool {
+    let attempt = || async {
+        match (terminal, size()) {
+            (Some(terminal), Some((rows, columns))) => terminal.resize(rows, columns).await,
+            _ => Ok(()),
+        }
+    };
+    retry(policy, |_: &EngineError| true, attempt).await.is_ok()
 }
 
 async fn send_input(mut input: impl AsyncWrite + Unpin) {

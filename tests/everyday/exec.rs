@@ -29,8 +29,7 @@ pub fn echoes_all_bytes(project: &Project, words: &[&str]) {
 pub fn is_interactive(project: &Project, words: &[&str]) {
     let mut terminal = Terminal::start(project.command(words));
     terminal.press("stty size\r").shows("24 80");
-    terminal.press("until stty size | grep 132; do sleep 0.1; done\r");
-    terminal.resize(50, 132).shows("50 132");
+    terminal.resize(50, 132).has_size("50 132");
     terminal
         .press("sh -c 'echo sleeps $((6 * 7)); exec sleep 1000'\r")
         .shows("sleeps 42");

@@ -56,10 +56,23 @@ impl Terminal {
     /// Reads the screen up to this text.
     #[track_caller]
     pub fn shows(&mut self, text: &str) -> &mut Terminal {
+        self.read_to(text);
+        self
+    }
+
+    /// Asks the shell for the rows and columns of its terminal until it has this size.
+    pub fn has_size(&mut self, size: &str) {
+        wait_for("the size", LIMIT, || {
+            let shown = self.press("echo $(stty size) $((6 * 7))\r").read_to(" 42");
+            shown.contains(size).then_some(()).ok_or(shown)
+        });
+    }
+
+    #[track_caller]
+    fn read_to(&mut self, text: &str) -> String {
         loop {
             if let Some(start) = self.unread.find(text) {
-                self.unread.drain(..start + text.len());
-                return self;
+                return self.unread.drain(..start + text.len()).collect();
             }
             let Ok(bytes) = self.screen.recv_timeout(LIMIT) else {
                 panic!("no {text:?} in {:?}", self.unread);
