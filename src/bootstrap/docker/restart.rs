@@ -1,7 +1,7 @@
 //! Restarts a host's engine without changing its settings.
 
 use crate::bootstrap::{BootstrapError, ReadyHost};
-use hoist_engine::{EngineError, labels};
+use hoist_engine::{EngineError, RetryPolicy, labels, retry};
 
 const STEP: &str = "restarting Docker";
 const SSH_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
@@ -28,7 +28,10 @@ pub(in crate::bootstrap) async fn restart_unused_engine(
         action: "listing its containers".to_owned(),
         source: Box::new(source),
     };
-    let containers = ready.engine.containers(&[]).await.map_err(listing)?;
+    // The restart of an interrupted run continues on the host, and may close the connection now.
+    let list = || ready.engine.containers(&[]);
+    let containers = retry(RetryPolicy::default(), EngineError::is_unreachable, list);
+    let containers = containers.await.map_err(listing)?;
     let others = containers
         .iter()
         .filter(|container| !joined_now || !container.labels.contains_key(labels::TASK));

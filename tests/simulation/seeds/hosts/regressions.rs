@@ -66,6 +66,16 @@ fn host_is_drained_although_its_api_has_failed_once() {
 }
 
 #[test]
+fn join_survives_a_restart_that_cuts_the_list_of_containers() {
+    let faults = [("GET /containers/json", 0, Fault::CutBefore)];
+    let (ending, trace) = check(HostScenario::FirstHosts, &faults, None);
+    assert_eq!(ending, Ending::Succeeded);
+    let (before, _) = trace.split_once("<== CutBefore").unwrap();
+    let is_after_join = before.contains("POST /swarm/join") && !before.contains("POST /nodes/");
+    assert!(is_after_join, "adjust the number of calls before the fault");
+}
+
+#[test]
 fn drain_counts_on_other_hosts_just_after_an_election() {
     let faults = [("GET /services", 23, Fault::LeaderChange)];
     let (ending, trace) = check(HostScenario::RestartOnlyManager, &faults, None);
