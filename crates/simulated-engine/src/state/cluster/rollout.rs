@@ -17,7 +17,8 @@ const MONITOR: SignedDuration = SignedDuration::from_secs(5);
 pub(super) struct Rollout {
     /// *UpdateConfig*, or `null` for the defaults.
     config: Value,
-    waiting: VecDeque<Replica>,
+    /// The replicas to replace, with the tasks that they had when the update began.
+    waiting: VecDeque<(Replica, Vec<String>)>,
     total: usize,
     /// As many as `Parallelism` allows.
     workers: Vec<Worker>,
@@ -61,7 +62,9 @@ impl State {
         }
         let outdated = slots.iter();
         let outdated = outdated.filter(|(_, slot)| slot.len() > 1 || self.is_outdated(found, &cluster.tasks[&slot[0]]));
-        let mut waiting: Vec<Replica> = outdated.map(|(replica, _)| replica.clone()).collect();
+        let mut waiting: Vec<_> = outdated
+            .map(|(replica, slot)| (replica.clone(), slot.clone()))
+            .collect();
         if waiting.is_empty() {
             if ["updating", "rollback_started"].contains(&state) {
                 self.complete_rollout(service);
@@ -161,8 +164,8 @@ impl State {
                     return Some(worker);
                 }
                 Worker::FreeAt(_) => {
-                    let replica = rollout.waiting.pop_front()?;
-                    self.replace(service, rollout, &replica)
+                    let (replica, known) = rollout.waiting.pop_front()?;
+                    self.replace(service, rollout, &replica, &known)
                 }
                 Worker::Starting(id) => {
                     match self.formed().tasks.get(&id).map(|task| (task.state, task.replica())) {
@@ -189,11 +192,12 @@ impl State {
         self.tasks_where(|task| task.is_wanted() && task.service == service && task.replica() == *replica)
     }
 
-    /// Gives a replica a task that matches the service: one that it has already, or a new one.
-    fn replace(&mut self, service: &str, rollout: &mut Rollout, replica: &Replica) -> Worker {
+    /// Gives a replica a task that matches the service: one of the `known` ones, or a new one. The
+    /// update does not notice a matching task that a restart has created meanwhile.
+    fn replace(&mut self, service: &str, rollout: &mut Rollout, replica: &Replica, known: &[String]) -> Worker {
         let mut old = self.wanted_tasks(service, replica);
         let cluster = self.formed();
-        let matching = old.iter().enumerate();
+        let matching = old.iter().enumerate().filter(|(_, id)| known.contains(id));
         let matching = matching.filter(|(_, id)| !self.is_outdated(&cluster.services[service], &cluster.tasks[*id]));
         let kept = matching.min_by_key(|(_, id)| cluster.tasks[*id].desired != DesiredState::Running);
         let has_lost_node =
