@@ -27,6 +27,8 @@ use crate::deploy::{self, Failure};
 
 /// A command that runs longer than this, in virtual time, counts as one that never ends.
 const LONGEST: Duration = Duration::from_secs(1800);
+/// The pause between the replicas of an upgrade that is to be stopped.
+const INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
@@ -36,12 +38,20 @@ pub enum Command {
     /// `stop --timeout 2`.
     Stop,
     Start,
+    Restart,
+    /// `rm --force`.
+    Remove,
     /// The replicas of `web` and of `worker`.
     Scale(u64, u64),
     /// `upgrade web next`.
     Upgrade,
     /// `up --upgrade`.
     UpUpgrade,
+    /// `up --upgrade web`, which a `cancel` stops after the first replica.
+    CancelledUpgrade,
+    /// `up --upgrade web`, which must pause.
+    PausedUpgrade,
+    Resume,
     Confirm,
     Rollback,
     RollbackTo(u64),
@@ -184,6 +194,15 @@ impl Command {
                 Box::pin(lifecycle::stop(&all_services(project), operator, &options)).await
             }
             Command::Start => Box::pin(lifecycle::start(&all_services(project), operator, false)).await,
+            Command::Restart => {
+                let options = lifecycle::RestartOptions::default();
+                Box::pin(lifecycle::restart(&all_services(project), operator, &options)).await
+            }
+            Command::Remove => {
+                let (selection, options) = (all_services(project), lifecycle::RemoveOptions::default());
+                let stopped = Box::pin(lifecycle::removable(&selection, operator, &options)).await?;
+                Box::pin(lifecycle::remove(&selection, operator, &stopped, &options)).await
+            }
             Command::Scale(web, worker) => {
                 let replicas = BTreeMap::from([("web".to_owned(), web), ("worker".to_owned(), worker)]);
                 let intent = Intent::Scale {
@@ -200,6 +219,22 @@ impl Command {
                 };
                 Box::pin(up::up(project, operator, &options)).await
             }
+            Command::CancelledUpgrade => {
+                let cancel = async {
+                    tokio::time::sleep(INTERVAL / 2).await;
+                    let (project, web) = (Arc::clone(&project), ["web".to_owned()]);
+                    Box::pin(in_service::decide(project, operator, Decision::Cancel, &web)).await
+                };
+                let (error, cancelled) = tokio::join!(stopped_upgrade(&project, operator), cancel);
+                assert!(matches!(error, StepError::Cancelled { .. }), "{error:?}");
+                cancelled
+            }
+            Command::PausedUpgrade => {
+                let error = stopped_upgrade(&project, operator).await;
+                assert!(matches!(error, StepError::UpdateStopped { .. }), "{error:?}");
+                Ok(())
+            }
+            Command::Resume => Box::pin(in_service::decide(project, operator, Decision::Resume, &[])).await,
             Command::Confirm => Box::pin(in_service::decide(project, operator, Decision::Confirm, &[])).await,
             Command::Rollback => Box::pin(in_service::decide(project, operator, Decision::RollBack, &[])).await,
             Command::RollbackTo(number) => Box::pin(history::roll_back_to(project, operator, number)).await,
@@ -223,6 +258,22 @@ impl Command {
                 Box::pin(down(project, operator, options)).await
             }
         }
+    }
+}
+
+/// Runs `up --upgrade web` with [`INTERVAL`], and returns the error that stops it.
+async fn stopped_upgrade(project: &Arc<Project>, operator: &Operator) -> StepError {
+    let options = UpOptions {
+        services: vec!["web".to_owned()],
+        in_service: Some(InService {
+            interval: Some(INTERVAL),
+            ..InService::default()
+        }),
+        ..UpOptions::default()
+    };
+    match Box::pin(up::up(Arc::clone(project), operator, &options)).await {
+        Err(DeployError::Steps { mut failed, .. }) => failed.remove(0).error,
+        other => panic!("the upgrade did not stop: {other:?}"),
     }
 }
 

@@ -8,6 +8,17 @@ pub const WEB: u64 = 3;
 /// The replicas of `worker`, which runs as containers.
 pub const WORKERS: u64 = 2;
 
+const HOOKS: &str = "
+    post_start: [command: ['true']]
+    pre_stop: [command: ['true']]";
+const JOBS: &str = "
+  migrate: {image: tools, command: [sh, -c, 'sleep 4; true'], deploy: {mode: replicated-job}}
+  fill: {image: tools, command: [sh, -c, 'sleep 2; true'], x-runtime: container, restart: 'no'}";
+const NEEDS_JOBS: &str = "
+    depends_on:
+      migrate: {condition: service_completed_successfully}
+      fill: {condition: service_completed_successfully}";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum File {
     /// Another project on the same pool.
@@ -28,17 +39,33 @@ pub struct Shop {
     /// The file has the service `next` in place of `web`.
     pub has_next: bool,
     pub health: Health,
+    pub addition: Addition,
     /// The file has no hosts.
     pub on_one_engine: bool,
 }
 
-/// The healthchecks of `web` and `worker`. With one, a failed update is rolled back.
+/// The healthchecks of `web` and `worker`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Health {
     #[default]
     Unchecked,
+    /// A failed update would be rolled back.
     Passes,
+    /// The update fails, and is rolled back.
     Fails,
+    /// The update fails, and is paused.
+    FailsAndPauses,
+}
+
+/// What a file has in addition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum Addition {
+    #[default]
+    Nothing,
+    /// `post_start` and `pre_stop` of `worker`.
+    Hooks,
+    /// A Swarm job and a container that `web` waits for until they have completed.
+    Jobs,
 }
 
 impl File {
@@ -84,6 +111,7 @@ impl Shop {
         let check = |test| format!("\n    healthcheck: {{test: [CMD, '{test}'], interval: 2s, retries: 1}}");
         let (check, on_failure) = match self.health {
             Health::Unchecked => (String::new(), ""),
+            Health::FailsAndPauses => (check(false), ""),
             health => (check(health == Health::Passes), "failure_action: rollback, "),
         };
         let forward = update.replace('{', &format!("{{{on_failure}"));
@@ -94,15 +122,20 @@ impl Shop {
             ),
             false => ("", ""),
         };
+        let (hooks, needs_jobs, jobs) = match self.addition {
+            Addition::Nothing => ("", "", ""),
+            Addition::Hooks => (HOOKS, "", ""),
+            Addition::Jobs => ("", NEEDS_JOBS, JOBS),
+        };
         format!(
-            "services:
+            "services:{jobs}
   {web}:
-    image: nginx:1.{version}{check}{needs_db}
+    image: nginx:1.{version}{check}{needs_db}{needs_jobs}
     configs: [page]
     stop_grace_period: 1s
     deploy: {{replicas: {WEB}, labels: {{release: '{release}'}}, update_config: {forward}, rollback_config: {update}}}
   worker:
-    image: worker:1.{version}{check}
+    image: worker:1.{version}{check}{hooks}
     x-runtime: container
     restart: unless-stopped
     stop_grace_period: 1s

@@ -182,6 +182,8 @@ fn flatten(all: &mut Summary, title: String, value: Value) {
     let is_id = ["ConfigID", "SecretID", "Networks 0 Target", labels::MAC].map(|end| title.ends_with(end));
     match value {
         _ if is_id.contains(&true) => {}
+        // Each `restart` counts here, also a repeated one.
+        Value::Number(count) if title.ends_with("ForceUpdate") => drop(all.insert(title, (count != 0.into()).into())),
         Value::Object(fields) => {
             for (key, value) in fields {
                 flatten(all, format!("{title} {key}"), value);

@@ -55,6 +55,11 @@ fn rollback_continues_with_the_renamed_container() {
 }
 
 #[test]
+fn repeated_restart_begins_with_the_stopped_container() {
+    check(Scenario::Restart, fault_at("POST /containers/*/start", 1, Fault::Error));
+}
+
+#[test]
 fn confirm_and_rollback_fail_for_a_host_that_is_down() {
     for scenario in [Scenario::Confirm, Scenario::Rollback] {
         let ended = outcome(scenario, dead_host(DeadHost::Down));

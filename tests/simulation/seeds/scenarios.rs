@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::aged_pool::{self, REVISIONS, WITH_SHOP, WITHOUT_SHOP};
 use super::commands::Command;
-use super::files::{File, HOSTS, Health, Shop, WEB, WORKERS};
+use super::files::{Addition, File, HOSTS, Health, Shop, WEB, WORKERS};
 use super::observed::{self, Summary};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +38,14 @@ pub enum Scenario {
     OneEngineUp,
     OneEngineUnhealthy,
     OneEngineDown,
+    Resume,
+    RollbackCancelled,
+    RollbackPaused,
+    UpAfterPause,
+    UpWithHooks,
+    UpWithJobs,
+    Restart,
+    Remove,
 }
 
 /// What a scenario needs, computed once for all its seeds.
@@ -60,6 +68,7 @@ const OLD: Shop = Shop {
     stops_first: false,
     has_next: false,
     health: Health::Unchecked,
+    addition: Addition::Nothing,
     on_one_engine: false,
 };
 const NEW: Shop = Shop { version: 1, ..OLD };
@@ -84,10 +93,15 @@ impl Scenario {
             [OneEngineFirstUp, UpHealthy, UpUnhealthy, Stop],
             [OneEngineUp, OneEngineUnhealthy, OneEngineDown, Start],
         ];
+        let rarest = [
+            [UpWithHooks, Resume, RollbackPaused, Restart],
+            [UpWithJobs, RollbackCancelled, UpAfterPause, Remove],
+        ];
         match seed % 128 {
             // This one costs as much as twenty others.
             15 => TwentyOperators,
             32..40 | 64..72 | 96..104 => further.as_flattened()[(seed % 8) as usize],
+            40..48 | 104..112 => rarest.as_flattened()[(seed % 8) as usize],
             _ => all.as_flattened()[(seed % 16) as usize],
         }
     }
@@ -109,7 +123,7 @@ impl Scenario {
     /// Returns the fewest replicas of `web` (with `next`) and of `worker` that may run at any moment.
     pub fn fewest_replicas(self) -> (u64, u64) {
         match self {
-            Scenario::FirstUp | Scenario::Down => (0, 0),
+            Scenario::FirstUp | Scenario::Down | Scenario::Remove => (0, 0),
             Scenario::Stop | Scenario::Start | Scenario::OneEngineFirstUp | Scenario::OneEngineDown => (0, 0),
             Scenario::ScaleDown => (1, 1),
             // One replica at a time stops before its successor starts.
@@ -117,6 +131,7 @@ impl Scenario {
             // A fault can start a rollback, in which containers always stop first.
             Scenario::OneEngineUp => (WEB - 1, WORKERS - 1),
             Scenario::ScaleUp | Scenario::Upgrade | Scenario::Confirm | Scenario::Drain => (WEB, WORKERS),
+            Scenario::Resume | Scenario::RollbackCancelled | Scenario::RollbackPaused => (WEB, WORKERS),
             Scenario::Rebalance | Scenario::MoveVolume | Scenario::TwentyOperators => (WEB, WORKERS),
             // A container in a network of the pool stops first in any case: docs/compose-file.md.
             _ => (WEB, WORKERS - 1),
@@ -124,7 +139,7 @@ impl Scenario {
     }
 
     pub fn prepared(self) -> &'static Prepared {
-        static ALL: [OnceLock<Prepared>; 24] = [const { OnceLock::new() }; 24];
+        static ALL: [OnceLock<Prepared>; 32] = [const { OnceLock::new() }; 32];
         ALL[self as usize].get_or_init(|| self.prepare())
     }
 
@@ -172,6 +187,11 @@ impl Scenario {
     /// Returns the commands that prepare the scenario, and last its own. `host` comes from
     /// [`host_to_change`].
     pub fn commands(self, host: &'static str) -> Vec<(File, Command)> {
+        let with = |addition, shop| Shop { addition, ..shop };
+        let pauses = Shop {
+            health: Health::FailsAndPauses,
+            ..NEW
+        };
         let commands = match self {
             Scenario::FirstUp => vec![(OLD, Command::Up)],
             Scenario::UpStartFirst | Scenario::TwoOperators => vec![(NEW, Command::Up)],
@@ -236,6 +256,17 @@ impl Scenario {
                 vec![(ON_ONE_ENGINE, Command::Up), (broken, Command::Up)]
             }
             Scenario::OneEngineDown => vec![(ON_ONE_ENGINE, Command::Up), (ON_ONE_ENGINE, Command::Down)],
+            Scenario::Resume => vec![(NEW, Command::CancelledUpgrade), (NEW, Command::Resume)],
+            Scenario::RollbackCancelled => vec![(NEW, Command::CancelledUpgrade), (NEW, Command::Rollback)],
+            Scenario::RollbackPaused => vec![(pauses, Command::PausedUpgrade), (pauses, Command::Rollback)],
+            Scenario::UpAfterPause => vec![(pauses, Command::PausedUpgrade), (NEW, Command::Up)],
+            Scenario::UpWithHooks => vec![
+                (with(Addition::Hooks, OLD), Command::Up),
+                (with(Addition::Hooks, NEW), Command::Up),
+            ],
+            Scenario::UpWithJobs => vec![(with(Addition::Jobs, NEW), Command::Up)],
+            Scenario::Restart => vec![(OLD, Command::Restart)],
+            Scenario::Remove => vec![(OLD, Command::Stop), (OLD, Command::Remove)],
         };
         commands
             .into_iter()

@@ -48,8 +48,11 @@ pub(super) async fn restart_all(targets: &Targets, service: &str, timeout: Optio
         // A restart has no former version.
         pace.on_failure = OnFailure::Pause;
     }
+    // An interrupted restart leaves a replica stopped. Until it runs, the others may be all that serves.
+    let mut replicas: Vec<&Replica> = targets.containers(service).collect();
+    replicas.sort_by_key(|replica| replica.container.is_running());
     let mut changes = Vec::new();
-    for replica in targets.containers(service) {
+    for replica in replicas {
         let started = StartedContainer {
             host: replica.container.host.clone(),
             id: replica.container.id.clone(),
