@@ -67,7 +67,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
             TextFormat::Text => shown::render(plan),
         })
     };
-    let plan = deploy::commands::up::plan(&project, &operator, &Intent::Apply(options), print).await?;
+    let plan = deploy::commands::plan_up::plan(&project, &operator, &Intent::Apply(options), print).await?;
     let Some(at_once) = arguments.survive else {
         print(&plan);
         return Ok(());
@@ -90,6 +90,6 @@ pub(in crate::cli) async fn show(
 ) -> Result<(), CliError> {
     let operator = settings.read_only_operator(output);
     let print = |plan: &Plan| output.data(&shown::render(plan));
-    print(&deploy::commands::up::plan(project, &operator, intent, print).await?);
+    print(&deploy::commands::plan_up::plan(project, &operator, intent, print).await?);
     Ok(())
 }

@@ -95,7 +95,7 @@ pub async fn ask_about_volumes(project: &Project, options: &mut UpOptions, setti
     }
     let operator = settings.read_only_operator(output);
     // The deployment reports why there is no plan.
-    let Ok(plan) = deploy::commands::up::plan(project, &operator, &(&*options).into(), |_| {}).await else {
+    let Ok(plan) = deploy::commands::plan_up::plan(project, &operator, &(&*options).into(), |_| {}).await else {
         return;
     };
     let mut changed = false;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::up;
+use super::{plan_up, up};
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::pool::{self, Pool};
@@ -188,7 +188,7 @@ pub async fn roll_back_to(project: Arc<Project>, operator: &Operator, number: u6
 pub async fn planned(project: &Project, operator: &Operator, number: u64) -> Result<Plan, DeployError> {
     let pool = pool::reached(project, operator).await?;
     let (former, contents, restore) = former(project, operator, &pool, number, true).await?;
-    up::plan_with(&former, contents, operator, &restore, |_| ()).await
+    plan_up::plan_with(&former, contents, operator, &restore, |_| ()).await
 }
 
 /// Returns the project of a revision, its contents and the intent to restore it.

@@ -24,6 +24,7 @@ mod needed_builds;
 pub mod one_off;
 pub mod patch_hosts;
 pub mod pki;
+pub mod plan_up;
 pub mod projects;
 pub mod ps;
 pub mod read_state;

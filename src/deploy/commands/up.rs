@@ -8,26 +8,23 @@ use std::time::Instant;
 use super::needed_builds;
 use crate::bootstrap::BootstrapError;
 use crate::deploy::builders::Builders;
-use crate::deploy::error::{DeployError, LocatedError};
+use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
 use crate::deploy::hosts::engine_warnings;
 use crate::deploy::hosts::make_ready::{self, HostOptions};
 use crate::deploy::hosts::pool::{self, PoolSurvey};
-use crate::deploy::hosts::preflight::Preflight;
-use crate::deploy::hosts::settings::settings;
 use crate::deploy::operator::Operator;
-use crate::deploy::session::{DeploymentSession, observe_project, situation};
+use crate::deploy::session::DeploymentSession;
 use crate::deploy::state::brought_images::ImagesBefore;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock::{self, Acquisition, Lock};
-use crate::deploy::state::{command_text, digest_key, first_reads, known_projects, paused_for_save};
+use crate::deploy::state::{command_text, first_reads, known_projects, paused_for_save};
 use crate::deploy::steps::builds;
 use crate::deploy::steps::execute;
-use crate::deploy::steps::images::{origin, pruning};
-use crate::deploy::steps::mirror;
+use crate::deploy::steps::images::pruning;
 use crate::plan::operations::rolling;
 use crate::plan::resources::{builders, images};
-use crate::plan::{self, Action, Intent, Plan, Step, UpOptions};
+use crate::plan::{self, Intent, Plan, UpOptions};
 use hoist_compose::model::{GroupProvider, HostGroup};
 use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, ImageName, Observation, labels};
@@ -216,7 +213,7 @@ pub(in crate::deploy) async fn change_with(
     Ok(())
 }
 
-fn host_options(project: &Project, intent: &Intent) -> HostOptions {
+pub(super) fn host_options(project: &Project, intent: &Intent) -> HostOptions {
     let chosen = project
         .services
         .values()
@@ -235,11 +232,11 @@ fn host_options(project: &Project, intent: &Intent) -> HostOptions {
     }
 }
 
-fn replaces_hosts(intent: &Intent) -> bool {
+pub(super) fn replaces_hosts(intent: &Intent) -> bool {
     intent.up().is_some_and(|options| options.replace_hosts)
 }
 
-fn exact_images(intent: &Intent) -> impl Iterator<Item = &ImageName> {
+pub(super) fn exact_images(intent: &Intent) -> impl Iterator<Item = &ImageName> {
     intent.exact_images().into_iter().flat_map(BTreeMap::values)
 }
 
@@ -345,113 +342,7 @@ fn report_unconfirmed(session: &DeploymentSession<'_>, observed: &Observation) {
     }
 }
 
-/// Plans `up` without changing anything. Treats missing hosts as if they were created already.
-///
-/// This fails if the engines do not answer. `show_hosts` first gets the steps that may bring them
-/// back.
-///
-/// # Errors
-///
-/// The same as [`up`], as far as they occur while reading files and querying engines.
-pub async fn plan(
-    project: &Project,
-    operator: &Operator,
-    intent: &Intent,
-    show_hosts: impl Fn(&Plan),
-) -> Result<Plan, DeployError> {
-    check_intent(project, intent)?;
-    let contents = Contents::read(project)?.with_sources(project, true)?;
-    let work = async |operator: &Operator| plan_with(project, contents, operator, intent, show_hosts).await;
-    first_reads::reading_ahead("plan", project, operator, work).await
-}
-
-/// Does the same as [`plan`] with these contents.
-pub(in crate::deploy) async fn plan_with(
-    project: &Project,
-    contents: Contents,
-    operator: &Operator,
-    intent: &Intent,
-    show_hosts: impl Fn(&Plan),
-) -> Result<Plan, DeployError> {
-    Builders::check(project, operator)?;
-    let builder = operator.builder().await;
-    let mut images = images::names(project);
-    images.extend(exact_images(intent).cloned());
-    if project.hosts.is_empty() {
-        let contents = contents.with_digests(&digest_key::of_project(project, operator)?);
-        let pool = pool::reached(project, operator).await?;
-        let observed = observe_project(operator, &pool.engines, project, &images, builder.as_ref()).await?;
-        let situation = situation(&observed, builder.as_ref(), &contents);
-        let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
-        let preflight = Preflight {
-            operator,
-            engines: &pool.engines,
-            hosts: &[],
-            builder: builder.as_ref(),
-        };
-        return preflight.check(project, &observed, plan).await;
-    }
-    let mut survey = pool::survey(project, operator).await?;
-    let has_cluster = survey.compare_over_ssh(project, operator).await;
-    let (hosts, notes) = survey.plan(&project.pool.name, replaces_hosts(intent)).await?;
-    let show_repairs = |steps: &[Step]| {
-        let repairs = |step: &&Step| {
-            matches!(step.action, Action::StartHost { .. } | Action::ChangeResource { .. })
-                || !step.reason.differences.is_empty()
-        };
-        let steps: Vec<Step> = steps.iter().filter(repairs).cloned().collect();
-        if !steps.is_empty() {
-            show_hosts(&Plan {
-                steps,
-                ..Plan::default()
-            });
-        }
-    };
-    if survey.engines.manager.is_none() && (has_cluster || survey.may_have_a_cluster()) {
-        show_repairs(&hosts);
-        // The running services are unknown, so the plan would create everything again.
-        return Err(survey.not_ready(project));
-    }
-    let contents = contents.with_digests(&digest_key::of_project(project, operator)?);
-    let engines = survey.engines.clone();
-    let builders = Builders::find(project, operator, &engines).await?;
-    images.extend(builders.own_names());
-    let mut observed = if engines.manager.is_some() {
-        let observed = observe_project(operator, &engines, project, &images, builder.as_ref()).await;
-        observed.inspect_err(|_| show_repairs(&hosts))?
-    } else {
-        let mut observed = Observation::default();
-        if let Some(builder) = &builder {
-            observed
-                .images
-                .insert(builder.name.clone(), builder.images(&images).await?);
-            origin::observe(operator, project, Some(builder), &mut observed).await;
-        }
-        observed
-    };
-    observed.builds.extend(builders.observed(project));
-    mirror::observe(&engines, &project.name, &contents, &mut observed).await?;
-    let restarting = survey.may_restart(&settings(project, operator));
-    let pace = &project.pool.host_updates;
-    let at_once = host_options(project, intent).all_at_once;
-    let turns = plan::operations::host_updates::notes(&restarting, &observed, pace, at_once);
-    plan::operations::hosts::apply_host_changes(&mut observed, &survey.difference);
-    let situation = situation(&observed, builder.as_ref(), &contents);
-    let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
-    let preflight = Preflight {
-        operator,
-        engines: &engines,
-        hosts: &survey.difference.keep,
-        builder: builder.as_ref(),
-    };
-    let mut plan = preflight.check(project, &observed, plan).await?;
-    plan.put_first(hosts);
-    plan.notes.extend(notes);
-    plan.notes.extend(turns);
-    Ok(plan)
-}
-
-fn check_intent(project: &Project, intent: &Intent) -> Result<(), DeployError> {
+pub(super) fn check_intent(project: &Project, intent: &Intent) -> Result<(), DeployError> {
     let scaled = intent.up().map(|options| options.scale.keys().map(String::as_str));
     check_named(project, intent.named().into_iter().chain(scaled.into_iter().flatten()))
 }

@@ -134,7 +134,7 @@ pub(in crate::deploy) async fn roll_back(
     if kept.is_empty() {
         return Ok(());
     }
-    kept.sort_by_key(|found| number(found));
+    kept.sort_by_key(|found| found.index());
     deployment.report_progress(service, ServiceProgress::RollingBack);
     let now = || {
         let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
@@ -145,12 +145,12 @@ pub(in crate::deploy) async fn roll_back(
         let Some(aside) = SetAside::read(&before.name) else {
             continue;
         };
-        let mut same_number = now().filter(|found| number(found) == number(before));
+        let mut same_number = now().filter(|found| found.index() == before.index());
         if !aside.is_placeholder {
             changes.push(restore_previous(deployment, service, before, aside, same_number.collect()).boxed());
         } else if let Some(renamed) = same_number.find(|found| found.host == before.host && !is_new(found, &kept))
             && !is_up(renamed)
-            && kept.iter().filter(|other| number(other) == number(before)).count() == 1
+            && kept.iter().filter(|other| other.index() == before.index()).count() == 1
         {
             changes.push(start_previous(deployment, service, renamed).boxed());
         }
@@ -160,10 +160,10 @@ pub(in crate::deploy) async fn roll_back(
         // The predecessor of a new container may be on a host that is down.
         return Ok(());
     }
-    let existed_before = |found: &ObservedContainer| kept.iter().any(|before| number(before) == number(found));
+    let existed_before = |found: &ObservedContainer| kept.iter().any(|before| before.index() == found.index());
     // An earlier run has left the new container of a restored replica if its host was down.
     let is_restored =
-        |found: &ObservedContainer| now().any(|other| number(other) == number(found) && !is_new(other, &kept));
+        |found: &ObservedContainer| now().any(|other| other.index() == found.index() && !is_new(other, &kept));
     // The upgrade has not replaced containers that still have the old definition.
     for more in now().filter(|found| is_new(found, &kept) && (!existed_before(found) || is_restored(found))) {
         containers::remove(deployment, deployment.engine(&more.host)?, &more.id, None).await?;
@@ -286,9 +286,4 @@ fn is_new(found: &ObservedContainer, before: &[&ObservedContainer]) -> bool {
     !before
         .iter()
         .any(|before| definition(before) == definition(found) && before.image_id == found.image_id)
-}
-
-fn number(container: &ObservedContainer) -> u64 {
-    let number = container.labels.get(labels::CONTAINER_NUMBER);
-    number.and_then(|number| number.parse().ok()).unwrap_or(1)
 }

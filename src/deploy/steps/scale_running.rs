@@ -38,7 +38,7 @@ pub(in crate::deploy) async fn down(
         .replica_containers()
         .filter(|found| own(found.labels.get(labels::SERVICE)))
         .collect();
-    surplus.sort_by_key(|found| number(found));
+    surplus.sort_by_key(|found| found.index());
     for found in surplus
         .into_iter()
         .skip(usize::try_from(replicas).unwrap_or(usize::MAX))
@@ -94,9 +94,4 @@ pub(in crate::deploy) async fn remove(
         containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;
     }
     Ok(())
-}
-
-fn number(container: &ObservedContainer) -> u64 {
-    let number = container.labels.get(labels::CONTAINER_NUMBER);
-    number.and_then(|number| number.parse().ok()).unwrap_or(1)
 }

@@ -75,7 +75,9 @@ pub(in crate::plan) fn plan(
         None => {
             let planned = |number| container(number, only_engine(observed));
             // After an interrupted rollback, a replica may have only containers that are set aside.
-            let aside = set_aside(observed, &service.name).into_iter().map(number_of);
+            let aside = set_aside(observed, &service.name)
+                .into_iter()
+                .map(ObservedContainer::index);
             let restoring = aside.filter(|number| replica::placeholder(builder, service, &planned(*number)).is_some());
             let taken: BTreeSet<u64> = existing.keys().copied().chain(restoring).collect();
             numbers::choose(taken.into_iter().collect(), hosts.len(), |number| {
@@ -221,11 +223,6 @@ fn set_aside<'a>(observed: &'a Observation, service: &str) -> Vec<&'a ObservedCo
     observed.set_aside.iter().filter(own).collect()
 }
 
-fn number_of(found: &ObservedContainer) -> u64 {
-    let label = found.labels.get(labels::CONTAINER_NUMBER);
-    label.and_then(|number| number.parse().ok()).unwrap_or(1)
-}
-
 /// Returns the service's containers by number. An interrupted replacement can leave several with
 /// the same number.
 fn existing<'a>(
@@ -237,7 +234,7 @@ fn existing<'a>(
     for found in &observed.containers {
         let own = found.labels.get(labels::SERVICE) == Some(&service.name);
         if own && !found.is_one_off() {
-            by_number.entry(number_of(found)).or_default().push(found);
+            by_number.entry(found.index()).or_default().push(found);
         }
     }
     // The container with the regular name comes first. It serves requests while its successor

@@ -87,6 +87,13 @@ impl ObservedContainer {
         matches!(self.state.as_str(), "running" | "paused" | "restarting")
     }
 
+    /// Returns the number in Docker Compose's label, or 1 without one. For the container of a Swarm
+    /// task, use [`Self::number`].
+    pub fn index(&self) -> u64 {
+        let label = self.labels.get(labels::CONTAINER_NUMBER);
+        label.and_then(|number| number.parse().ok()).unwrap_or(1)
+    }
+
     /// Returns the number of the replica, from 1. Replicas of global Swarm services have none.
     pub fn number(&self) -> Option<u64> {
         let Some(task) = self.labels.get(labels::TASK_NAME) else {
