@@ -26,8 +26,8 @@ Examples:
 /// Check the hosts, networks and services of the pool, and show how to fix each problem.
 ///
 /// Tests ports and MTU between all hosts, DNS and overlay networks from the replicas, ingress,
-/// clocks, disks, memory, certificates, quorum and tasks. Changes nothing without `--heal`. Exits
-/// with 56 after warnings or incomplete checks, and with 57 after errors.
+/// clocks, disks, memory, certificates, automatic reboots, quorum and tasks. Changes nothing without
+/// `--heal`. Exits with 56 after warnings or incomplete checks, and with 57 after errors.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DoctorArguments {
