@@ -236,6 +236,31 @@ fn rack_with_most_managers_has_no_cure() {
 }
 
 #[test]
+fn groups_of_one_availability_zone_fail_together() {
+    let file = "
+x-openstack: {image: debian-12, flavor: small, availability_zone: north}
+x-pool: {managers: 3}
+x-hosts:
+  web: {openstack: {}}
+  db: {openstack: {}}
+  far: {openstack: {availability_zone: south}}
+services: {}";
+    let mut pool = deployed(nodes(3, 3), "x-pool: {managers: 3}\nservices: {}");
+    pool.rules = rules(&project(file));
+    for (node, group) in pool.nodes.iter_mut().zip(["web", "db", "far"]) {
+        node.labels.insert(labels::GROUP.to_owned(), group.to_owned());
+    }
+    assert_eq!(FailureDomain::Zone.values(&pool), 2);
+    let found = Survival::of(&pool, &by(FailureDomain::Zone, 1));
+    let [north, south] = &found.predictions[..] else {
+        panic!("{:?}", found.predictions)
+    };
+    assert_eq!(north.hosts, ["lab-1", "lab-2"]);
+    assert_eq!(south.hosts, ["lab-3"]);
+    assert_eq!([north.outcome(), south.outcome()], [Outcome::Fails, Outcome::Survives]);
+}
+
+#[test]
 fn result_can_depend_on_the_order_of_the_scheduler() {
     let first = |pool: &PoolModel| predict(pool, &by(FailureDomain::Host, 1)).remove(0).outcome();
     // 4 and 2 GiB are free. The replica of 2 GiB may take the host that the one of 4 GiB needs.
