@@ -137,15 +137,63 @@ fn assert_no_failures(change: &str, tally: &Tally) {
     );
 }
 
-#[test]
-fn ingress_loses_no_request_during_changes() {
-    let project = project("ingress", &shop());
-    certificate(&project);
-    let name = project.name.clone();
-    for version in [1, 2] {
-        project.cleanup.image(&format!("{name}-web:{version}"));
+/// Requests to all hosts, which must succeed during each change.
+struct Requests {
+    load: Load,
+    answered: u64,
+}
+
+impl Requests {
+    fn start(project: &Project) -> Requests {
+        let load = Load::on(&addresses(project), "anything.example.net", "/");
+        wait_for("requests", Duration::from_secs(30), || match load.so_far().requests {
+            0..100 => Err("too few".to_owned()),
+            requests => Ok(requests),
+        });
+        Requests { load, answered: 0 }
     }
 
+    #[track_caller]
+    fn survived(&mut self, change: &str) {
+        let tally = self.load.so_far();
+        assert_no_failures(change, &tally);
+        assert!(tally.requests > self.answered, "{change}: no request succeeded");
+        self.answered = tally.requests;
+    }
+
+    fn got_answer(&self, start: &str) -> bool {
+        self.load
+            .so_far()
+            .answers
+            .keys()
+            .any(|answer| answer.starts_with(start))
+    }
+}
+
+fn addresses(project: &Project) -> Vec<String> {
+    let hosts = project.hosts();
+    hosts.iter().map(|host| format!("{}:80", host.address)).collect()
+}
+
+fn shop_project(test: &str) -> Project {
+    let project = project(test, &shop());
+    certificate(&project);
+    for version in [1, 2] {
+        project.cleanup.image(&format!("{}-web:{version}", project.name));
+    }
+    project
+}
+
+fn down_removes_ingress(project: &Project) {
+    project.hoist(&["down"]);
+    assert_eq!(ingress_resources(project), Vec::<String>::new());
+    project.hoist(&["down", "-v", "--hosts"]);
+    assert_eq!(pool_resources(&project.name), [""; 0]);
+}
+
+#[test]
+fn ingress_loses_no_request_during_changes() {
+    let project = shop_project("ingress");
     let plan = project.hoist(&["plan"]);
     assert!(plan.contains("https://shop.example.org → web:8000"), "{plan}");
     let up = project.run(&["up"]);
@@ -158,37 +206,33 @@ fn ingress_loses_no_request_during_changes() {
     let listed = project.hoist(&["ps"]);
     assert!(listed.contains("*:443->8000/tcp"), "{listed}");
 
-    let addresses: Vec<String> = project
-        .hosts()
-        .iter()
-        .map(|host| format!("{}:80", host.address))
-        .collect();
-    let load = Load::on(&addresses, "anything.example.net", "/");
-    wait_for("requests", Duration::from_secs(30), || match load.so_far().requests {
-        0..100 => Err("too few".to_owned()),
-        requests => Ok(requests),
-    });
-    let mut before = 0;
-    let mut since = |what: &str, load: &Load| {
-        let tally = load.so_far();
-        assert_no_failures(what, &tally);
-        assert!(tally.requests > before, "{what}: no request succeeded");
-        before = tally.requests;
-    };
-
+    let mut requests = Requests::start(&project);
     project.hoist(&["scale", "web=4"]);
-    since("scale 2 to 4", &load);
+    requests.survived("scale 2 to 4");
     project.hoist(&["scale", "web=1"]);
-    since("scale 4 to 1", &load);
+    requests.survived("scale 4 to 1");
     // Update the image of a single replica, and roll back.
     let variables = [("VERSION", "2"), ("REPLICAS", "1")];
     project.run_with(&variables, &["up", "--upgrade", "web"]).succeeds();
-    since("a new image for one replica", &load);
-    assert!(load.so_far().answers.keys().any(|answer| answer.starts_with("web 2 ")));
+    requests.survived("a new image for one replica");
+    assert!(requests.got_answer("web 2 "));
     project.hoist(&["rollback", "web"]);
-    since("a rollback", &load);
+    requests.survived("a rollback");
+    // A new certificate replaces the routers.
+    certificate(&project);
     project.hoist(&["up"]);
-    since("two replicas again", &load);
+    requests.survived("two replicas again, and a new certificate");
+    assert_all_hosts_answer(&project, "https://shop.example.org/", "web", "200");
+    assert_no_failures("all changes", &requests.load.end());
+    down_removes_ingress(&project);
+}
+
+#[test]
+fn ingress_loses_no_request_when_the_pool_changes() {
+    let project = shop_project("ingress-pool");
+    let name = project.name.clone();
+    project.hoist(&["up"]);
+    let mut requests = Requests::start(&project);
 
     // A second project adds and removes a port and a host name. Both change the ingress
     // configuration.
@@ -206,19 +250,19 @@ fn ingress_loses_no_request_during_changes() {
         result
     };
     hoist_other(&["up"]).succeeds();
-    since("another project is added", &load);
+    requests.survived("another project is added");
     assert_all_hosts_answer(&project, "http://other.example.org/", "page", "200");
     assert_all_hosts_answer(&project, "http://anything:8081/", "page", "200");
     assert_all_hosts_answer(&project, "http://anything/", "web", "200");
     hoist_other(&["down"]).succeeds();
-    since("another project is removed", &load);
+    requests.survived("another project is removed");
     assert_all_hosts_answer(&project, "http://other.example.org/", "web", "200");
 
     // Renew the certificate and the image of the routers.
     certificate(&project);
     let routers = project.hosts()[0].inspect("service", "hoist-ingress");
     project.hoist(&["up", "--pull"]);
-    since("a new certificate and the latest HAProxy", &load);
+    requests.survived("a new certificate and the latest HAProxy");
     let image = "/Spec/TaskTemplate/ContainerSpec/Image";
     // The official image is the latest one already.
     if routers.pointer(image).unwrap().as_str().unwrap().starts_with("sha256:") {
@@ -235,14 +279,13 @@ fn ingress_loses_no_request_during_changes() {
             .replace("SERVICE: web", "SERVICE: next"),
     );
     project.hoist(&["upgrade", "web", "next", "--batch-size", "1", "--cleanup"]);
-    since("an upgrade from one service to another", &load);
+    requests.survived("an upgrade from one service to another");
     assert_all_hosts_answer(&project, "http://anything:7000/", "next", "200");
-    assert!(load.so_far().answers.keys().any(|answer| answer.starts_with("next ")));
-    let tally = load.end();
-    assert_no_failures("all changes", &tally);
+    assert!(requests.got_answer("next "));
+    assert_no_failures("all changes", &requests.load.end());
 
     // While one host is drained, the others answer.
-    let load = Load::on(&addresses[..2], "anything.example.net", "/");
+    let load = Load::on(&addresses(&project)[..2], "anything.example.net", "/");
     project.hoist(&["hosts", "drain", "lab-3"]);
     assert_no_failures("a drained host", &load.so_far());
     project.hoist(&["hosts", "activate", "lab-3"]);
@@ -250,11 +293,7 @@ fn ingress_loses_no_request_during_changes() {
     assert!(tally.requests > 0);
     assert_no_failures("an activated host", &tally);
     engines_restart_one_at_a_time(&project);
-
-    project.hoist(&["down"]);
-    assert_eq!(ingress_resources(&project), Vec::<String>::new());
-    project.hoist(&["down", "-v", "--hosts"]);
-    assert_eq!(pool_resources(&project.name), [""; 0]);
+    down_removes_ingress(&project);
 }
 
 fn routes_match_compose_file(project: &Project) {

@@ -34,7 +34,7 @@ mod overlay_networks;
 mod package_managers;
 mod power_loss;
 mod project_lock;
-mod rebalance_and_move;
+mod rebalance;
 mod recovery;
 mod registry;
 mod registry_logins;

@@ -22,6 +22,7 @@ mod run;
 mod sequences;
 mod terminal;
 mod up;
+mod volume_moves;
 mod watch;
 
 use std::process::Command;
@@ -77,7 +78,7 @@ const ON_POOL: &[pool::Part] = &[
     ("observing", observing::on_pool),
     ("exec", exec::on_pool),
     ("contexts", docker_client::contexts),
-    ("sequence", sequences::on_pool),
+    ("volume_moves", volume_moves::on_pool),
     // Last, because its failure leaves a host unreachable.
     ("failed_host", failed_host::on_pool),
 ];

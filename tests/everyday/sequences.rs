@@ -7,7 +7,7 @@ use std::process::Command;
 use hoist_test_support::{CommandResult, Project, docker, json, run};
 use serde_json::Value;
 
-use crate::pool::Pool;
+use crate::pool::{self, Pool};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/everyday/sequences");
 
@@ -163,7 +163,12 @@ fn sixty_steps_have_the_results_of_docker_compose() {
     assert!(report.is_empty(), "{}", report.join("\n"));
 }
 
-pub fn on_pool(pool: &Pool) {
+#[test]
+fn sixty_steps_work_on_three_hosts() {
+    pool::run(&[("sequence", on_pool)]);
+}
+
+fn on_pool(pool: &Pool) {
     let project = pool.project("sequence", "");
     project.copy_folder(Path::new(FOLDER));
     project.compose(include_str!("sequences/compose.yaml"));
