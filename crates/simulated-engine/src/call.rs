@@ -27,6 +27,8 @@ pub(crate) struct ApiCall {
 pub(crate) enum SimulatedResponse {
     Empty(u16),
     Json(u16, Value),
+    /// JSON text with status 200.
+    Report(Bytes),
     /// Frames of a log, or progress messages.
     Stream(Vec<u8>),
     /// Lines of a stream of events that stays open. The same call with `next` as its
@@ -192,6 +194,12 @@ impl ApiCall {
 impl SimulatedResponse {
     pub(crate) fn ok(body: Value) -> ApiResult {
         Ok(SimulatedResponse::Json(200, body))
+    }
+
+    /// Returns a list of JSON texts.
+    pub(crate) fn list(reports: impl Iterator<Item = Result<Bytes, Refusal>>) -> ApiResult {
+        let items = reports.collect::<Result<Vec<_>, _>>()?.join(&b',');
+        Ok(SimulatedResponse::Report([b"[", &items[..], b"]"].concat().into()))
     }
 
     pub(crate) fn created(id: &str) -> ApiResult {

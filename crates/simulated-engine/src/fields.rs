@@ -55,19 +55,20 @@ pub(crate) trait Fields {
 
 impl Fields for Value {
     fn field(&self, name: &str) -> Option<&Value> {
-        self.get(name)
+        self.as_object()?.field(name)
     }
 }
 
 impl Fields for Map<String, Value> {
     fn field(&self, name: &str) -> Option<&Value> {
-        self.get(name)
+        // For the few fields of an object, this is faster than the hash of the name.
+        self.iter().find(|(key, _)| *key == name).map(|(_, value)| value)
     }
 }
 
 /// Returns whether labels satisfy all conditions of a filter, each `key` or `key=value`.
 pub(crate) fn has_labels(labels: Option<&Value>, conditions: Option<&Vec<String>>) -> bool {
-    let value_of = |key: &str| labels.and_then(|labels| labels.get(key)).and_then(Value::as_str);
+    let value_of = |key: &str| labels.and_then(|labels| labels.field(key)).and_then(Value::as_str);
     conditions
         .into_iter()
         .flatten()

@@ -171,6 +171,7 @@ pub(crate) fn response(outcome: ApiResult) -> Response<Full<Bytes>> {
             "application/json",
             serde_json::to_vec(&value).unwrap_or_default(),
         ),
+        Ok(SimulatedResponse::Report(text)) => (200, "application/json", text.into()),
         Ok(SimulatedResponse::Stream(bytes) | SimulatedResponse::Events { lines: bytes, .. }) => {
             (200, "application/json", bytes)
         }

@@ -15,6 +15,7 @@ mod measurements;
 mod networks;
 mod objects;
 mod outages;
+mod reported;
 mod routes;
 mod system;
 mod timeline;
@@ -34,6 +35,7 @@ use containers::SimulatedContainer;
 use identity::Ids;
 use images::{SimulatedImage, SimulatedRegistry};
 use networks::SimulatedNetwork;
+use reported::Reported;
 use volumes::SimulatedVolume;
 
 pub use images::ImageConfig;
@@ -84,7 +86,7 @@ struct SimulatedHost {
     events: events::Events,
     /// The output of `uname -m`.
     architecture: String,
-    containers: IndexMap<String, SimulatedContainer>,
+    containers: IndexMap<String, Reported<SimulatedContainer>>,
     /// Exit codes of removed containers, with the change that removed them.
     removed: BTreeMap<String, (u64, i64)>,
     images: Vec<SimulatedImage>,
@@ -174,6 +176,9 @@ impl State {
         let call = ApiCall::new(method, target, body, self.changes);
         match self.answer(index, &call)? {
             SimulatedResponse::Json(_, value) => Ok(value),
+            SimulatedResponse::Report(text) => {
+                serde_json::from_slice(&text).map_err(|error| Refusal::failed(error.to_string()))
+            }
             SimulatedResponse::Stream(lines) | SimulatedResponse::Events { lines, .. }
                 if target.starts_with("/events") =>
             {

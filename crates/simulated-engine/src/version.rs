@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 /// The second number of an API version: 41 for `1.41`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct ApiVersion(u32);
 
 /// The last engine with each API version.

@@ -111,6 +111,9 @@ struct Run {
 }
 
 impl VirtualPool {
+    /// The ports that lead to the engine of a host. All others lead to its containers.
+    pub const API_PORTS: RangeInclusive<u16> = 2375..=2400;
+
     /// Continues from a snapshot, without faults. Calls take `latency` milliseconds in each
     /// direction.
     pub fn new(from: &Snapshot, seed: u64, latency: RangeInclusive<u64>) -> VirtualPool {

@@ -9,10 +9,9 @@ use std::time::Duration;
 
 use futures_util::TryFutureExt;
 use rustls_pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
-use tokio_util::either::Either;
 
 use hoist_engine::error::cause_chain;
 use hoist_engine::{ClientIdentity, Endpoint, in_memory, tls};
@@ -108,11 +107,8 @@ async fn in_plaintext(address: &str, port: u16) -> Result<ApiResponse, VerifyErr
     ask(connect(address, port).await?).await
 }
 
-async fn connect(address: &str, port: u16) -> Result<Either<TcpStream, DuplexStream>, VerifyError> {
-    let stream = match in_memory::current() {
-        None => within(TcpStream::connect((address, port)).map_ok(Either::Left)).await,
-        Some(connect) => within(connect(&format!("tcp://{address}:{port}")).map_ok(Either::Right)).await,
-    };
+async fn connect(address: &str, port: u16) -> Result<impl AsyncRead + AsyncWrite + Unpin, VerifyError> {
+    let stream = within(in_memory::connect_tcp(address, port)).await;
     stream.map_err(VerifyError::Unreachable)
 }
 

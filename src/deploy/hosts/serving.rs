@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::net::TcpStream;
 
 use crate::deploy::error::DeployError;
 use crate::deploy::event::{Event, HostProgress};
@@ -18,7 +17,7 @@ use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPub
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::transfer::transfer;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
-use hoist_engine::{Engine, EngineError, Engines, ImageName, labels};
+use hoist_engine::{Engine, EngineError, Engines, ImageName, in_memory, labels};
 
 /// How long to wait for the global services of an activated host.
 const SERVES_AGAIN: Duration = Duration::from_secs(60);
@@ -82,7 +81,7 @@ fn ports_of(services: &[ObservedService], tasks: &[ObservedTask], mode: PublishM
 /// Returns the ports that accept a connection from this machine.
 pub(in crate::deploy) async fn answering(address: &str, ports: &BTreeSet<u16>) -> BTreeSet<u16> {
     let asked = ports.iter().map(|port| async {
-        let connecting = tokio::time::timeout(ANSWER_LIMIT, TcpStream::connect((address, *port)));
+        let connecting = tokio::time::timeout(ANSWER_LIMIT, in_memory::connect_tcp(address, *port));
         matches!(connecting.await, Ok(Ok(_))).then_some(*port)
     });
     join_all(asked).await.into_iter().flatten().collect()

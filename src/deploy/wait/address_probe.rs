@@ -13,11 +13,11 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::published::{Probe, ProbeRequest, PublishedAddress, shown};
+use hoist_engine::in_memory;
 
 /// Time limit for all probes. A service that has just started may need a part of it.
 const LIMIT: Duration = Duration::from_millis(1500);
@@ -91,7 +91,7 @@ pub(in crate::deploy) async fn status(probe: &Probe) -> Result<Option<u16>, Stri
         io::ErrorKind::ConnectionRefused => REFUSED.to_owned(),
         _ => error.to_string(),
     };
-    let stream = TcpStream::connect((probe.host.as_str(), probe.port))
+    let stream = in_memory::connect_tcp(&probe.host, probe.port)
         .await
         .map_err(describe_error)?;
     let Some(request) = &probe.request else {

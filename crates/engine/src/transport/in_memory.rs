@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use tokio::io::DuplexStream;
+use tokio::net::TcpStream;
+use tokio_util::either::Either;
 
 /// Opens a connection to an endpoint such as `tcp://192.0.2.1:2375`. It carries plain HTTP.
 pub type Connect = Arc<dyn Fn(&str) -> BoxFuture<'static, io::Result<DuplexStream>> + Send + Sync>;
@@ -25,4 +27,16 @@ pub async fn connecting_with<T>(connect: Connect, work: impl Future<Output = T>)
 /// Returns the function that replaces the network in this task, if there is one.
 pub fn current() -> Option<Connect> {
     CONNECT.try_with(Arc::clone).ok()
+}
+
+/// Connects to a TCP port, or to the simulation if this task has one.
+///
+/// # Errors
+///
+/// The connection cannot be opened.
+pub async fn connect_tcp(address: &str, port: u16) -> io::Result<Either<TcpStream, DuplexStream>> {
+    match current() {
+        None => TcpStream::connect((address, port)).await.map(Either::Left),
+        Some(connect) => connect(&format!("tcp://{address}:{port}")).await.map(Either::Right),
+    }
 }

@@ -28,6 +28,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::networks::SimulatedNetwork;
+use super::reported::Reported;
 use super::routes::unknown;
 use super::{SimulatedHost, State};
 use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
@@ -45,13 +46,13 @@ pub(super) struct SimulatedCluster {
     leadership: Leadership,
     /// How often the join tokens of workers and of managers were replaced.
     token_rotations: [u64; 2],
-    nodes: IndexMap<String, SimulatedNode>,
-    services: IndexMap<String, SimulatedService>,
+    nodes: IndexMap<String, Reported<SimulatedNode>>,
+    services: IndexMap<String, Reported<SimulatedService>>,
     /// In the order of their creation.
-    tasks: IndexMap<String, SimulatedTask>,
+    tasks: IndexMap<String, Reported<SimulatedTask>>,
     pub networks: IndexMap<String, SimulatedNetwork>,
-    configs: IndexMap<String, ConfigOrSecret>,
-    secrets: IndexMap<String, ConfigOrSecret>,
+    configs: IndexMap<String, Reported<ConfigOrSecret>>,
+    secrets: IndexMap<String, Reported<ConfigOrSecret>>,
     /// The version of the newest change.
     version: u64,
 }
@@ -129,7 +130,7 @@ impl State {
         };
         for host in hosts {
             let id = self.ids.of_cluster();
-            cluster.nodes.insert(id, SimulatedNode::new(host, meta));
+            cluster.nodes.insert(id, SimulatedNode::new(host, meta).into());
         }
         self.cluster = Some(cluster);
     }

@@ -255,7 +255,7 @@ impl State {
                     ImageReference::parse(own).repository == ImageReference::parse(name).repository;
                 *own == listed || (own.contains('@') && of_same_repository)
             });
-        let of_image = |container: &&super::SimulatedContainer| container.image_id == id;
+        let of_image = |container: &&super::Reported<super::SimulatedContainer>| container.image_id == id;
         let user = self.hosts[host].containers.values().find(of_image);
         if let (true, Some(user)) = (last, user)
             && (user.is_running() || !call.flag("force"))

@@ -51,7 +51,7 @@ impl State {
             ("POST", ["containers", name, "wait"]) => self.wait_for_container(host, name, call),
             ("GET", ["containers", name, "logs"]) => self.logs(host, name, call),
             ("PUT", ["containers", name, "archive"]) => self.upload(host, name, call),
-            ("GET", ["containers", name, "archive"]) => self.download(host, name, call),
+            ("GET" | "HEAD", ["containers", name, "archive"]) => self.download(host, name, call),
             ("POST", ["containers", name, "exec"]) => self.create_command(host, name, call),
             ("DELETE", ["containers", name]) => self.remove_container(host, name, call),
             ("POST", ["exec", id, "start"]) => self.start_command(host, id, call),

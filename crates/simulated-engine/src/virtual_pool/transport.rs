@@ -14,7 +14,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
-use tokio::io::DuplexStream;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -49,6 +49,11 @@ impl Client {
         let is_meant = |host: &usize| endpoint.starts_with(&format!("tcp://{}:", VirtualPool::address(*host)));
         let host = (0..hosts.len()).find(is_meant).filter(|host| self.is_running(*host));
         let host = host.ok_or(io::ErrorKind::ConnectionRefused)?;
+        let port = endpoint.rsplit(':').next().and_then(|port| port.parse().ok());
+        let port = port.ok_or(io::ErrorKind::InvalidInput)?;
+        if !VirtualPool::API_PORTS.contains(&port) {
+            return self.connect_to_container(&hosts[host], port);
+        }
         let (near, far) = tokio::io::duplex(BUFFER);
         tokio::spawn(async move {
             // In a task of its own, a call takes effect also if its connection is closed.
@@ -62,6 +67,19 @@ impl Client {
                 .serve_connection(TokioIo::new(far), service);
             // Faults and clients close connections at any time.
             let _ = connection.with_upgrades().await;
+        });
+        Ok(near)
+    }
+
+    /// Connects to a published port, which answers any request with status 200.
+    fn connect_to_container(&self, host: &str, port: u16) -> io::Result<DuplexStream> {
+        if !self.pool.with(|state| state.publishes(host, port)) {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        let (near, mut far) = tokio::io::duplex(BUFFER);
+        tokio::spawn(async move {
+            far.read_u8().await?;
+            far.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await
         });
         Ok(near)
     }

@@ -8,6 +8,7 @@ use super::{SimulatedCluster, SimulatedHost};
 use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::state::State;
+use crate::state::reported::Reported;
 
 const MEMBER: &str =
     "This node is already part of a swarm. Use \"docker swarm leave\" to leave this swarm and join another one.";
@@ -28,13 +29,13 @@ impl SimulatedCluster {
         self.managers().map(|node| node.host)
     }
 
-    fn managers(&self) -> impl Iterator<Item = &SimulatedNode> {
+    fn managers(&self) -> impl Iterator<Item = &Reported<SimulatedNode>> {
         self.nodes.values().filter(|node| node.is_manager())
     }
 }
 
 impl State {
-    fn node_of(&self, host: usize) -> Option<(&String, &SimulatedNode)> {
+    fn node_of(&self, host: usize) -> Option<(&String, &Reported<SimulatedNode>)> {
         self.cluster.as_ref()?.nodes.iter().find(|(_, node)| node.is_of(host))
     }
 
@@ -79,7 +80,7 @@ impl State {
         let (id, mut node) = (self.ids.of_cluster(), SimulatedNode::new(host, self.new_meta()));
         node.spec["Role"] = json!(role);
         (node.status, node.session) = (NodeStatus::Unknown, Session::None);
-        self.formed_mut().nodes.insert(id, node);
+        self.formed_mut().nodes.insert(id, node.into());
         self.check_connections();
         Ok(SimulatedResponse::Empty(200))
     }
@@ -121,7 +122,7 @@ impl State {
 
     /// Checks that the managers keep a majority if this one becomes a worker.
     pub(super) fn check_demotion(&self, node: &SimulatedNode) -> Result<(), Refusal> {
-        let others = || self.formed().managers().filter(|other| !std::ptr::eq(*other, node));
+        let others = || self.formed().managers().filter(|other| !std::ptr::eq(&***other, node));
         let reachable = others().filter(|other| !other.has_left && self.reaches_leader(other.host));
         let problem = match others().count() {
             0 => "attempting to demote the last manager of the swarm",

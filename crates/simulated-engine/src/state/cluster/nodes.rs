@@ -175,8 +175,15 @@ impl State {
         }
         let nodes = self.managed(host)?.nodes.iter();
         let wanted = nodes.filter(|(_, node)| has_labels(node.spec.get("Labels"), filters.get("node.label")));
-        let reports = wanted.map(|(id, node)| self.node_report(host, id, node));
-        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
+        let reports = wanted.map(|(id, node)| {
+            let own = &self.hosts[node.host];
+            let of_host = (own.api, &own.architecture, &own.resources);
+            let of_cluster = (self.reaches_leader(node.host), self.leading_host());
+            node.report((self.hosts[host].api, of_host, of_cluster), || {
+                self.node_report(host, id, node)
+            })
+        });
+        SimulatedResponse::list(reports)
     }
 
     pub(super) fn node_id(&self, host: usize, wanted: &str) -> Result<String, Refusal> {

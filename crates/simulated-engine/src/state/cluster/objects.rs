@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use indexmap::IndexMap;
 use serde_json::{Value, json};
 
@@ -11,6 +12,7 @@ use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::State;
 use crate::state::identity::find;
+use crate::state::reported::Reported;
 use crate::state::routes::unknown;
 
 /// The largest config or secret in bytes.
@@ -44,14 +46,14 @@ impl ConfigOrSecretKind {
         }
     }
 
-    fn of(self, cluster: &SimulatedCluster) -> &IndexMap<String, ConfigOrSecret> {
+    fn of(self, cluster: &SimulatedCluster) -> &IndexMap<String, Reported<ConfigOrSecret>> {
         match self {
             ConfigOrSecretKind::Config => &cluster.configs,
             ConfigOrSecretKind::Secret => &cluster.secrets,
         }
     }
 
-    fn of_mut(self, cluster: &mut SimulatedCluster) -> &mut IndexMap<String, ConfigOrSecret> {
+    fn of_mut(self, cluster: &mut SimulatedCluster) -> &mut IndexMap<String, Reported<ConfigOrSecret>> {
         match self {
             ConfigOrSecretKind::Config => &mut cluster.configs,
             ConfigOrSecretKind::Secret => &mut cluster.secrets,
@@ -79,7 +81,7 @@ impl State {
             ("POST", ["create"]) => self.create_object(host, kind, call),
             ("GET", [name]) => {
                 let id = self.object_id(host, kind, name)?;
-                SimulatedResponse::ok(self.object_report(host, kind, &id)?)
+                self.object_report(host, kind, &id).map(SimulatedResponse::Report)
             }
             ("POST", [name, "update"]) => self.update_object(host, kind, name, call),
             ("DELETE", [name]) => self.remove_object(host, kind, name),
@@ -97,18 +99,21 @@ impl State {
         found.map(str::to_owned).map_err(missing)
     }
 
-    fn object_report(&self, host: usize, kind: ConfigOrSecretKind, id: &str) -> Result<Value, Refusal> {
+    fn object_report(&self, host: usize, kind: ConfigOrSecretKind, id: &str) -> Result<Bytes, Refusal> {
         let object = &kind.of(self.managed(host)?)[id];
-        let mut spec = object.spec.clone();
-        let name = match kind {
-            ConfigOrSecretKind::Config => "ClusterConfig",
-            ConfigOrSecretKind::Secret => {
-                spec["Data"] = Value::Null;
-                "Secret"
-            }
-        };
-        let report = object.meta.report(json!({"ID": id, "Spec": spec}));
-        form(name, report, self.hosts[host].api)
+        let api = self.hosts[host].api;
+        object.report(api, || {
+            let mut spec = object.spec.clone();
+            let name = match kind {
+                ConfigOrSecretKind::Config => "ClusterConfig",
+                ConfigOrSecretKind::Secret => {
+                    spec["Data"] = Value::Null;
+                    "Secret"
+                }
+            };
+            let report = object.meta.report(json!({"ID": id, "Spec": spec}));
+            form(name, report, api)
+        })
     }
 
     fn list_objects(&self, host: usize, kind: ConfigOrSecretKind, call: &ApiCall) -> ApiResult {
@@ -124,10 +129,10 @@ impl State {
             let name = object.spec.text("Name");
             let begins = |beginning: &String| name.starts_with(beginning.as_str());
             let named = filters.get("name").is_none_or(|names| names.iter().any(begins));
-            named && has_labels(object.spec.get("Labels"), filters.get("label"))
+            named && has_labels(object.spec.field("Labels"), filters.get("label"))
         });
         let reports = wanted.map(|(id, _)| self.object_report(host, kind, id));
-        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::list(reports)
     }
 
     fn create_object(&mut self, host: usize, kind: ConfigOrSecretKind, call: &ApiCall) -> ApiResult {
@@ -168,7 +173,7 @@ impl State {
         let id = self.ids.of_cluster();
         let meta = self.new_meta();
         let objects = kind.of_mut(self.cluster_mut()?);
-        objects.insert(id.clone(), ConfigOrSecret { spec, meta });
+        objects.insert(id.clone(), ConfigOrSecret { spec, meta }.into());
         SimulatedResponse::created(&id)
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -70,7 +71,7 @@ impl State {
             rollout: None,
             meta,
         };
-        self.cluster_mut()?.services.insert(id.clone(), service);
+        self.cluster_mut()?.services.insert(id.clone(), service.into());
         self.reconcile();
         SimulatedResponse::created(&id)
     }
@@ -165,22 +166,25 @@ impl State {
             .map_err(|_| Refusal::not_found(format!("service {wanted} not found")))
     }
 
-    fn service_report(&self, host: usize, id: &str) -> Result<Value, Refusal> {
+    fn service_report(&self, host: usize, id: &str) -> Result<Bytes, Refusal> {
         let service = &self.managed(host)?.services[id];
-        let mut report = service.meta.report(json!({
-            "ID": id, "Endpoint": service.endpoint, "UpdateStatus": service.update_status,
-        }));
-        report["Spec"] = service.spec.clone();
-        report["PreviousSpec"] = service.previous.clone().unwrap_or_default();
-        if let Some((run, began)) = service.run {
-            report["JobStatus"] = json!({"JobIteration": {"Index": run}, "LastExecution": began.to_string()});
-        }
-        form("Service", report, self.hosts[host].api)
+        let api = self.hosts[host].api;
+        service.report(api, || {
+            let mut report = service.meta.report(json!({
+                "ID": id, "Endpoint": service.endpoint, "UpdateStatus": service.update_status,
+            }));
+            report["Spec"] = service.spec.clone();
+            report["PreviousSpec"] = service.previous.clone().unwrap_or_default();
+            if let Some((run, began)) = service.run {
+                report["JobStatus"] = json!({"JobIteration": {"Index": run}, "LastExecution": began.to_string()});
+            }
+            form("Service", report, api)
+        })
     }
 
     pub(super) fn inspect_service(&self, host: usize, wanted: &str) -> ApiResult {
         let id = self.service_id(host, wanted)?;
-        SimulatedResponse::ok(self.service_report(host, &id)?)
+        self.service_report(host, &id).map(SimulatedResponse::Report)
     }
 
     pub(super) fn list_services(&self, host: usize, call: &ApiCall) -> ApiResult {
@@ -196,7 +200,7 @@ impl State {
             named && has_labels(service.spec.get("Labels"), filters.get("label"))
         });
         let reports = wanted.map(|(id, _)| self.service_report(host, id));
-        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::list(reports)
     }
 
     pub(super) fn update_service(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {

@@ -141,7 +141,7 @@ impl State {
             changed: meta.created,
             meta,
         };
-        cluster.tasks.insert(id.clone(), task);
+        cluster.tasks.insert(id.clone(), task.into());
         id
     }
 

@@ -136,7 +136,7 @@ impl State {
             finished: None,
             ended_with: 0,
         };
-        self.hosts[host].containers.insert(id.clone(), container);
+        self.hosts[host].containers.insert(id.clone(), container.into());
         self.record_event(host, &id, "create");
         Ok((id, warnings))
     }

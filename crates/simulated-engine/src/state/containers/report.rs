@@ -1,6 +1,7 @@
 //! Reports of containers, as the API lists and inspects them (moby: `daemon/inspect.go`,
 //! `container/view.go`).
 
+use bytes::Bytes;
 use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
@@ -9,6 +10,7 @@ use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::{Fields, has_labels};
 use crate::schema::form;
 use crate::state::State;
+use crate::state::reported::Reported;
 
 /// Go's zero time.
 pub(in crate::state) const NEVER: &str = "0001-01-01T00:00:00Z";
@@ -168,7 +170,7 @@ impl State {
         let any = |filter: &str, matches: &dyn Fn(&String) -> bool| {
             filters.get(filter).is_none_or(|values| values.iter().any(matches))
         };
-        let wanted = |container: &&SimulatedContainer| {
+        let wanted = |container: &&Reported<SimulatedContainer>| {
             let has_volume = |name: &String| {
                 let mut mounts = container.mounts.iter();
                 mounts.any(|mount| mount.text("Name") == name || mount.text("Destination") == name)
@@ -188,42 +190,48 @@ impl State {
         let reports = newest_first
             .filter(wanted)
             .map(|container| self.summary(host, container));
-        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
+        SimulatedResponse::list(reports)
     }
 
-    fn summary(&self, host: usize, container: &SimulatedContainer) -> Result<Value, Refusal> {
-        let quoted = |word: &str| match word.contains(' ') {
-            true => format!("'{word}'"),
-            false => word.to_owned(),
-        };
-        let mut command = container.command();
-        let program = command.next().unwrap_or_default().to_owned();
-        let command = std::iter::once(program).chain(command.map(quoted));
+    fn summary(&self, host: usize, container: &Reported<SimulatedContainer>) -> Result<Bytes, Refusal> {
         let name = container.config.text("Image");
         // The name may belong to another image by now.
         let is_current = self
             .image(host, name)
             .is_some_and(|image| image.id == container.image_id);
-        let networks: Map<String, Value> = container
-            .endpoints
-            .iter()
-            .map(|(name, endpoint)| {
-                let mut endpoint = endpoint.clone();
-                for hidden in ["Aliases", "Links", "DriverOpts", "DNSNames"] {
-                    endpoint[hidden] = Value::Null;
-                }
-                (name.clone(), endpoint)
-            })
-            .collect();
-        let report = json!({
-            "Id": container.id, "Names": [format!("/{}", container.name)],
-            "Image": if is_current { name } else { &container.image_id }, "ImageID": container.image_id,
-            "Command": command.collect::<Vec<_>>().join(" "), "Created": container.created.as_second(),
-            "Ports": container.port_summaries(), "Labels": container.config["Labels"],
-            "State": container.state.word(), "Status": container.status(self.clock(host)),
-            "HostConfig": {"NetworkMode": container.host_config["NetworkMode"]},
-            "NetworkSettings": {"Networks": networks}, "Mounts": container.mounts,
-        });
-        form("ContainerSummary", report, self.hosts[host].api)
+        let image = if is_current { name } else { &container.image_id };
+        let (api, status) = (self.hosts[host].api, container.status(self.clock(host)));
+        container.report((api, image, &status), || {
+            form("ContainerSummary", summary(container, image, &status), api)
+        })
     }
+}
+
+fn summary(container: &SimulatedContainer, image: &str, status: &str) -> Value {
+    let quoted = |word: &str| match word.contains(' ') {
+        true => format!("'{word}'"),
+        false => word.to_owned(),
+    };
+    let mut command = container.command();
+    let program = command.next().unwrap_or_default().to_owned();
+    let command = std::iter::once(program).chain(command.map(quoted));
+    let networks: Map<String, Value> = container
+        .endpoints
+        .iter()
+        .map(|(name, endpoint)| {
+            let mut endpoint = endpoint.clone();
+            for hidden in ["Aliases", "Links", "DriverOpts", "DNSNames"] {
+                endpoint[hidden] = Value::Null;
+            }
+            (name.clone(), endpoint)
+        })
+        .collect();
+    json!({
+        "Id": container.id, "Names": [format!("/{}", container.name)], "Image": image, "ImageID": container.image_id,
+        "Command": command.collect::<Vec<_>>().join(" "), "Created": container.created.as_second(),
+        "Ports": container.port_summaries(), "Labels": container.config["Labels"],
+        "State": container.state.word(), "Status": status,
+        "HostConfig": {"NetworkMode": container.host_config["NetworkMode"]},
+        "NetworkSettings": {"Networks": networks}, "Mounts": container.mounts,
+    })
 }

@@ -253,6 +253,12 @@ impl State {
         Ok(Value::Object(published))
     }
 
+    /// Returns whether a running container of the host publishes this TCP port.
+    pub fn publishes(&self, host: &str, port: u16) -> bool {
+        let taken = self.hosts.get_index_of(host).map(|host| self.taken_ports(host));
+        (taken.iter().flatten()).any(|(_, protocol, number)| protocol == "tcp" && *number == u64::from(port))
+    }
+
     /// Returns the published ports of a host: address, protocol and number.
     pub(in crate::state) fn taken_ports(&self, host: usize) -> BTreeSet<(String, String, u64)> {
         let containers = self.hosts[host].containers.values().filter(|found| found.is_running());

@@ -104,7 +104,7 @@ impl State {
             let node = task.node.as_deref().unwrap_or_default();
             let hostname = cluster.nodes.get(node).map_or("", |node| self.hostname(node));
             // A filter for labels also finds those of the service.
-            let own = service.and_then(|service| service.spec.get("Labels"));
+            let own = service.and_then(|service| service.spec.field("Labels"));
             any("service", &[&task.service, name])
                 && any("desired-state", &[task.desired_word()])
                 && any("node", &[node, hostname])
@@ -118,8 +118,11 @@ impl State {
             !task.state.has_ended() || completes || self.now >= task.noted + ENDING_DELAY
         };
         let wanted = wanted.filter(|(_, task)| is_listed(task));
-        let reports = wanted.map(|(id, _)| self.task_report(host, id));
-        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
+        let reports = wanted.map(|(id, task)| {
+            let circumstances = (self.hosts[host].api, self.published_by(id));
+            task.report(circumstances, || self.task_report(host, id))
+        });
+        SimulatedResponse::list(reports)
     }
 
     /// Returns all tasks, the newest first.
