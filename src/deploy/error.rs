@@ -6,7 +6,7 @@ mod step;
 
 pub use step::{RestoredReplicas, StepError, StepFailure};
 
-use super::state::lock::holder::Holder;
+use super::state::lock::holder::{Holder, locked_subject};
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::recovery::NoRecovery;
 use crate::hosts::HostError;
@@ -209,8 +209,8 @@ pub enum DeployError {
     /// Another command holds the project's lock.
     #[error("project `{project}` is locked by {holder}")]
     Locked { project: String, holder: Box<Holder> },
-    /// The project's lock was removed or taken over while this command held it.
-    #[error("the lock of project `{project}` {}; unfinished: {}", where_to(to.as_deref()), unfinished.join(", "))]
+    /// The lock of the project or pool was removed or taken over while this command held it.
+    #[error("the lock of {} {}; unfinished: {}", locked_subject(project), where_to(to.as_deref()), unfinished.join(", "))]
     LockLost {
         project: String,
         to: Option<Box<Holder>>,

@@ -5,7 +5,7 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::deploy;
+use crate::deploy::state::lock;
 use crate::ui::output::Output;
 
 /// Remove the project's lock and print its holder.
@@ -16,19 +16,29 @@ use crate::ui::output::Output;
 /// Also removes locks, revisions and other objects in the cluster that have no valid message
 /// authentication code (MAC) for the pool.
 #[derive(Debug, Args)]
-pub struct UnlockArguments {}
+pub struct UnlockArguments {
+    /// Remove the pool's lock instead, which commands hold while they change hosts
+    #[arg(long)]
+    pool: bool,
+}
 
 /// Loads the project and removes its lock.
-pub async fn unlock(_arguments: UnlockArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+pub async fn unlock(arguments: UnlockArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_or_recall(settings, output)?;
-    let unlocked = deploy::state::lock::unlock(&project, &settings.read_only_operator(output)).await?;
-    let name = &project.name;
+    let operator = settings.read_only_operator(output);
+    let (unlocked, name) = match arguments.pool {
+        true => (
+            lock::unlock_pool(&project, &operator).await?,
+            format!("pool `{}`", project.pool.name),
+        ),
+        false => (lock::unlock(&project, &operator).await?, format!("`{}`", project.name)),
+    };
     for object in &unlocked.forged {
         output.remark(&format!("removed {object}: it had no valid MAC"));
     }
     output.remark(&match unlocked.holder {
-        Some(holder) => format!("removed the lock of `{name}`: it was held by {holder}"),
-        None => format!("`{name}` is not locked"),
+        Some(holder) => format!("removed the lock of {name}: it was held by {holder}"),
+        None => format!("{name} is not locked"),
     });
     Ok(())
 }

@@ -15,6 +15,7 @@ use crate::deploy::hosts::make_ready::HostOptions;
 use crate::deploy::hosts::pool::{PoolSurvey, machines, survey};
 use crate::deploy::hosts::{engine_warnings, firewall, host_data, make_ready, remove_hosts, serving};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::lock::{self, Lock};
 use crate::hosts::groups::difference;
 use crate::hosts::{Host, ProviderKind};
 use hoist_compose::Project;
@@ -62,7 +63,22 @@ pub async fn down(project: &Project, operator: &Operator, force: bool) -> Result
 pub async fn remove(project: &Project, operator: &Operator, names: &[String], force: bool) -> Result<(), DeployError> {
     let started = Instant::now();
     needs_groups(project)?;
+    let work = async |lock: &Lock, operator: &Operator| remove_with_lock(project, operator, names, force, lock).await;
+    let removed = lock::while_holding_pool(operator, work).await?;
+    finished("hosts rm", project, operator, removed, started);
+    Ok(())
+}
+
+/// Returns the number of removed hosts.
+async fn remove_with_lock(
+    project: &Project,
+    operator: &Operator,
+    names: &[String],
+    force: bool,
+    lock: &Lock,
+) -> Result<usize, DeployError> {
     let survey = survey(project, operator).await?;
+    let survey = lock.take_with_survey(survey, project, operator).await?;
     let all = survey.existing.clone();
     let named = named(project, &all, names)?;
     if named.len() == all.len() {
@@ -96,12 +112,12 @@ pub async fn remove(project: &Project, operator: &Operator, names: &[String], fo
     let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
     let managers = requested.unwrap_or_else(|| bootstrap::usual_managers(left.len()));
     settle_managers(&project.pool.name, &mut engines, managers).await?;
+    lock.take_if_led(&engines, &[]).await?;
     machines::remember(project, operator, &left);
     Box::pin(firewall::update(project, operator, &left, &survey.nodes, &engines)).await?;
     warn_if_still_in_file(project, operator, &left);
     ended(failed, named.len())?;
-    finished("hosts rm", project, operator, removed, started);
-    Ok(())
+    Ok(removed)
 }
 
 /// Reports which of the removed hosts the next `up` would add again, because the Compose file still

@@ -86,11 +86,16 @@ pub async fn patch(
     let words = command_text::of("hosts patch", &flags, names);
     let work = async {
         let (hosts, first) = first_survey(project, operator, names).await?;
-        // Any command of another project could activate a host in its turn, or stop a second manager.
+        // Each turn waits for the replicas that ran before it, so no project may change them.
         let mut projects = lock::projects_in_cluster(&first.engines).await?;
         projects.insert(project.name.clone());
         lock::while_holding_all(&projects, operator, &words, &first, async |locks, operator| {
-            patch_with_locks(project, operator, locks, &hosts, request).await
+            lock::while_holding_pool(operator, async |lock, operator| {
+                lock.take(&first).await?;
+                let locks: Vec<&Lock> = locks.values().chain([lock]).collect();
+                patch_with_locks(project, operator, &locks, &hosts, request).await
+            })
+            .await
         })
         .await
     };
@@ -141,8 +146,8 @@ async fn first_survey(
 }
 
 /// Lets the locks use the engines of this pool.
-async fn switch_engines(locks: &BTreeMap<String, Lock>, pool: &Pool) -> Result<(), DeployError> {
-    for lock in locks.values() {
+async fn switch_engines(locks: &[&Lock], pool: &Pool) -> Result<(), DeployError> {
+    for lock in locks {
         lock.take(pool).await?;
     }
     Ok(())
@@ -152,7 +157,7 @@ async fn switch_engines(locks: &BTreeMap<String, Lock>, pool: &Pool) -> Result<(
 async fn patch_with_locks(
     project: &Project,
     operator: &Operator,
-    locks: &BTreeMap<String, Lock>,
+    locks: &[&Lock],
     hosts: &[Host],
     request: &PatchRequest,
 ) -> Result<(Pool, RebootRecord), DeployError> {

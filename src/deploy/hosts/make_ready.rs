@@ -11,6 +11,7 @@ use super::{firewall, protection, resources, serving, trust, update_hosts};
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::lock::{self, Acquisition, Lock};
 use crate::difference::Reason;
 use crate::hosts::{Host, HostChanges};
 use hoist_compose::Project;
@@ -77,13 +78,35 @@ pub async fn make_ready_from(
     change_hosts(project, operator, survey, options).await
 }
 
-/// Makes the changes that a survey has found.
+/// Makes the changes that a survey has found, with the pool's lock.
 pub(in crate::deploy) async fn change_hosts(
     project: &Project,
     operator: &Operator,
     survey: &PoolSurvey,
     options: &HostOptions,
 ) -> Result<Pool, DeployError> {
+    let work =
+        async |lock: &Lock, operator: &Operator| change_with_lock(project, operator, survey, options, lock).await;
+    lock::while_holding_pool(operator, work).await
+}
+
+async fn change_with_lock(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    options: &HostOptions,
+    lock: &Lock,
+) -> Result<Pool, DeployError> {
+    // The previous holder of the lock may have changed any host.
+    let start_again = async || {
+        let survey = survey.again(project, operator).await?;
+        lock.take_if_led(&survey.engines, &survey.tunnels).await?;
+        change_with_lock(project, operator, &survey, options, lock).await
+    };
+    let has_work = |survey: &PoolSurvey| options.examine_all || !survey.is_settled(options.replace);
+    if has_work(survey) && lock.take_if_led(&survey.engines, &survey.tunnels).await? == Acquisition::AfterWaiting {
+        return Box::pin(start_again()).await;
+    }
     Box::pin(protection::check(
         project,
         operator,
@@ -102,7 +125,7 @@ pub(in crate::deploy) async fn change_hosts(
     let survey = again.as_ref().unwrap_or(survey);
     survey.check_leader(project)?;
     report_differences(survey, operator, options.replace);
-    if survey.is_settled(options.replace) && !options.examine_all {
+    if !has_work(survey) {
         let hosts = survey.difference.keep.clone();
         for host in &hosts {
             operator.report_host(&host.name, HostProgress::UpToDate);
@@ -135,11 +158,25 @@ pub(in crate::deploy) async fn change_hosts(
     for (name, engine) in &survey.engines.hosts {
         pool.engines.hosts.entry(name.clone()).or_insert_with(|| engine.clone());
     }
-    update_hosts::update(&work, deferred, &mut pool).await?;
-    remove_surplus(&work, &survey.difference.remove, &options.replicas, &mut pool).await?;
-    if options.replace && pool.failed.is_empty() {
-        replace_hosts(&work, survey, &mut pool).await?;
+    // The survey may have found no manager. A cluster that this run has created stops no host.
+    let is_shared = !survey.existing.is_empty();
+    if is_shared && lock.take(&pool).await? == Acquisition::AfterWaiting {
+        return Box::pin(start_again()).await;
     }
+    let stopping = async {
+        update_hosts::update(&work, deferred, &mut pool).await?;
+        remove_surplus(&work, &survey.difference.remove, &options.replicas, &mut pool).await?;
+        match options.replace && pool.failed.is_empty() {
+            true => replace_hosts(&work, survey, &mut pool).await,
+            false => Ok(()),
+        }
+    };
+    let stopped = Box::pin(stopping).await;
+    if is_shared {
+        // The engines through which the lock was taken may be gone.
+        lock.take_if_led(&pool.engines, &pool.tunnels).await?;
+    }
+    stopped?;
     let firewalls = Box::pin(firewall::update(
         project,
         operator,

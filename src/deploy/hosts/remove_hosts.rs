@@ -15,7 +15,7 @@ use crate::bootstrap::pki::HostLogin;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::event::{Event, HostProgress};
 use crate::deploy::operator::Operator;
-use crate::deploy::state::audit;
+use crate::deploy::state::{audit, lock};
 use crate::hosts::{Host, HostError, ProviderKind};
 use crate::plan::resources::host_data::HostData;
 use hoist_compose::Project;
@@ -58,14 +58,18 @@ pub async fn remove_hosts(
         // The other hosts keep the cluster, so it needs a manager among them, and replicas must
         // move first.
         let own: Vec<&Host> = own.iter().collect();
-        decommission(
-            operator,
-            &survey.providers,
-            &own,
-            &mut survey.engines.clone(),
-            ProviderRemoval::Host,
-        )
-        .await?
+        let removal = lock::while_holding_pool(operator, async |lock, operator| {
+            let mut engines = survey.engines.clone();
+            // Without access, which only `--force` allows, this machine cannot sign a lock.
+            let take = async |engines: &Engines| match survey.access {
+                Ok(()) => lock.take_if_led(engines, &survey.tunnels).await.map(drop),
+                Err(_) => Ok(()),
+            };
+            take(&engines).await?;
+            let failed = decommission(operator, &survey.providers, &own, &mut engines, ProviderRemoval::Host).await;
+            take(&engines).await.and(failed)
+        });
+        removal.await?
     };
     if !failed.is_empty() {
         return Err(DeployError::Hosts {

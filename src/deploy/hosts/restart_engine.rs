@@ -6,6 +6,7 @@ use super::update_hosts;
 use crate::bootstrap::SshSession;
 use crate::deploy::error::{DeployError, HostFailure, HostFailureCause};
 use crate::deploy::operator::Operator;
+use crate::deploy::state::lock::{self, Lock};
 use crate::plan::operations::host_updates;
 use hoist_compose::Project;
 
@@ -23,7 +24,15 @@ pub(in crate::deploy) async fn restart_engine(
     operator: &Operator,
     name: &str,
 ) -> Result<(), DeployError> {
+    lock::while_holding_pool(operator, async |lock, operator| {
+        restart(project, operator, name, lock).await
+    })
+    .await
+}
+
+async fn restart(project: &Project, operator: &Operator, name: &str, lock: &Lock) -> Result<(), DeployError> {
     let survey = survey(project, operator).await?;
+    let survey = lock.take_with_survey(survey, project, operator).await?;
     let failed = |failed| DeployError::Hosts {
         failed,
         total: 1,

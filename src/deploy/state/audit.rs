@@ -109,6 +109,12 @@ pub(in crate::deploy) async fn begin(operator: &Operator) {
     }
 }
 
+/// Returns the text of the running command, such as `hosts up`.
+pub(super) async fn command_text(operator: &Operator) -> Option<String> {
+    let running = operator.audit.0.lock().await;
+    running.as_ref().map(|command| command.text.clone())
+}
+
 /// Returns whether the command is known to change something, and has not reached a manager yet.
 pub(super) async fn is_about_to_change(operator: &Operator) -> bool {
     let running = operator.audit.0.lock().await;

@@ -3,12 +3,13 @@
 //! In a cluster, the lock is a Swarm config: Raft lets only one command create its name
 //! (`cluster`). On a single engine, it is a file that the operating system locks (`file`).
 //! [`holder`] describes who holds it. A command that loses its lock stops before its next step, as
-//! after Ctrl-C.
+//! after Ctrl-C. A lock of the same kind protects the hosts of a pool (`pool_lock`).
 
 mod all_projects;
 mod cluster;
 mod file;
 pub mod holder;
+mod pool_lock;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -19,7 +20,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 pub(in crate::deploy) use all_projects::{projects_in_cluster, while_holding_all};
-use holder::Holder;
+use holder::{Holder, locked_subject};
+pub(in crate::deploy) use pool_lock::while_holding_pool;
 
 use self::cluster::ClusterLock;
 use self::file::FileLock;
@@ -32,8 +34,8 @@ use crate::deploy::hosts::pool::{self, Pool, PoolSurvey};
 use crate::deploy::operator::Operator;
 use crate::plan::operations::revision::{FailedChange, FailedResult};
 use hoist_compose::Project;
-use hoist_engine::Engines;
 use hoist_engine::error::cause_chain;
+use hoist_engine::{Engines, labels};
 
 /// Interval at which the holder checks its lock and others check whether it is free.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -68,14 +70,7 @@ pub(in crate::deploy) async fn while_holding<T>(
         lock.keep_failure(error).await;
     }
     lock.release_if_held().await;
-    match (outcome, lock.loss.get()) {
-        (Err(DeployError::Interrupted { unfinished }), Some(loss)) => Err(DeployError::LockLost {
-            project: project.to_owned(),
-            to: loss.clone().map(Box::new),
-            unfinished,
-        }),
-        (outcome, _) => outcome,
-    }
+    lock.explain_interruption(outcome)
 }
 
 /// The lock and objects that [`unlock`] has removed.
@@ -94,17 +89,34 @@ pub struct Unlocked {
 ///
 /// No engine answers, or the lock cannot be removed.
 pub async fn unlock(project: &Project, operator: &Operator) -> Result<Unlocked, DeployError> {
+    remove(&project.name, "unlock", project, operator).await
+}
+
+/// Does the same as [`unlock`] for the lock of the project's pool.
+///
+/// # Errors
+///
+/// The same as [`unlock`], or the project has no pool.
+pub async fn unlock_pool(project: &Project, operator: &Operator) -> Result<Unlocked, DeployError> {
+    if project.hosts.is_empty() {
+        let project = project.name.clone();
+        return Err(DeployError::NoGroups { project });
+    }
+    remove(labels::LOCK_OF_POOL, "unlock --pool", project, operator).await
+}
+
+async fn remove(name: &str, command: &str, project: &Project, operator: &Operator) -> Result<Unlocked, DeployError> {
     let work = async {
         let pool = pool::reached(project, operator).await?;
         match &pool.engines.manager {
-            Some(manager) => Ok(cluster::remove(manager, &project.name).await?),
+            Some(manager) => Ok(cluster::remove(manager, name).await?),
             None => Ok(Unlocked {
-                holder: file::remove(&file::path(operator, &project.name))?,
+                holder: file::remove(&file::path(operator, name))?,
                 forged: Vec::new(),
             }),
         }
     };
-    audit::recorded(&project.name, operator, "unlock", work).await
+    audit::recorded(&project.name, operator, command, work).await
 }
 
 /// How the lock was taken.
@@ -131,8 +143,9 @@ pub(in crate::deploy) enum LockCheck {
     Lost(Option<Holder>),
 }
 
-/// A project's lock, which may not be taken yet.
+/// A lock, which may not be taken yet.
 pub(in crate::deploy) struct Lock {
+    /// The name of the project, or [`labels::LOCK_OF_POOL`].
     project: String,
     operator: Operator,
     holder: Holder,
@@ -200,24 +213,40 @@ impl Lock {
         project: &Project,
         operator: &Operator,
     ) -> Result<Option<PoolSurvey>, DeployError> {
-        let Some(mut survey) = survey else {
-            self.take(&pool::without_hosts(operator.local_engine()?)).await?;
-            return Ok(None);
-        };
-        while survey.engines.manager.is_some()
-            && self.take_with_engines(&survey.engines, &survey.tunnels).await? == Acquisition::AfterWaiting
-        {
-            survey = pool::survey(project, operator).await?;
+        match survey {
+            Some(survey) => self.take_with_survey(survey, project, operator).await.map(Some),
+            None => {
+                self.take(&pool::without_hosts(operator.local_engine()?)).await?;
+                Ok(None)
+            }
         }
-        Ok(Some(survey))
     }
 
-    /// Takes the lock like [`Lock::take`], if a manager of the surveyed pool answers.
-    pub(in crate::deploy) async fn take_if_led(&self, survey: &PoolSurvey) -> Result<(), DeployError> {
-        if survey.engines.manager.is_some() {
-            self.take_with_engines(&survey.engines, &survey.tunnels).await?;
+    /// Does the same as [`Lock::take_if_reachable`] for a project that has a pool.
+    pub(in crate::deploy) async fn take_with_survey(
+        &self,
+        survey: PoolSurvey,
+        project: &Project,
+        operator: &Operator,
+    ) -> Result<PoolSurvey, DeployError> {
+        if self.take_if_led(&survey.engines, &survey.tunnels).await? == Acquisition::AtOnce {
+            return Ok(survey);
         }
-        Ok(())
+        let survey = pool::survey(project, operator).await?;
+        self.take_if_led(&survey.engines, &survey.tunnels).await?;
+        Ok(survey)
+    }
+
+    /// Takes the lock like [`Lock::take`], if the engines have a manager.
+    pub(in crate::deploy) async fn take_if_led(
+        &self,
+        engines: &Engines,
+        tunnels: &[Arc<Tunnel>],
+    ) -> Result<Acquisition, DeployError> {
+        match engines.manager {
+            Some(_) => self.take_with_engines(engines, tunnels).await,
+            None => Ok(Acquisition::AtOnce),
+        }
     }
 
     /// Takes the lock. If this process holds it already, switches to the engines of this pool.
@@ -262,7 +291,8 @@ impl Lock {
             };
             match attempt {
                 Attempt::Taken { from } => {
-                    if let Some(from) = from {
+                    // A pool has no history, and the lock of the project tells of the same command.
+                    if let Some(from) = from.filter(|_| self.project != labels::LOCK_OF_POOL) {
                         self.note(format!("took over the lock of {from}: that command no longer runs"));
                         let reason = "its process ended before the change was complete".to_owned();
                         self.keep(engines, &from, from.since.clone(), FailedResult::Interrupted, reason)
@@ -279,8 +309,8 @@ impl Lock {
                 Attempt::HeldBy(holder) => {
                     if waited_for.as_ref() != Some(&holder) {
                         self.note(format!(
-                            "project `{}` is locked by {holder}; waiting for the lock",
-                            self.project
+                            "{} is locked by {holder}; waiting for the lock",
+                            locked_subject(&self.project)
                         ));
                     }
                     waited_for = Some(holder);
@@ -346,17 +376,39 @@ impl Lock {
             LockStore::File(lock) => lock.release_if_held().map_err(|error| cause_chain(&error)),
         };
         if let (Err(reason), false) = (release_if_held, self.goes_with_cluster.load(Ordering::Relaxed)) {
+            let option = if self.project == labels::LOCK_OF_POOL {
+                " --pool"
+            } else {
+                ""
+            };
             self.operator.events.emit(Event::Warning {
-                message: format!("the lock of project `{}` could not be removed: {reason}", self.project),
-                hint: Some("run `hoist unlock` to remove it, or wait until it expires".to_owned()),
+                message: format!(
+                    "the lock of {} could not be removed: {reason}",
+                    locked_subject(&self.project)
+                ),
+                hint: Some(format!(
+                    "run `hoist unlock{option}` to remove it, or wait until it expires"
+                )),
             });
+        }
+    }
+
+    /// Names the loss of this lock if that has interrupted the command.
+    fn explain_interruption<T>(&self, outcome: Result<T, DeployError>) -> Result<T, DeployError> {
+        match (outcome, self.loss.get()) {
+            (Err(DeployError::Interrupted { unfinished }), Some(loss)) => Err(DeployError::LockLost {
+                project: self.project.clone(),
+                to: loss.clone().map(Box::new),
+                unfinished,
+            }),
+            (outcome, _) => outcome,
         }
     }
 
     async fn pause(&self) -> Result<(), DeployError> {
         tokio::select! {
             () = self.stop.cancelled() => Err(DeployError::Interrupted {
-                unfinished: vec![format!("waiting for the lock of project `{}`", self.project)],
+                unfinished: vec![format!("waiting for the lock of {}", locked_subject(&self.project))],
             }),
             () = tokio::time::sleep(POLL_INTERVAL) => Ok(()),
         }

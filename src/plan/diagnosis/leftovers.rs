@@ -20,13 +20,12 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
         let value = |label| lock.get(label).map_or("", String::as_str);
         let (project, since) = (value(labels::LOCK), value(labels::LOCK_SINCE));
         let holder = format!("{}@{}", value(labels::LOCK_USER), value(labels::LOCK_MACHINE));
-        let cause = format!("{holder} has locked the project since {since}; unlock it only if that command has ended");
-        add(
-            Severity::Note,
-            project,
-            cause,
-            format!("{} unlock", hoist_for(project, examined)),
-        );
+        let (kind, subject, command) = match project {
+            labels::LOCK_OF_POOL => ("pool", "pool", "hoist unlock --pool".to_owned()),
+            _ => ("project", project, format!("{} unlock", hoist_for(project, examined))),
+        };
+        let cause = format!("{holder} has locked the {kind} since {since}; unlock it only if that command has ended");
+        add(Severity::Note, subject, cause, command);
     }
     for node in &state.nodes {
         let name = node.host_name();

@@ -140,8 +140,10 @@ pub const RESTARTS_WITH: &str = "dev.hoist.restarts-with";
 pub const MOUNTED_FILES: &str = "dev.hoist.mounted-files";
 /// On a service: DNS names in addition to its own name and its aliases, separated by commas.
 pub const ANSWERS_FOR: &str = "dev.hoist.answers-for";
-/// On the config that locks a project: the project.
+/// On the config that is a lock: the project, or [`LOCK_OF_POOL`].
 pub const LOCK: &str = "dev.hoist.lock";
+/// The value of [`LOCK`] for the lock of the pool's hosts. No project name begins with `_`.
+pub const LOCK_OF_POOL: &str = "_pool";
 /// On the same config: the user who holds the lock.
 pub const LOCK_USER: &str = "dev.hoist.lock.user";
 /// On the same config: the host name of the user's machine.

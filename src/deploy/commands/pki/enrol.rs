@@ -86,7 +86,7 @@ pub async fn approve(project: &Project, operator: &Operator, fingerprint: &str) 
                 "use the fingerprint that `hoist hosts trust` printed on the other machine",
             ));
         };
-        lock.take_if_led(&survey).await?;
+        lock.take_if_led(&survey.engines, &survey.tunnels).await?;
         let store = &survey.certificate_store;
         let updated = store.update(|record| {
             record.operators.retain(|other| other.key != request.key);
@@ -96,7 +96,8 @@ pub async fn approve(project: &Project, operator: &Operator, fingerprint: &str) 
         logins.publish(store, operator).await?;
         if survey.engines.manager.is_none() {
             // A machine that has approved its own request could not write its audit record earlier.
-            lock.take_if_led(&survey.again(project, operator).await?).await?;
+            let survey = survey.again(project, operator).await?;
+            lock.take_if_led(&survey.engines, &survey.tunnels).await?;
         }
         Ok(request.name.clone())
     })

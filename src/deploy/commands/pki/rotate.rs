@@ -62,7 +62,7 @@ pub async fn rotate(project: &Project, operator: &Operator, rotation: Rotation) 
             let (survey, logins) = log_in(project, operator).await?;
             known(&survey)?;
             check_hosts(project, &survey)?;
-            lock.take_if_led(&survey).await?;
+            lock.take_if_led(&survey.engines, &survey.tunnels).await?;
             let changes = match start(project, operator, &survey, &logins, &rotation)? {
                 true => update_hosts(project, operator, &survey, logins, lock).await?,
                 false => 0,
@@ -182,7 +182,7 @@ pub(super) async fn update_hosts(
     logins.publish(&before.certificate_store, operator).await?;
     drop(logins);
     let survey = before.again(project, operator).await?;
-    lock.take_if_led(&survey).await?;
+    lock.take_if_led(&survey.engines, &survey.tunnels).await?;
     // Node labels cannot be trusted: a revoked operator can write them until the last engine
     // restarts.
     let options = HostOptions {

@@ -48,16 +48,10 @@ pub(in crate::deploy) async fn while_holding_all<T>(
         }
         work(&locks, &operator).await
     };
-    let outcome = Box::pin(locked).await;
+    let mut outcome = Box::pin(locked).await;
     for lock in locks.values() {
         lock.release_if_held().await;
+        outcome = lock.explain_interruption(outcome);
     }
-    match (outcome, locks.values().find_map(|lock| Some((lock, lock.loss.get()?)))) {
-        (Err(DeployError::Interrupted { unfinished }), Some((lock, loss))) => Err(DeployError::LockLost {
-            project: lock.project.clone(),
-            to: loss.clone().map(Box::new),
-            unfinished,
-        }),
-        (outcome, _) => outcome,
-    }
+    outcome
 }

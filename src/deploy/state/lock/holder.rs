@@ -113,6 +113,14 @@ impl Holder {
     }
 }
 
+/// Returns what the lock with this name protects, such as ``project `shop` ``.
+pub(in crate::deploy) fn locked_subject(name: &str) -> String {
+    match name {
+        labels::LOCK_OF_POOL => "the pool".to_owned(),
+        project => format!("project `{project}`"),
+    }
+}
+
 /// For example: ``ann@laptop (`hoist up`, process 4711, since 2026-05-04T10:11:12Z)``.
 impl fmt::Display for Holder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

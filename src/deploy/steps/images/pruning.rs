@@ -86,7 +86,7 @@ pub async fn prune(
         // Its plan may rely on an image that no service and no revision names yet.
         let locks = manager.configs(&[labels::LOCK]).await?.into_iter();
         let mut locked = locks.filter_map(|mut lock| lock.labels.remove(labels::LOCK));
-        if let Some(other) = locked.find(|name| *name != project.name && !dry_run) {
+        if let Some(other) = locked.find(|name| *name != project.name && name != labels::LOCK_OF_POOL && !dry_run) {
             return Err(DeployError::OtherProjectLocked { project: other });
         }
     }
