@@ -197,6 +197,8 @@ async fn reopen(host: &str, engines: &Engines) {
         .ok()
         .as_deref()
         .and_then(|nodes| ObservedNode::of_host(nodes, host))
+        // Its engine may have left. The next run trusts the check of its data only while it is drained.
+        .filter(|node| !node.labels.contains_key(labels::LEAVING))
     {
         let _ = activate(&manager, &node.id).await;
     }
