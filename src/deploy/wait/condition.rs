@@ -69,7 +69,7 @@ impl Deployment {
 
 /// Returns whether a task has a container or may still get one.
 pub(in crate::deploy) fn is_alive(task: &ObservedTask) -> bool {
-    task.state <= TaskState::Running && task.node_id.is_some()
+    task.may_run() && task.node_id.is_some()
 }
 
 /// The condition that at most this many replicas of the service with this id have a container.
@@ -102,5 +102,26 @@ fn ready_if(holds: bool, otherwise: &str) -> Progress<()> {
     match holds {
         true => Progress::Ready(()),
         false => Progress::Pending(otherwise.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn task_that_no_node_has_received_is_not_awaited() {
+        let has_stopped = |state| {
+            // The task of a global service has its node from the start.
+            let task = ObservedTask {
+                node_id: Some("node".to_owned()),
+                state,
+                desired_state: TaskState::Shutdown,
+                ..ObservedTask::default()
+            };
+            none_stopping("")(&[task]) == Progress::Ready(())
+        };
+        assert!(has_stopped(TaskState::New) && has_stopped(TaskState::Pending));
+        assert!(!has_stopped(TaskState::Assigned) && !has_stopped(TaskState::Running));
     }
 }

@@ -70,7 +70,7 @@ impl Nodes {
 }
 
 fn leaves(task: &ObservedTask) -> bool {
-    task.state <= TaskState::Running && task.desired_state > TaskState::Running
+    task.may_run() && task.desired_state > TaskState::Running
 }
 
 /// The time of the request and its result.

@@ -183,7 +183,7 @@ impl Engine {
     /// stopping. They must end before the node can be removed.
     pub async fn tasks_on(&self, node: &str) -> Result<Vec<ObservedTask>, EngineError> {
         let mut tasks = self.list_tasks(&[("node", &[node])]).await?;
-        tasks.retain(|task| task.state <= TaskState::Running);
+        tasks.retain(ObservedTask::may_run);
         Ok(tasks)
     }
 
@@ -334,6 +334,13 @@ impl ObservedService {
 }
 
 impl ObservedTask {
+    /// Returns whether it runs or may still start. A task that is shut down before its node has
+    /// received it can keep its state forever (SwarmKit: `taskWillNeverRun`).
+    pub fn may_run(&self) -> bool {
+        let is_abandoned = self.state < TaskState::Assigned && self.desired_state >= TaskState::Shutdown;
+        self.state <= TaskState::Running && !is_abandoned
+    }
+
     /// Returns whether the task was created from the service's current definition. If not, the
     /// cluster has yet to replace it. Compares the definitions instead of versions or times,
     /// because a change of labels alone replaces no task.

@@ -11,7 +11,7 @@ use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::steps::containers::final_name;
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedContainer, TaskState};
+use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, Engines, labels};
 
 /// A host that takes longer is missing in this list.
@@ -106,7 +106,7 @@ pub(super) async fn find(engines: &Engines, selection: &Selection) -> FoundRepli
         let is_lost = |id: &String| lost.iter().any(|node| node.id == *id);
         let mut tasks = tasks.iter().filter(|task| wanted(&task.labels));
         ClusterActivity {
-            runs: tasks.any(|task| task.state <= TaskState::Running && !task.node_id.as_ref().is_some_and(is_lost)),
+            runs: tasks.any(|task| task.may_run() && !task.node_id.as_ref().is_some_and(is_lost)),
             unreached: ready.iter().any(|node| !engines.hosts.contains_key(node.host_name())),
             lost: lost.into_iter().map(|node| node.host_name().to_owned()).collect(),
         }
