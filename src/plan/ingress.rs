@@ -26,7 +26,7 @@ mod validate;
 pub use claims::{
     Claim, ClaimedRoute, RouteProtocol, certificate_key, certificate_name, certificates_in_use, claims, routes,
 };
-pub use difference::{ImageRefresh, IngressChange, IngressPlan};
+pub use difference::{ImageRefresh, IngressChange, IngressPlan, is_outdated};
 pub use error::IngressError;
 pub use networks::{network, network_of};
 pub use system::{System, SystemConfig, system};

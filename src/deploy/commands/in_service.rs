@@ -21,6 +21,7 @@ use crate::deploy::state::audit;
 use crate::deploy::state::contents::Contents;
 use crate::deploy::state::lock;
 use crate::deploy::steps::{ingress, previous_containers, previous_version};
+use crate::plan;
 use crate::plan::operations::in_service::{self, Decision};
 use crate::plan::swarm::runtime::{self, Runtime};
 use hoist_compose::{Project, Service};
@@ -91,11 +92,10 @@ async fn carry_out(
             }),
         }
     }
-    if decision == Decision::RollBack && !chosen.is_empty() {
-        let now = observe::observe(&pool.engines, &project.name, &[], None).await?;
-        // The previous version may have had other ingress routes, or may be the only one with
-        // routes.
-        if (any_has_ingress_route(&observed, &chosen) || any_has_ingress_route(&now, &chosen))
+    if decision == Decision::RollBack {
+        let now = until_hosts_answer(&pool.engines, observe).await?;
+        // The previous version may have had other routes. An interrupted run may have restored it.
+        if (any_has_ingress_route(&observed, &chosen) || plan::ingress::is_outdated(&now))
             && let Err(error) = ingress::settle(&deployment).await
         {
             let subject = "the ingress".to_owned();

@@ -25,7 +25,7 @@ use crate::deploy::steps::images::pruning;
 use crate::deploy::steps::{ingress, scale_running};
 use crate::plan::operations::rolling::{self, Rolling, Scales, UpgradeRequest};
 use crate::plan::replacement::Replacement;
-use crate::plan::{Intent, UpOptions, order};
+use crate::plan::{self, Intent, UpOptions, order};
 use hoist_compose::{Project, Service};
 use hoist_engine::{Observation, labels};
 
@@ -298,8 +298,8 @@ impl Upgrade<'_> {
             .map_err(|error| self.failure(old, error))?;
         let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(old);
         let has_own_route = |labels: &BTreeMap<String, String>| own(labels) && labels.contains_key(labels::INGRESS);
-        if observed.services.iter().any(|found| has_own_route(&found.labels)) {
-            // Remove the routes to the old service.
+        if observed.services.iter().any(|found| has_own_route(&found.labels)) || plan::ingress::is_outdated(&observed) {
+            // Remove the routes to the old service, also if an interrupted run has removed that.
             let settled = ingress::settle(&deployment).await;
             settled.map_err(|error| self.failure(old, error))?;
         }

@@ -2,8 +2,9 @@
 //! their labels.
 //!
 //! The order of updates keeps connections open: first routers for the new routes, then listeners
-//! for new ports. Unused services are removed last. Several operators may do this at the same time.
-//! The last one applies the latest claims.
+//! for new ports. Unused services are removed next, and their configs last: those tell the next run
+//! of an interruption. Several operators may do this at the same time. The last one applies the
+//! latest claims.
 
 pub(super) mod image;
 mod networks;
@@ -134,18 +135,18 @@ async fn bring_up(
     for service in running.iter().filter(|service| !wanted.contains(service.name.as_str())) {
         services::remove(deployment, &service.name, &service.id).await?;
     }
+    networks::remove_own_if_unused(deployment, system).await?;
     for config in manager.configs(&[&system_label()]).await? {
         if system.configs.iter().any(|wanted| wanted.name == config.name) {
             continue;
         }
         match manager.remove_config(&config.id).await {
-            // Swarm keeps a config that the previous version of a service uses. The next run tries
-            // again.
+            // Another run may have begun to use it.
             Err(error) if error.is_in_use() || error.is_not_found() => {}
             other => other?,
         }
     }
-    networks::remove_own_if_unused(deployment, system).await
+    Ok(())
 }
 
 fn note_former_image(deployment: &Deployment, listener: &ServicePlan) {
@@ -208,8 +209,9 @@ async fn remove_all(deployment: &Deployment, running: &[ObservedService]) -> Res
     let manager = deployment.manager()?;
     let removed = running.iter();
     try_join_all(removed.map(|service| services::remove(deployment, &service.name, &service.id))).await?;
+    networks::remove(deployment, |_| true).await?;
     for config in manager.configs(&[&system_label()]).await? {
         remove_resource::remove_when_unused(deployment, || manager.remove_config(&config.id)).await?;
     }
-    networks::remove(deployment, |_| true).await
+    Ok(())
 }

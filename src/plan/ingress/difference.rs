@@ -163,6 +163,11 @@ pub(in crate::plan) fn settle_without(gone: &BTreeSet<&str>, observed: &Observat
     Some((plan, reason))
 }
 
+/// Returns whether the ingress differs from the routes of the existing services.
+pub fn is_outdated(observed: &Observation) -> bool {
+    settle_without(&BTreeSet::new(), observed).is_some()
+}
+
 /// Returns the names of the secrets that routes use after the plan has been carried out.
 pub(in crate::plan) fn certificates(builder: &PlanBuilder<'_>) -> BTreeSet<String> {
     let routes = after(builder).into_iter().flat_map(|claim| claim.routes);
@@ -258,7 +263,7 @@ fn difference(
     cluster: &Cluster,
 ) -> Option<(IngressChange, String)> {
     let Some(wanted) = wanted else {
-        let gone = ingress.system.is_empty();
+        let gone = ingress.system.is_empty() && ingress.unused_configs.is_empty();
         return (!gone).then(|| (IngressChange::Remove, "no routes left".to_owned()));
     };
     if ingress.system.is_empty() {
@@ -277,6 +282,9 @@ fn difference(
         });
     if !same {
         return Some((IngressChange::Change, "routes changed".to_owned()));
+    }
+    if !ingress.unused_configs.is_empty() {
+        return Some((IngressChange::Change, "its last change is not complete".to_owned()));
     }
     let hosts = cluster.nodes.iter().filter(|node| node.ready && node.active).count();
     let everywhere = ingress.system.iter().all(|service| {

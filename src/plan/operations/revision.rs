@@ -21,6 +21,7 @@ pub use failed::{FailedChange, FailedResult};
 pub use prune::{Obsolete, obsolete};
 pub use redaction::Redaction;
 
+use crate::plan::digest;
 use crate::plan::resources::{images, objects, own_names};
 use crate::plan::swarm::service_changes;
 use hoist_compose::model::{Project, Service};
@@ -126,6 +127,17 @@ pub struct AppliedService {
     pub replicas: Option<u64>,
     /// Digest of the definition.
     pub hash: Option<String>,
+    /// Digest of the ingress routes, which are no part of `hash`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routes: Option<String>,
+}
+
+impl AppliedService {
+    /// Returns whether a running service has this definition, whatever its image and replicas.
+    pub fn has_definition_of(&self, other: &AppliedService) -> bool {
+        // Older revisions have no digest of the routes.
+        self.hash == other.hash && (self.routes.is_none() || self.routes == other.routes)
+    }
 }
 
 /// The names of the Swarm configs or secrets with the contents, by their key in the file.
@@ -154,7 +166,21 @@ pub fn applied(
     kept: &[Revision],
     taken: &dyn Fn(&Service) -> bool,
 ) -> Result<Applied, String> {
-    let mut services = running(observed);
+    applied_with(project, running(observed), digests, kept, taken)
+}
+
+/// Does the same as [`applied`] for these services.
+///
+/// # Errors
+///
+/// The same as [`applied`].
+pub fn applied_with(
+    project: &Project,
+    mut services: BTreeMap<String, AppliedService>,
+    digests: Digests<'_>,
+    kept: &[Revision],
+    taken: &dyn Fn(&Service) -> bool,
+) -> Result<Applied, String> {
     let (configs, secrets) = object_names(project, digests);
     let text = project.canonical.loadable_yaml();
     let present = SourceProject {
@@ -186,7 +212,7 @@ pub fn applied(
                     .applied
                     .services
                     .get(name)
-                    .is_some_and(|then| then.hash == applied.hash)
+                    .is_some_and(|then| then.has_definition_of(applied))
         });
         let newest = || before.iter().rev().find(|origin| origin.service(name).is_some());
         let origin = match is_taken(name) {
@@ -329,6 +355,7 @@ pub fn running(observed: &Observation) -> BTreeMap<String, AppliedService> {
                 image: images::image_of(found).map(|image| image.to_string()),
                 replicas: service_changes::replicas_wanted(found),
                 hash: found.labels.get(labels::CONFIG_HASH).cloned(),
+                routes: found.labels.get(labels::INGRESS).map(digest::of),
             };
             services.insert(name.clone(), applied);
         }
@@ -347,6 +374,7 @@ pub fn running(observed: &Observation) -> BTreeMap<String, AppliedService> {
             image: Some(exact_image(observed, found)),
             replicas: Some(numbers.len() as u64),
             hash: found.digest().cloned(),
+            routes: None,
         };
         services.insert(name.clone(), applied);
     }

@@ -90,6 +90,8 @@ pub struct ObservedIngress {
     pub tasks: Vec<ObservedTask>,
     /// Secrets of all projects. Routes name their certificates among them.
     pub secrets: Vec<ObservedObject>,
+    /// Names of the configs of the ingress that no service uses. An interrupted change leaves them.
+    pub unused_configs: Vec<String>,
     /// Ports that other services publish.
     pub published: Vec<ServicePort>,
 }

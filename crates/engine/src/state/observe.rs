@@ -229,7 +229,9 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let revision = format!("{}={project}", labels::REVISION);
     let revision_filter = [revision.as_str()];
     let system_filter = [labels::SYSTEM];
-    let ((id, address_ranges, subnet_size), nodes, tasks, configs, secrets, revisions, all, system_tasks) = tokio::try_join!(
+    let ingress = format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS);
+    let ingress_filter = [ingress.as_str()];
+    let ((id, address_ranges, subnet_size), nodes, tasks, configs, secrets, revisions, all, system) = tokio::try_join!(
         manager.cluster_id_and_ranges(),
         manager.nodes(),
         manager.tasks(&filter),
@@ -242,7 +244,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
             let networks = manager.cluster_networks(&services).await?;
             Ok((services, networks))
         },
-        manager.tasks(&system_filter),
+        futures_util::future::try_join(manager.tasks(&system_filter), manager.configs(&ingress_filter)),
     )?;
     let (all_services, networks) = all;
     let (services, other_services) =
@@ -250,7 +252,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let number = |config: &&VersionedConfig| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok();
     let last_revision = revisions.iter().max_by_key(number).cloned();
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
-    let mut system_tasks = system_tasks;
+    let (mut system_tasks, ingress_configs) = system;
     let of_mirror = all_services.iter().filter(|service| {
         service.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_REGISTRY_MIRROR)
     });
@@ -273,6 +275,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         last_revision,
         ingress: ObservedIngress {
             secrets,
+            unused_configs: unused_configs(ingress_configs, &all_services),
             ..ingress_among(all_services, system_tasks)
         },
     })
@@ -302,6 +305,16 @@ fn ingress_among(services: Vec<ObservedService>, tasks: Vec<ObservedTask>) -> Ob
         }
     }
     ingress
+}
+
+fn unused_configs(configs: Vec<ObservedObject>, services: &[ObservedService]) -> Vec<String> {
+    let templates = services
+        .iter()
+        .filter_map(|service| service.spec.task_template.as_ref());
+    let used = templates.filter_map(|template| template.container_spec.as_ref()?.configs.as_ref());
+    let used: Vec<&String> = used.flatten().filter_map(|one| one.config_id.as_ref()).collect();
+    let unused = configs.into_iter().filter(|config| !used.contains(&&config.id));
+    unused.map(|config| config.name).collect()
 }
 
 /// Returns a port that a service publishes. `None` if the cluster has not chosen its number yet.

@@ -26,7 +26,7 @@ pub fn obsolete(all: &[Revision], observed: &Observation, keep: usize) -> Obsole
                 .applied
                 .services
                 .get(&name)
-                .is_some_and(|then| then.hash == now.hash)
+                .is_some_and(|then| then.has_definition_of(&now))
         };
         kept.extend(all.iter().rfind(defines));
     }

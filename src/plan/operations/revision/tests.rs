@@ -99,6 +99,7 @@ fn complete_revision_equals_the_canonical_project() {
         image: Some("web@sha256:1".to_owned()),
         replicas: Some(2),
         hash: Some("web@sha256:1".to_owned()),
+        routes: None,
     };
     assert_eq!(applied.services["web"], web);
     assert_eq!(applied.configs["page"], "shop_page_0123456789ab");
@@ -195,6 +196,7 @@ fn container_image_is_identified_by_digest_or_id() {
         image: Some(image.to_owned()),
         replicas: Some(replicas),
         hash: None,
+        routes: None,
     };
     assert_eq!(running(&observed)["web"], expected("web@sha256:a", 2));
     observed.containers = vec![container("1", "sha256:2")];
