@@ -92,10 +92,14 @@ async fn remove(
             hooks_outcome = hooks::check_pre_stop(&deployment);
             if all_goes {
                 mirror::remove(&deployment, &removal.observed).await?;
+            }
+            // After an interruption here, only the last revision has the digests of the images.
+            let images = images::remove(&removal.images, &pool.engines, operator).await?;
+            if all_goes {
                 // The revisions are of no use without the configs and secrets that they refer to.
                 Revisions::of(&project.name, operator, &pool.engines).forget().await?;
             }
-            changes + images::remove(&removal.images, &pool.engines, operator).await?
+            changes + images
         }
         // Without hosts, nothing runs.
         Err(DeployError::NoHosts { .. }) => 0,
@@ -191,12 +195,16 @@ async fn prepare(
         });
     }
     let is_complete = left.is_empty();
-    let images = options
-        .images
-        .map(|which| images::select(applied, &observed, &options.what, which));
+    let mut images = BTreeSet::new();
+    if let Some(which) = options.images {
+        let revisions = Revisions::of(&project.name, operator, &pool.engines);
+        // An unreadable revision must not keep a project from being removed.
+        let last = revisions.last_services(&observed).await.ok().flatten();
+        images = images::select(applied, &observed, &last.unwrap_or_default(), &options.what, which);
+    }
     Ok(ProjectRemoval {
         plan: plan::down(applied, &observed, &options.what),
-        images: images.unwrap_or_default(),
+        images,
         observed,
         is_complete,
     })

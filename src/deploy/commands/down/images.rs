@@ -1,6 +1,6 @@
 //! Removes the images of services, for `down --rmi`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -11,6 +11,7 @@ use crate::deploy::event::{Event, ImageProgress};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::brought_images;
 use crate::plan::DownPlanOptions;
+use crate::plan::operations::revision::{self, AppliedService};
 use crate::plan::resources::images;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedService;
@@ -33,10 +34,11 @@ pub enum RemovedImages {
     All,
 }
 
-/// Returns the images of the services that `down` removes.
+/// Returns the images of the services that `down` removes. `last` has the services of the last revision.
 pub(super) fn select(
     project: &Project,
     observed: &Observation,
+    last: &BTreeMap<String, AppliedService>,
     what: &DownPlanOptions,
     which: RemovedImages,
 ) -> BTreeSet<String> {
@@ -73,6 +75,14 @@ pub(super) fn select(
                     .map(|exact| exact.to_string()),
             );
         }
+    }
+    // An interrupted run may have removed the services already.
+    let existing = revision::running(observed);
+    let is_gone = |service: &String| observed.cluster.is_some() && !existing.contains_key(service);
+    for (_, applied) in last.iter().filter(|(service, _)| is_gone(service)) {
+        let is_selected = |exact: &&String| exact.split_once('@').is_some_and(|(name, _)| names.contains(name));
+        let exact = applied.image.as_ref().filter(is_selected);
+        names.extend(exact.cloned());
     }
     names
 }
