@@ -1,6 +1,7 @@
 //! Runs the commands that Hoist shares with Docker Compose, on one engine and on three hosts.
 
 mod attached;
+mod backups;
 mod buildkit;
 mod builds;
 mod cp;
@@ -70,6 +71,8 @@ fn other_program(project: &Project, program: &str, words: &[&str]) -> Command {
 const ON_POOL: &[pool::Part] = &[
     // First, because it would rightly report what the kills of other parts leave.
     ("doctor", doctor::on_pool),
+    // Early, because a backup has the volumes that other parts may leave.
+    ("backups", backups::on_pool),
     ("up", up::on_pool),
     ("project_files", project_files::on_pool),
     ("watch", watch::on_pool),

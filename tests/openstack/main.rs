@@ -16,3 +16,4 @@ mod keys;
 mod lab;
 mod parallel_servers;
 mod refusals;
+mod restore;

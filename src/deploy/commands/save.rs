@@ -9,9 +9,11 @@ mod volumes;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use tokio::sync::mpsc;
 
@@ -30,6 +32,8 @@ use hoist_engine::{Engine, EngineError, Engines, labels, volume_copy};
 
 /// Number of bytes between two progress reports.
 const TELL_EACH: u64 = 8 << 20;
+/// Time limit for the first answer of a host.
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Options of `save`.
 #[derive(Debug, Clone, Copy, Default)]
@@ -60,7 +64,7 @@ pub async fn save(
         let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
             pool: member.pool.name.clone(),
         })?;
-        let (engines, missing) = answering(&pool);
+        let (engines, missing) = answering(&pool).await;
         if !missing.is_empty() && !options.skip_unreachable {
             return Err(BackupError::HostsMissing { hosts: missing }.into());
         }
@@ -73,6 +77,7 @@ pub async fn save(
                 operator,
                 manager,
                 engines: &engines,
+                skips_hosts: !missing.is_empty(),
                 nodes: &pool.nodes,
                 writer,
                 inventory: empty_inventory(member, operator, options)?,
@@ -90,9 +95,13 @@ pub async fn save(
 }
 
 /// Returns the engines of the hosts that are up, and the names of the other hosts.
-fn answering(pool: &Pool) -> (Engines, Vec<String>) {
+async fn answering(pool: &Pool) -> (Engines, Vec<String>) {
     let mut engines = pool.engines.clone();
     (engines.hosts).retain(|host, _| ObservedNode::of_host(&pool.nodes, host).is_some_and(|node| node.ready));
+    // The cluster notices a dead host late, and never one that only this machine cannot reach.
+    let ping = async |engine: &Engine| engine.with_timeout(ANSWER_LIMIT).ping().await.is_ok();
+    let mut answers = join_all(engines.hosts.values().map(ping)).await.into_iter();
+    engines.hosts.retain(|_, _| answers.next() == Some(true));
     let hosts = pool.hosts.iter().map(|host| host.name.as_str());
     let all: BTreeSet<&str> = hosts.chain(pool.nodes.iter().map(ObservedNode::host_name)).collect();
     let missing = all.into_iter().filter(|host| !engines.hosts.contains_key(*host));
@@ -132,6 +141,7 @@ struct Saving<'a> {
     manager: &'a Engine,
     /// Only those that answer.
     engines: &'a Engines,
+    skips_hosts: bool,
     nodes: &'a [ObservedNode],
     writer: BackupWriter,
     inventory: Inventory,

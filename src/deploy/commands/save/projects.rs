@@ -10,9 +10,10 @@ use crate::deploy::state::contents::in_cluster;
 use crate::deploy::state::revisions::{self, Revisions};
 use crate::deploy::steps::mirror::saved_copy;
 use crate::plan::operations::backup::{SavedObject, SavedProject, SavedSource};
-use crate::plan::operations::revision::{self, Digests, Revision};
+use crate::plan::operations::revision::{self, AppliedService, Digests, Revision};
 use crate::plan::preflight::external;
 use crate::plan::resources::project_files;
+use crate::plan::swarm::runtime::{self, Runtime};
 use crate::plan::swarm::stopped;
 use crate::plan::{ObjectKind, ingress};
 use hoist_compose::Project;
@@ -43,8 +44,12 @@ impl Saving<'_> {
             configs: &none,
             secrets: &none,
         };
+        let (of_last, mut services) = (load(last)?, revision::running(&observed));
+        if self.skips_hosts {
+            add_unseen_containers(&mut services, &of_last, last);
+        }
         // The last revision lacks the services of the project's other Compose files.
-        let applied = revision::applied(&load(last)?, &observed, digests, &kept, &|_| false);
+        let applied = revision::applied_with(&of_last, services, digests, &kept, &|_| false);
         let current = Revision {
             applied: applied.map_err(|reason| not_read(&format!("project `{name}`"), &reason))?,
             ..last.clone()
@@ -166,7 +171,7 @@ impl Saving<'_> {
                 .filter_map(|kept| kept.applied.services.get(&name));
             if !project.services.contains_key(&name) {
                 self.leave_out(format!("{}: no revision defines it", of(&name)));
-            } else if !defined.any(|then| then.hash == running.hash) {
+            } else if !defined.any(|then| then.has_definition_of(&running)) {
                 self.leave_out(format!("the last change of {}: it has no revision", of(&name)));
             }
         }
@@ -238,5 +243,17 @@ fn object(name: &str, all: &BTreeMap<String, String>, external: bool, content: V
         labels: own,
         external,
         content,
+    }
+}
+
+/// Takes the numbers of containers from the last revision. The cluster does not know containers, so
+/// those of a skipped host would be missing after a restore.
+fn add_unseen_containers(services: &mut BTreeMap<String, AppliedService>, project: &Project, last: &Revision) {
+    for (name, stored) in &last.applied.services {
+        let defined = project.services.get(name);
+        if defined.is_some_and(|service| !matches!(runtime::of(project, service), Ok(Runtime::Service))) {
+            let seen = services.entry(name.clone()).or_insert_with(|| stored.clone());
+            seen.replicas = seen.replicas.max(stored.replicas);
+        }
     }
 }
