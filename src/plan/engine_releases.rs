@@ -35,6 +35,11 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         source: "https://github.com/moby/moby/releases/tag/v20.10.24",
     },
     KnownBug {
+        summary: "the engine and its DNS can hang when containers of one network stop together",
+        affected: &[(ANY, Release(23, 0, 0))],
+        source: "https://github.com/moby/moby/issues/46661",
+    },
+    KnownBug {
         summary: "some services cannot be resolved or reached from other hosts",
         affected: &[(Release(28, 2, 0), Release(28, 3, 0))],
         source: "https://github.com/moby/moby/issues/50129",
@@ -161,7 +166,7 @@ mod tests {
         assert_eq!(
             warnings(["29.8.1", "20.10.24+dfsg1", "29.9.0", "20.10.24", ""]),
             [
-                "Docker 20.10.24 on 2 hosts is out of support and has 3 known networking bugs",
+                "Docker 20.10.24 on 2 hosts is out of support and has 4 known networking bugs",
                 "Docker 29.8.1 on 1 host has 2 known networking bugs"
             ]
         );

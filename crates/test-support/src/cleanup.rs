@@ -95,7 +95,9 @@ impl Drop for Cleanup {
                     names.extend(listed.stdout.lines().map(str::to_owned));
                 }
             }
-            if !names.is_empty() {
+            // Engine 20.10 can hang if containers of one network stop together: docs/engines.md.
+            let at_once = if kind == Kind::Container { 1 } else { usize::MAX };
+            for names in names.chunks(at_once) {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
                 let _may_be_missing = try_docker(&[remove, &names].concat());
             }
