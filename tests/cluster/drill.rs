@@ -73,6 +73,7 @@ fn same_seed_gives_the_same_faults_and_verdicts() {
     let mut first = None;
     for _ in 0..rounds {
         let report = json(&project.run(&DRILL).fails(46, &["service `cache`"]).stdout);
+        println!("{}", report["services"]);
         let expected = json!([
             ["cache", "interrupted", "lost"],
             ["page", "available", "none"],
@@ -106,4 +107,17 @@ fn twin_is_removed_after_an_interruption_or_a_kill() {
             left => Err(left),
         });
     }
+}
+
+#[test]
+#[ignore = "long: make test-drill"]
+fn kept_twin_stays_until_it_is_removed() {
+    let project = project("drill-keep", COMPOSE);
+    let twin = twin(&project);
+    let words = [&DRILL[..], &["--max-hosts", "1", "--keep"]].concat();
+    project.signal_when("fault 1 of", "-INT", &words).exits(130);
+    let services = docker(&["exec", &format!("hoist-{twin}-lab-1"), "docker", "service", "ls"]);
+    assert!(services.contains("_store"), "{services}");
+    project.hoist(&["drill", "--remove"]);
+    assert_eq!(resources(&twin), "");
 }

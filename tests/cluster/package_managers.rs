@@ -140,7 +140,10 @@ fn os_updates_leave_the_engine(host: &PackageHost, engine: &str) {
 fn installed_engine_keeps_its_source(mut host: PackageHost, engine: &str) {
     host.trusted = Some(host.prepare("serve_docker_repository"));
     assert!(host.status().docker_repository);
-    host.installs(Install::Auto, None, &format!("26.1.5 {engine}"));
+    // Without a version, apt takes the newest one of that source, and dnf keeps the installed one.
+    host.install(Install::Auto, None).succeeds();
+    assert!(host.engine().ends_with(engine), "{}", host.engine());
+    host.installs(Install::Auto, Some("26"), &format!("26.1.5 {engine}"));
     host.installs(Install::Auto, Some("28"), "28.1.1 docker-ce");
     assert_eq!(host.status().engine_update(), Some("29.1.3-1"));
     inside(&host.id, patch::UPGRADE);
