@@ -22,9 +22,13 @@ mod regressions;
 mod round_trips;
 mod run;
 mod scenarios;
+mod stalled;
+mod streams;
 mod watch;
 
 use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::{Mutex, mpsc};
 
 use run::{Report, run};
 use scenarios::Scenario;
@@ -42,7 +46,20 @@ fn variable(name: &str) -> Option<u64> {
 }
 
 /// Runs seeds, and fails with the trace of the first one that violates an invariant.
-fn check<S: Copy + std::fmt::Debug>(reports: impl Iterator<Item = Report<S>>) {
+fn check<S: Copy + Debug + Send>(seeds: impl Iterator<Item = u64> + Send, run: fn(u64) -> Report<S>) {
+    // Without `SEEDS`, other tests use the other processors.
+    let processors = variable("SEEDS").and(std::thread::available_parallelism().ok());
+    let (seeds, (sender, reports)) = (Mutex::new(seeds), mpsc::channel());
+    let next = || seeds.lock().unwrap().next();
+    std::thread::scope(|scope| {
+        for sender in vec![sender; processors.map_or(1, usize::from)] {
+            scope.spawn(move || std::iter::from_fn(next).all(|seed| sender.send(run(seed)).is_ok()));
+        }
+        summarize(reports.into_iter());
+    });
+}
+
+fn summarize<S: Copy + Debug>(reports: impl Iterator<Item = Report<S>>) {
     let (mut count, mut calls, mut checks, mut faults) = (0, 0, 0, BTreeMap::new());
     let (mut first, mut failed) = (None, 0);
     for report in reports {
@@ -80,8 +97,8 @@ fn check_part(part: u64) {
     check(
         (first..first + variable("SEEDS").unwrap_or(SEEDS))
             .filter(|seed| seed % PARTS == part)
-            .filter(is_chosen)
-            .map(run),
+            .filter(is_chosen),
+        run,
     );
 }
 
@@ -114,7 +131,7 @@ fn check_hosts(part: usize) {
     };
     let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_HOST_SEED);
     let seeds = first..first + variable("HOST_SEEDS").unwrap_or(share);
-    check(seeds.filter(is_chosen).map(hosts::run));
+    check(seeds.filter(is_chosen), hosts::run);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 
-use hoist::deploy::commands::down::{DownOptions, down};
+use hoist::deploy::commands::down::{DownOptions, RemovedImages, down};
 use hoist::deploy::commands::rolling_upgrade::{RollingUpgrade, rolling_upgrade};
 use hoist::deploy::commands::selection::Selection;
 use hoist::deploy::commands::{history, in_service, lifecycle, manage_hosts, move_volume, rebalance, up};
@@ -45,6 +45,8 @@ pub enum Command {
     Scale(u64, u64),
     /// `upgrade web next`.
     Upgrade,
+    /// The same with `--cleanup`.
+    UpgradeAndCleanUp,
     /// `up --upgrade`.
     UpUpgrade,
     /// `up --upgrade web`, which a `cancel` stops after the first replica.
@@ -62,6 +64,8 @@ pub enum Command {
     MoveVolume(&'static str),
     /// `down --volumes`.
     Down,
+    /// `down --volumes --rmi all`.
+    DownWithImages,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -125,7 +129,8 @@ impl Invocation {
             } => {
                 let all = trace.with(|state| observed::containers(state, project_name));
                 let own = all.iter().filter(|found| found.is_running && found.service == service);
-                let running = own.count() as u64;
+                // The services of the ingress belong to no project, and have their full names here.
+                let running = own.count() as u64 + trace.with(|state| state.ready(&service));
                 if running < replicas {
                     early.get_or_init(|| {
                         format!("`{service}` was reported with {replicas} replicas, but {running} ran")
@@ -211,7 +216,10 @@ impl Command {
                 };
                 Box::pin(up::scale(project, operator, &replicas, &intent)).await
             }
-            Command::Upgrade => Box::pin(rolling_upgrade(project, operator, &web_to_next())).await,
+            Command::Upgrade | Command::UpgradeAndCleanUp => {
+                let request = web_to_next(self == Command::UpgradeAndCleanUp);
+                Box::pin(rolling_upgrade(project, operator, &request)).await
+            }
             Command::UpUpgrade => {
                 let options = UpOptions {
                     in_service: Some(InService::default()),
@@ -243,16 +251,21 @@ impl Command {
                 let work = Box::pin(manage_hosts::drain(&project, operator, &hosts));
                 audit::recorded(&project.name, operator, "hosts drain", work).await
             }
-            Command::Activate(host) => Box::pin(manage_hosts::activate(&project, operator, &[host.to_owned()])).await,
+            Command::Activate(host) => {
+                let hosts = [host.to_owned()];
+                let work = Box::pin(manage_hosts::activate(&project, operator, &hosts));
+                audit::recorded(&project.name, operator, "hosts activate", work).await
+            }
             Command::Rebalance => Box::pin(rebalance::rebalance(project, operator, &[])).await,
             Command::MoveVolume(host) => Box::pin(move_volume::move_volume(project, operator, "data", host)).await,
-            Command::Down => {
+            Command::Down | Command::DownWithImages => {
                 let what = DownPlanOptions {
                     volumes: true,
                     ..DownPlanOptions::default()
                 };
                 let options = DownOptions {
                     what,
+                    images: (self == Command::DownWithImages).then_some(RemovedImages::All),
                     ..DownOptions::default()
                 };
                 Box::pin(down(project, operator, options)).await
@@ -288,7 +301,7 @@ fn release_file_locks(state: &Path) {
     }
 }
 
-fn all_services(project: Arc<Project>) -> Selection {
+pub fn all_services(project: Arc<Project>) -> Selection {
     Selection {
         project,
         by_labels: false,
@@ -299,7 +312,7 @@ fn all_services(project: Arc<Project>) -> Selection {
     }
 }
 
-fn web_to_next() -> RollingUpgrade {
+fn web_to_next(cleanup: bool) -> RollingUpgrade {
     RollingUpgrade {
         upgrade: UpgradeRequest {
             old: "web".to_owned(),
@@ -310,7 +323,7 @@ fn web_to_next() -> RollingUpgrade {
         },
         interval: Duration::ZERO,
         pull: false,
-        cleanup: false,
+        cleanup,
     }
 }
 

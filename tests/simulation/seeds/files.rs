@@ -18,12 +18,25 @@ const NEEDS_JOBS: &str = "
     depends_on:
       migrate: {condition: service_completed_successfully}
       fill: {condition: service_completed_successfully}";
+const ROUTE: &str = "
+    x-ingress: {port: 8000, host: shop.example.org}";
+const OTHER_ROUTES: &str = "
+    x-ingress: [{port: 8000, host: www.example.org}, {port: 9000, protocol: tcp}]";
+/// A global service with a port on each host.
+pub const AGENT: &str = "
+  agent:
+    image: agent:1.0
+    stop_grace_period: 1s
+    ports: [{target: 9100, published: 9100, mode: host}]
+    deploy: {mode: global}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum File {
     /// Another project on the same pool.
     Blog,
     Shop(Shop),
+    /// The project `shop` with the usual hosts and this text.
+    Services(&'static str),
     /// The project `shop` with this text.
     Text(&'static str),
 }
@@ -66,13 +79,19 @@ pub enum Addition {
     Hooks,
     /// A Swarm job and a container that `web` waits for until they have completed.
     Jobs,
+    /// An HTTP route to `web`.
+    Route,
+    /// Another HTTP route, and one for a TCP port.
+    OtherRoutes,
+    /// The service [`AGENT`].
+    Agent,
 }
 
 impl File {
     pub fn project(self) -> &'static str {
         match self {
             File::Blog => "blog",
-            File::Shop(_) | File::Text(_) => "shop",
+            File::Shop(_) | File::Services(_) | File::Text(_) => "shop",
         }
     }
 
@@ -91,6 +110,7 @@ impl File {
             File::Blog => "services: {blog: {image: 'ghost:5', stop_grace_period: 1s}}".to_owned(),
             File::Shop(shop) if shop.on_one_engine => return shop.services(),
             File::Shop(shop) => shop.services(),
+            File::Services(text) => text.to_owned(),
             File::Text(text) => return text.to_owned(),
         };
         format!(
@@ -122,20 +142,23 @@ impl Shop {
             ),
             false => ("", ""),
         };
-        let (hooks, needs_jobs, jobs) = match self.addition {
+        let (of_worker, of_web, services) = match self.addition {
             Addition::Nothing => ("", "", ""),
             Addition::Hooks => (HOOKS, "", ""),
             Addition::Jobs => ("", NEEDS_JOBS, JOBS),
+            Addition::Route => ("", ROUTE, ""),
+            Addition::OtherRoutes => ("", OTHER_ROUTES, ""),
+            Addition::Agent => ("", "", AGENT),
         };
         format!(
-            "services:{jobs}
+            "services:{services}
   {web}:
-    image: nginx:1.{version}{check}{needs_db}{needs_jobs}
+    image: nginx:1.{version}{check}{needs_db}{of_web}
     configs: [page]
     stop_grace_period: 1s
     deploy: {{replicas: {WEB}, labels: {{release: '{release}'}}, update_config: {forward}, rollback_config: {update}}}
   worker:
-    image: worker:1.{version}{check}{hooks}
+    image: worker:1.{version}{check}{of_worker}
     x-runtime: container
     restart: unless-stopped
     stop_grace_period: 1s

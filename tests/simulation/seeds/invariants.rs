@@ -123,6 +123,10 @@ impl<'a> Checks<'a> {
         self.check(Invariant::Converges, observed::difference(&found, &expected));
         let misplaced = self.pool.with(|state| misplaced(state, self.prepared.command));
         self.check(Invariant::Converges, misplaced);
+        if self.prepared.command == Command::DownWithImages {
+            let mut images = self.pool.with(observed::images).into_iter();
+            self.check(Invariant::NoOrphan, images.find(|name| name.starts_with("postgres")));
+        }
 
         let lock = self
             .pool
@@ -150,12 +154,21 @@ impl<'a> Checks<'a> {
             .pool
             .injected()
             .into_iter()
-            .filter(|fault| *fault == Fault::LeaderChange);
-        let web = web.saturating_sub(elections.count() as u64);
+            .filter(|fault| *fault == Fault::LeaderChange)
+            .count();
+        let web = web.saturating_sub(elections as u64);
         let blog = u64::from(self.scenario != Scenario::Drain && !self.prepared.file.is_on_one_engine());
-        for (service, allowed) in [("shop_web", web), ("shop_worker", worker), ("blog_blog", blog)] {
+        let mut services = vec![("shop_web", web), ("shop_worker", worker), ("blog_blog", blog)];
+        if let Scenario::ChangedRoutes | Scenario::UpgradeWithRoute | Scenario::RollbackOfRoutes = self.scenario {
+            // No host may close the port or lack a router. All three routers are in one batch of an update.
+            let routers = if elections == 0 { 3 } else { 0 };
+            services.extend([("hoist-ingress-80", 3), ("hoist-ingress", routers)]);
+        }
+        for (service, allowed) in services {
             let fewest = match (service, self.scenario) {
-                ("shop_web", Scenario::Upgrade) => watched.fewest_with_next.unwrap_or(allowed),
+                ("shop_web", Scenario::Upgrade | Scenario::UpgradeWithRoute) => {
+                    watched.fewest_with_next.unwrap_or(allowed)
+                }
                 _ => self.pool.with(|state| state.lowest_ready(service)),
             };
             let problem =

@@ -48,7 +48,10 @@ pub fn start_after_boot(state: &mut State) {
 /// Returns the answer of the first manager that has one; `null` if there is no such object, or no
 /// cluster.
 pub fn of_cluster(state: &mut State, target: &str) -> Option<Value> {
-    let mut answers = HOSTS.iter().map(|host| state.send(host, "GET", target, &Value::Null));
+    // A worker also lists networks, but only those that it uses.
+    let mut hosts = HOSTS;
+    hosts.sort_by_key(|host| !state.managers().contains(host));
+    let mut answers = hosts.iter().map(|host| state.send(host, "GET", target, &Value::Null));
     answers.find_map(|answer| match answer {
         Err(refusal) if refusal.status == 404 => Some(Value::Null),
         answer => answer.ok(),
@@ -97,6 +100,22 @@ pub fn running(state: &mut State, project: &str) -> BTreeMap<String, usize> {
         *counts.entry(format!("{} of {image}", found.service)).or_default() += 1;
     }
     counts
+}
+
+/// Returns the names and digests of the images on all hosts.
+pub fn images(state: &mut State) -> Vec<String> {
+    let on_host = |host| items(state.send(host, "GET", "/images/json", &Value::Null).unwrap());
+    let names = |mut image: Value| {
+        ["RepoTags", "RepoDigests"]
+            .map(|field| items(image[field].take()))
+            .concat()
+    };
+    HOSTS
+        .into_iter()
+        .flat_map(on_host)
+        .flat_map(names)
+        .map(|name| text(&name))
+        .collect()
 }
 
 /// Returns the revisions of `shop` by number, as their stored JSON.
@@ -179,7 +198,14 @@ pub fn summary(state: &mut State) -> Summary {
 }
 
 fn flatten(all: &mut Summary, title: String, value: Value) {
-    let is_id = ["ConfigID", "SecretID", "Networks 0 Target", labels::MAC].map(|end| title.ends_with(end));
+    let is_id = [
+        "ConfigID",
+        "SecretID",
+        "Networks 0 Target",
+        "Networks 1 Target",
+        labels::MAC,
+    ]
+    .map(|end| title.ends_with(end));
     match value {
         _ if is_id.contains(&true) => {}
         // Each `restart` counts here, also a repeated one.

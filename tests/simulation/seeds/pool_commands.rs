@@ -28,7 +28,7 @@ fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path) + Send + 'static) {
     });
 }
 
-fn inject(pool: &VirtualPool, faults: &[(&'static str, Fault)]) {
+pub fn inject(pool: &VirtualPool, faults: &[(&'static str, Fault)]) {
     let planned = faults
         .iter()
         .map(|&(call, fault)| PlannedFault { call, skip: 0, fault });

@@ -182,3 +182,36 @@ fn revision_does_not_miss_the_containers_of_a_lost_host() {
     };
     assert_ne!((3..9).filter(warns).count(), 0);
 }
+
+#[test]
+fn repeated_down_removes_the_images_of_removed_services() {
+    check(Scenario::DownWithImages, fault_at("DELETE /networks/*", 0, Fault::Kill));
+}
+
+#[test]
+fn repeated_rollback_restores_the_routes() {
+    // Hoist asks for the subnet of the listeners just before it changes the routers.
+    check(
+        Scenario::RollbackOfRoutes,
+        fault_at("GET /networks/hoist-ingress", 0, Fault::Kill),
+    );
+}
+
+#[test]
+fn repeated_cleanup_removes_the_routes_of_the_old_service() {
+    check(
+        Scenario::UpgradeWithRoute,
+        fault_at("GET /networks/hoist-ingress", 1, Fault::Kill),
+    );
+}
+
+#[test]
+fn interrupted_change_of_routes_is_cleaned_up_and_recorded() {
+    // The old config of the routers goes first. The observation for the revision follows.
+    for script in [
+        fault_at("DELETE /configs/*", 0, Fault::Error),
+        fault_at("GET /volumes", 6, Fault::Kill),
+    ] {
+        check(Scenario::ChangedRoutes, script);
+    }
+}

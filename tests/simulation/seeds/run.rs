@@ -124,8 +124,10 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
     }
 
     pool.repair();
-    // Hosts that have just returned would be bootstrapped, which needs SSH.
-    let has_lost_host = pool.injected().iter().any(|fault| fault.harms_replicas());
+    // Hosts that have just returned would be bootstrapped, which needs SSH. So would those that a new
+    // leader has not heard from.
+    let loses_hosts = |fault: &Fault| fault.harms_replicas() || *fault == Fault::LeaderChange;
+    let has_lost_host = pool.injected().iter().any(loses_hosts);
     if has_lost_host || random.u8(..4) != 0 {
         observed::settle(&pool).await;
         pool.with(observed::start_after_boot);

@@ -46,6 +46,14 @@ pub enum Scenario {
     UpWithJobs,
     Restart,
     Remove,
+    FirstRoute,
+    ChangedRoutes,
+    RemovedRoute,
+    UpgradeWithRoute,
+    RollbackOfRoutes,
+    DownWithRoute,
+    DownWithImages,
+    Activate,
 }
 
 /// What a scenario needs, computed once for all its seeds.
@@ -97,11 +105,16 @@ impl Scenario {
             [UpWithHooks, Resume, RollbackPaused, Restart],
             [UpWithJobs, RollbackCancelled, UpAfterPause, Remove],
         ];
+        let published = [
+            [FirstRoute, ChangedRoutes, Activate, UpgradeWithRoute],
+            [RemovedRoute, RollbackOfRoutes, DownWithImages, DownWithRoute],
+        ];
         match seed % 128 {
             // This one costs as much as twenty others.
             15 => TwentyOperators,
             32..40 | 64..72 | 96..104 => further.as_flattened()[(seed % 8) as usize],
             40..48 | 104..112 => rarest.as_flattened()[(seed % 8) as usize],
+            72..80 | 120..128 => published.as_flattened()[(seed % 8) as usize],
             _ => all.as_flattened()[(seed % 16) as usize],
         }
     }
@@ -125,6 +138,9 @@ impl Scenario {
         match self {
             Scenario::FirstUp | Scenario::Down | Scenario::Remove => (0, 0),
             Scenario::Stop | Scenario::Start | Scenario::OneEngineFirstUp | Scenario::OneEngineDown => (0, 0),
+            Scenario::DownWithRoute | Scenario::DownWithImages => (0, 0),
+            Scenario::FirstRoute | Scenario::ChangedRoutes | Scenario::RemovedRoute => (WEB, WORKERS),
+            Scenario::UpgradeWithRoute | Scenario::Activate => (WEB, WORKERS),
             Scenario::ScaleDown => (1, 1),
             // One replica at a time stops before its successor starts.
             Scenario::UpStopFirst | Scenario::OneEngineUnhealthy => (WEB - 1, WORKERS - 1),
@@ -139,7 +155,7 @@ impl Scenario {
     }
 
     pub fn prepared(self) -> &'static Prepared {
-        static ALL: [OnceLock<Prepared>; 32] = [const { OnceLock::new() }; 32];
+        static ALL: [OnceLock<Prepared>; 40] = [const { OnceLock::new() }; _];
         ALL[self as usize].get_or_init(|| self.prepare())
     }
 
@@ -192,6 +208,7 @@ impl Scenario {
             health: Health::FailsAndPauses,
             ..NEW
         };
+        let routed = (with(Addition::Route, OLD), Command::Up);
         let commands = match self {
             Scenario::FirstUp => vec![(OLD, Command::Up)],
             Scenario::UpStartFirst | Scenario::TwoOperators => vec![(NEW, Command::Up)],
@@ -267,6 +284,22 @@ impl Scenario {
             Scenario::UpWithJobs => vec![(with(Addition::Jobs, NEW), Command::Up)],
             Scenario::Restart => vec![(OLD, Command::Restart)],
             Scenario::Remove => vec![(OLD, Command::Stop), (OLD, Command::Remove)],
+            Scenario::FirstRoute => vec![routed],
+            Scenario::ChangedRoutes => vec![routed, (with(Addition::OtherRoutes, OLD), Command::Up)],
+            Scenario::RemovedRoute => vec![routed, (OLD, Command::Up)],
+            Scenario::UpgradeWithRoute => {
+                let next = with(Addition::Route, Shop { has_next: true, ..NEW });
+                vec![routed, (next, Command::UpgradeAndCleanUp)]
+            }
+            Scenario::RollbackOfRoutes => {
+                let other = with(Addition::OtherRoutes, NEW);
+                vec![routed, (other, Command::UpUpgrade), (other, Command::Rollback)]
+            }
+            Scenario::DownWithRoute => vec![routed, (routed.0, Command::Down)],
+            Scenario::DownWithImages => vec![(OLD, Command::DownWithImages)],
+            Scenario::Activate => [Command::Up, Command::Drain(host), Command::Activate(host)]
+                .map(|command| (with(Addition::Agent, OLD), command))
+                .into(),
         };
         commands
             .into_iter()

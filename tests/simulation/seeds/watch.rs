@@ -27,7 +27,7 @@ pub fn watch(pool: &VirtualPool, command: Command) -> Arc<Mutex<Watched>> {
     let watched = Arc::<Mutex<Watched>>::default();
     let own = Arc::clone(&watched);
     // Hosts belong to all projects, so a drain takes no project's lock.
-    let needs_lock = !matches!(command, Command::Drain(_));
+    let needs_lock = !matches!(command, Command::Drain(_) | Command::Activate(_));
     pool.observe(move |state, change| {
         let mut own = own.lock().unwrap();
         let changes_replicas = [" /services/", " /containers/"]

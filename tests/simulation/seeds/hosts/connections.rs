@@ -161,7 +161,10 @@ fn with_tls(connect: tcp::Connect, machines: Machines) -> tcp::Connect {
     Arc::new(move |endpoint| {
         let (address, port) = endpoint.trim_start_matches("tcp://").split_once(':').unwrap();
         let (host, machines, engine) = (host_at(address), machines.clone(), connect(endpoint));
-        let port = port.to_owned();
+        let port: u16 = port.parse().unwrap();
+        if !VirtualPool::API_PORTS.contains(&port) {
+            return engine;
+        }
         Box::pin(async move {
             let engine = engine.await?;
             let listen = machines.with(host, |machine, _| listen_address(&machine.loaded));

@@ -86,3 +86,22 @@ fn drain_counts_on_other_hosts_just_after_an_election() {
     let is_before_plan = until_next_change.contains("lab-1 GET /containers/json");
     assert!(is_before_plan, "adjust the number of calls before the election");
 }
+
+#[test]
+fn removal_continues_after_the_answer_to_the_leave_is_lost() {
+    let (ending, _) = check(
+        HostScenario::RemoveHost,
+        &[("POST /swarm/leave", 0, Fault::CutAfter)],
+        None,
+    );
+    assert!(matches!(ending, Ending::Failed(_)), "{ending:?}");
+}
+
+#[test]
+fn second_operator_changes_no_host_until_the_first_is_done() {
+    let (_, trace) = check(HostScenario::TwoHostOperators, &[], None);
+    let (meanwhile, _) = trace.split_once("op1 ends").unwrap();
+    let of_second = || meanwhile.lines().filter(|line| line.contains("op2 > "));
+    assert!(of_second().any(|line| line.contains("hoist-lock-_pool already exists")));
+    assert!(!of_second().any(|line| line.contains("POST /nodes/") || line.contains(" SSH ")));
+}

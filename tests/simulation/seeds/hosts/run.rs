@@ -1,8 +1,10 @@
 //! Runs one seed: a change of hosts with faults, then the same command without, then the checks.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
+use hoist_engine::labels;
+use hoist_simulated_engine::{Fault, Faults, PlannedFault, State, VirtualPool};
 use tokio::sync::Notify;
 
 use super::machine::{Machines, POOL_KEY};
@@ -69,23 +71,40 @@ async fn run_prepared(
     pool.inject(faults);
     let mut checks = Vec::new();
 
-    let (ending, warnings) = command.run("op1", &prepared.project, &machines, state.path()).await;
+    let rival = random.choice([HostCommand::HostsUp, HostCommand::Reboot]);
+    let rival = rival.filter(|_| scenario == HostScenario::TwoHostOperators);
+    let run_rival = async |user, delay| {
+        let (rival, state) = (rival?, prepared.before.state_directory());
+        tokio::time::sleep(delay).await;
+        Some(rival.run(user, &prepared.project, &machines, state.path()).await.0)
+    };
+    let ((ending, warnings), of_rival) = tokio::join!(
+        command.run("op1", &prepared.project, &machines, state.path()),
+        run_rival("op2", Duration::from_secs(random.u64(..90)))
+    );
     follow_hints(&machines, &warnings);
     let were_healthy = !pool.injected().iter().any(|fault| fault.harms_replicas());
     let unless = |holds: bool, ending: &Ending| (!holds).then(|| format!("{ending:?}"));
     checks.push((Invariant::Ends, unless(ending != Ending::Hung, &ending)));
     if pool.injected().is_empty() {
-        checks.push((Invariant::Survives, unless(ending == Ending::Succeeded, &ending)));
+        for ending in of_rival.iter().chain([&ending]) {
+            checks.push((Invariant::Survives, unless(*ending == Ending::Succeeded, ending)));
+        }
     }
-    if ending == Ending::Succeeded && were_healthy {
+    let rival_has_failed = of_rival.is_some_and(|ending| ending != Ending::Succeeded);
+    if ending == Ending::Succeeded && were_healthy && !rival_has_failed {
         let (found, mut expected) = (machine_summary(&machines), prepared.after.clone());
         expected.retain(|title, _| title.starts_with("lab-"));
         checks.push((Invariant::TrueSuccess, observed::difference(&found, &expected)));
     }
 
     machines.repair();
-    if !repeats_at_once {
-        observed::settle(pool).await;
+    match repeats_at_once {
+        true => pool.with(remove_locks),
+        false => observed::settle(pool).await,
+    }
+    if rival_has_failed && let Some(repeated) = run_rival("op2-again", Duration::ZERO).await {
+        checks.push((Invariant::Converges, unless(repeated == Ending::Succeeded, &repeated)));
     }
     let (repeated, _) = command.run("again", &prepared.project, &machines, state.path()).await;
     observed::settle(pool).await;
@@ -125,6 +144,18 @@ async fn run_prepared(
         trace,
     };
     (report, ending)
+}
+
+/// On the machine of a killed command, the next one takes over its locks at once. Here all commands
+/// share one process, so it would wait for their lease.
+fn remove_locks(state: &mut State) {
+    for name in ["shop", labels::LOCK_OF_POOL] {
+        let lock = format!("/configs/hoist-lock-{name}");
+        for host in HOSTS {
+            // Only managers answer, and most commands leave no lock.
+            let _ = state.send(host, "DELETE", &lock, &serde_json::Value::Null);
+        }
+    }
 }
 
 fn kill_at_change_of_node(pool: &VirtualPool, host: &'static str) {

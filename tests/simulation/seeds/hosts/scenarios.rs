@@ -22,6 +22,7 @@ use super::machine::{CA, CERTIFICATE, HostsSnapshot, KEY, Machine, Machines, OPE
 use crate::deploy::{self, Failure};
 use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::commands::{Ending, operator};
+use crate::seeds::files::AGENT;
 use crate::seeds::observed::{self, Summary};
 
 /// A command that runs longer than this, in virtual time, counts as one that never ends.
@@ -47,12 +48,14 @@ pub enum HostScenario {
     /// The Docker API gets another port.
     ChangePort,
     RemoveAllHosts,
+    /// The engines restart, while another operator restarts or reboots them too.
+    TwoHostOperators,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HostCommand {
     Up,
-    /// `hosts up`. It takes no lock, so its repetition meets the scripts of a killed one.
+    /// `hosts up`.
     HostsUp,
     /// `hosts down --force`.
     HostsDown,
@@ -84,7 +87,7 @@ static TWO_HOSTS: LazyLock<Start> = LazyLock::new(|| without_faults(&BARE, &proj
 static THREE_HOSTS: LazyLock<Start> = LazyLock::new(|| without_faults(&BARE, &project(3, ""), HostCommand::Up).0);
 
 impl HostScenario {
-    const ALL: [HostScenario; 9] = [
+    const ALL: [HostScenario; 10] = [
         HostScenario::FirstHosts,
         HostScenario::AddHost,
         HostScenario::RestartEngines,
@@ -94,6 +97,7 @@ impl HostScenario {
         HostScenario::RestartOnlyManager,
         HostScenario::ChangePort,
         HostScenario::RemoveAllHosts,
+        HostScenario::TwoHostOperators,
     ];
 
     pub fn of(seed: u64) -> HostScenario {
@@ -117,7 +121,7 @@ impl HostScenario {
             let (before, project): (&Start, _) = match self {
                 HostScenario::FirstHosts => (&BARE, project(3, "")),
                 HostScenario::AddHost => (&TWO_HOSTS, project(3, "")),
-                HostScenario::RestartEngines => (&THREE_HOSTS, project(3, RESTARTING)),
+                HostScenario::RestartEngines | HostScenario::TwoHostOperators => (&THREE_HOSTS, project(3, RESTARTING)),
                 HostScenario::ReloadEngines => (&THREE_HOSTS, project(3, "daemon: {max-concurrent-downloads: 5}")),
                 HostScenario::RemoveHost => (&THREE_HOSTS, project(2, "")),
                 HostScenario::Reboot | HostScenario::RemoveAllHosts => (&THREE_HOSTS, project(3, "")),
@@ -142,7 +146,7 @@ fn project(hosts: usize, docker: &str) -> Arc<Project> {
     let file = format!(
         "x-hosts: {{lab: {{ssh: [{}]}}}}
 x-pool: {{name: lab, docker: {{{docker}}}}}
-services:
+services:{AGENT}
   web: {{image: 'nginx:1.0', stop_grace_period: 1s, deploy: {{replicas: {web}}}}}
   api: {{image: 'api:1.0', stop_grace_period: 1s, deploy: {{replicas: {api}}}}}
   db: {{image: 'postgres:17', stop_grace_period: 1s, volumes: ['data:/data']}}
