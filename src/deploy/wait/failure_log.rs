@@ -5,6 +5,7 @@ use futures_util::StreamExt;
 use crate::deploy::deployment::Deployment;
 use hoist_engine::Engine;
 use hoist_engine::logs::LogOptions;
+use hoist_engine::models::HealthcheckResult;
 use hoist_engine::observation::{ObservedTask, TaskState};
 
 /// Number of log lines to show.
@@ -79,13 +80,7 @@ pub(in crate::deploy) async fn of_container(engine: &Engine, container: &str) ->
             .and_then(|state| state.health)
             .and_then(|health| health.log)
             .unwrap_or_default();
-        // A probe that was cut off when its container stopped has no useful output.
-        let informative = probes
-            .iter()
-            .rev()
-            .find(|probe| probe.exit_code.is_some_and(|code| code > 0));
-        let last = probes.last().filter(|probe| probe.exit_code != Some(0));
-        if let Some(probe) = last.and(informative).or(last) {
+        if let Some(probe) = failed_probe(&probes) {
             let code = probe.exit_code.unwrap_or(-1);
             match probe.output.as_deref().unwrap_or_default().trim() {
                 "" => lines.push(format!("healthcheck: exit code {code}, without output")),
@@ -96,9 +91,34 @@ pub(in crate::deploy) async fn of_container(engine: &Engine, container: &str) ->
     lines
 }
 
+/// Returns the probe that best explains an unhealthy container; `None` if the last one has passed.
+fn failed_probe(probes: &[HealthcheckResult]) -> Option<&HealthcheckResult> {
+    probes.last().filter(|probe| probe.exit_code != Some(0))?;
+    // While a container stops, its probes cannot start (-1, 126) or are killed (from 128).
+    probes.iter().max_by_key(|probe| {
+        let code = probe.exit_code.unwrap_or(-1);
+        (matches!(code, 1..=125 | 127), code > 0)
+    })
+}
+
 #[cfg(test)]
 mod tests {
-    use super::start_failure;
+    use super::*;
+
+    #[test]
+    fn probe_that_the_stop_has_killed_hides_no_earlier_one() {
+        let shown = |codes: [i64; 3]| {
+            let probes = codes.map(|code| HealthcheckResult {
+                exit_code: Some(code),
+                ..Default::default()
+            });
+            failed_probe(&probes)?.exit_code
+        };
+        assert_eq!(shown([1, 7, 137]), Some(7));
+        assert_eq!(shown([0, 137, -1]), Some(137));
+        assert_eq!(shown([0, 0, -1]), Some(-1));
+        assert_eq!(shown([7, 7, 0]), None);
+    }
 
     #[test]
     fn start_failure_is_reduced_to_its_cause() {
