@@ -16,6 +16,7 @@ use super::up;
 use crate::deploy::deployment::Deployment;
 use crate::deploy::error::{DeployError, StepError};
 use crate::deploy::event::{Event, ServiceProgress};
+use crate::deploy::hosts::drain_host;
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::session::DeploymentSession;
@@ -209,6 +210,8 @@ async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMo
     };
     deployment.report_progress(&one.service, ServiceProgress::Updating);
     copy_image_to_target(at.engines, one, &found).await?;
+    // When a node reports to a new leader, Swarm stops all its replicas that break a constraint.
+    drain_host::reported_nodes(&one.from, at.engines, manager).await?;
     let before = manager.tasks_of(&[at.id]).await?;
     let off = |found: &ObservedService| Some(rebalance::off(&found.spec, ExcludedNode(node)));
     manager.modify_service(at.id, off).await?;

@@ -58,10 +58,14 @@ pub enum Purpose {
     Update,
 }
 
-/// Returns the nodes for the drain of a host. First gives a new leader time to hear from all of
-/// them, and from this host if its engine answers: after an election, no node is ready, but all
+/// Returns the nodes before replicas leave a host. First gives a new leader time to hear from all
+/// of them, and from this host if its engine answers: after an election, no node is ready, but all
 /// replicas run.
-async fn reported_nodes(host: &str, engines: &Engines, manager: &Engine) -> Result<Vec<ObservedNode>, EngineError> {
+pub(in crate::deploy) async fn reported_nodes(
+    host: &str,
+    engines: &Engines,
+    manager: &Engine,
+) -> Result<Vec<ObservedNode>, EngineError> {
     let started = Instant::now();
     let engine = engines.hosts.get(host).map(|engine| engine.with_timeout(PING_LIMIT));
     loop {

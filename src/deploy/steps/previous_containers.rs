@@ -70,7 +70,6 @@ pub(in crate::deploy) async fn roll_back_failed(
 ) -> StepError {
     let observe_now = || observe::observe(&deployment.engines, &deployment.project.name, &[], None);
     let back = async {
-        roll_back(deployment, &observe_now().await?, service).await?;
         // The update may have stopped a container without setting it aside, or not have reached one
         // that was stopped before.
         let should_run = |found: &&ObservedContainer| {
@@ -78,6 +77,15 @@ pub(in crate::deploy) async fn roll_back_failed(
                 |one: &ContainerReplacement| one.old == found.id && one.container.must_be == Readiness::Running;
             found.state == "exited" && replacements.iter().any(serves)
         };
+        let observed = observe_now().await?;
+        // These come first, because the rollback stops the new containers, which may be all that serves.
+        for found in observed.containers.iter().filter(should_run) {
+            // One that needs the port of a new container gets another attempt below.
+            if let Err(StepError::Interrupted) = start_previous(deployment, service, found).await {
+                return Err(StepError::Interrupted);
+            }
+        }
+        roll_back(deployment, &observed, service).await?;
         let observed = observe_now().await?;
         let stopped: Vec<&ObservedContainer> = observed.containers.iter().filter(should_run).collect();
         if stopped.is_empty() {
@@ -134,12 +142,14 @@ pub(in crate::deploy) async fn roll_back(
     if kept.is_empty() {
         return Ok(());
     }
-    kept.sort_by_key(|found| found.index());
     deployment.report_progress(service, ServiceProgress::RollingBack);
     let now = || {
         let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
         observed.replica_containers().filter(own)
     };
+    // Restore replicas that are not up first: until then, the others may be all that serves.
+    let serves = |number| now().any(|found| found.index() == number && is_up(found));
+    kept.sort_by_key(|found| (serves(found.index()), found.index()));
     let mut changes = Vec::new();
     for before in &kept {
         let Some(aside) = SetAside::read(&before.name) else {

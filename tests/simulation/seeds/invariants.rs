@@ -156,7 +156,11 @@ impl<'a> Checks<'a> {
             .into_iter()
             .filter(|fault| *fault == Fault::LeaderChange)
             .count();
-        let web = web.saturating_sub(elections as u64);
+        let web = match self.scenario {
+            // During a move, it stops both replicas of the excluded host: docs/moving.md.
+            Scenario::Rebalance => web.saturating_sub(2 * elections as u64),
+            _ => web.saturating_sub(elections as u64),
+        };
         let blog = u64::from(self.scenario != Scenario::Drain && !self.prepared.file.is_on_one_engine());
         let mut services = vec![("shop_web", web), ("shop_worker", worker), ("blog_blog", blog)];
         if let Scenario::ChangedRoutes | Scenario::UpgradeWithRoute | Scenario::RollbackOfRoutes = self.scenario {

@@ -215,3 +215,24 @@ fn interrupted_change_of_routes_is_cleaned_up_and_recorded() {
         check(Scenario::ChangedRoutes, script);
     }
 }
+
+#[test]
+fn rollback_begins_with_the_replica_that_does_not_serve() {
+    // The first replica is replaced. The second one is only stopped, or its successor does not start.
+    for (call, skip) in [("POST /containers/*/rename", 2), ("POST /containers/*/start", 1)] {
+        let script = fault_at(call, skip, Fault::Error);
+        assert_eq!(outcome(Scenario::UpHealthy, script).ending, Ending::RolledBack);
+    }
+}
+
+#[test]
+fn rebalance_waits_for_the_nodes_after_an_election() {
+    let report = check(Scenario::Rebalance, fault_at("GET /services/*", 0, Fault::LeaderChange));
+    // `EnoughReplicas` allows fewer replicas after an election, so it would not notice.
+    let later = report
+        .trace
+        .iter()
+        .skip_while(|line| !line.contains("<== LeaderChange"));
+    let mut before_the_move = later.take_while(|line| !line.contains(" POST /services/"));
+    assert!(before_the_move.any(|line| line.contains("GET /nodes : ok")));
+}
