@@ -110,7 +110,8 @@ async fn query_engines(
     let (cluster, version, hosts, built) = tokio::join!(
         async {
             match &engines.manager {
-                Some(manager) => within(manager_limit, manager, observe_cluster(manager, project))
+                // Its many calls make this future large, and each caller would copy it on its stack.
+                Some(manager) => within(manager_limit, manager, Box::pin(observe_cluster(manager, project)))
                     .await
                     .map(Some),
                 None => Ok(None),
