@@ -10,7 +10,9 @@
 )]
 
 mod aged_pool;
+mod backups;
 mod commands;
+mod each_change;
 mod files;
 mod hosts;
 mod invariants;
@@ -24,10 +26,11 @@ mod run;
 mod scenarios;
 mod stalled;
 mod streams;
-mod watch;
+mod watched_files;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::panic::catch_unwind;
 use std::sync::{Mutex, mpsc};
 
 use run::{Report, run};
@@ -51,6 +54,7 @@ fn check<S: Copy + Debug + Send>(seeds: impl Iterator<Item = u64> + Send, run: f
     let processors = variable("SEEDS").and(std::thread::available_parallelism().ok());
     let (seeds, (sender, reports)) = (Mutex::new(seeds), mpsc::channel());
     let next = || seeds.lock().unwrap().next();
+    let run = move |seed| catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("seed {seed} has panicked"));
     std::thread::scope(|scope| {
         for sender in vec![sender; processors.map_or(1, usize::from)] {
             scope.spawn(move || std::iter::from_fn(next).all(|seed| sender.send(run(seed)).is_ok()));

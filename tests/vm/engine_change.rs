@@ -48,7 +48,7 @@ fn engines_are_upgraded_while_a_service_answers() {
     }
     let up = up.wait();
     println!("{up}\nno machine answered {unanswered} of {probes} probes");
-    up.succeeds();
+    assert!(!up.succeeds().stderr.contains("warning: Docker 20.10"));
     for machine in &machines.all {
         assert!(
             up.stderr

@@ -42,8 +42,9 @@ pub(crate) enum SimulatedResponse {
         stat: Value,
         archive: Vec<u8>,
     },
-    /// The connection becomes the input and output of a command, which ends at once.
-    Attached,
+    /// The connection becomes the input and output of a command, which ends at once. Contains the
+    /// frames of its output.
+    Attached(Vec<Vec<u8>>),
     /// The call waits. It must be repeated after the next change.
     Later,
 }
@@ -198,8 +199,10 @@ impl SimulatedResponse {
 
     /// Returns a list of JSON texts.
     pub(crate) fn list(reports: impl Iterator<Item = Result<Bytes, Refusal>>) -> ApiResult {
-        let items = reports.collect::<Result<Vec<_>, _>>()?.join(&b',');
-        Ok(SimulatedResponse::Report([b"[", &items[..], b"]"].concat().into()))
+        let reports = reports.collect::<Result<Vec<_>, _>>()?;
+        let items = reports.iter().flat_map(|report| [&b","[..], &report[..]]).skip(1);
+        let parts: Vec<&[u8]> = [&b"["[..]].into_iter().chain(items).chain([&b"]"[..]]).collect();
+        Ok(SimulatedResponse::Report(parts.concat().into()))
     }
 
     pub(crate) fn created(id: &str) -> ApiResult {

@@ -15,10 +15,12 @@ use hyper::body::{Frame, Incoming};
 use hyper::header::{CONNECTION, CONTENT_TYPE, UPGRADE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -136,9 +138,8 @@ async fn respond(
     let call = ApiCall::new(head.method.as_str(), target, body, arrived);
     (shared.calls()).push((host, format!("{} /{}", call.method, call.path.join("/"))));
     let outcome = shared.answer(host, &call).await;
-    if outcome == Ok(SimulatedResponse::Attached) {
-        // The command has ended already, so its output is empty.
-        tokio::spawn(async move { upgrade.await.map(drop) });
+    if let Ok(SimulatedResponse::Attached(output)) = &outcome {
+        tokio::spawn(send_output(upgrade, output.concat()));
     }
     Ok(match outcome {
         Ok(SimulatedResponse::Events { next, .. }) => {
@@ -146,6 +147,12 @@ async fn respond(
         }
         _ => response(outcome).map(boxed),
     })
+}
+
+/// Writes the output of a command to its connection, and closes it.
+pub(crate) async fn send_output(upgrade: OnUpgrade, output: Vec<u8>) -> io::Result<()> {
+    let connection = upgrade.await.map_err(io::Error::other)?;
+    TokioIo::new(connection).write_all(&output).await
 }
 
 pub(crate) fn boxed(body: Full<Bytes>) -> Body {
@@ -181,7 +188,7 @@ pub(crate) fn response(outcome: ApiResult) -> Response<Full<Bytes>> {
             let response = response.header(CONTENT_TYPE, "application/x-tar");
             return response.body(Full::from(archive)).unwrap_or_default();
         }
-        Ok(SimulatedResponse::Attached) => {
+        Ok(SimulatedResponse::Attached(_)) => {
             let response = Response::builder().status(101).header(CONNECTION, "Upgrade");
             let response = response.header(UPGRADE, "tcp").body(Full::default());
             return response.unwrap_or_default();

@@ -41,14 +41,16 @@ use volumes::SimulatedVolume;
 pub use images::ImageConfig;
 
 /// Folders and files that exist on every host.
-const USUAL_PATHS: [&str; 18] = [
+const USUAL_PATHS: [&str; 20] = [
     "/",
+    "/bin",
     "/dev",
     "/etc",
     "/etc/hosts",
     "/etc/localtime",
     "/etc/timezone",
     "/home",
+    "/lib",
     "/lib/modules",
     "/opt",
     "/proc",

@@ -199,8 +199,8 @@ async fn patch_with_locks(
     if !request.reboot {
         warn_of_required_reboots(project, operator, hosts).await?;
     }
-    if let Some(manager) = pool.engines.manager.as_ref().filter(|_| request.engine.is_some()) {
-        engine_warnings::warn(operator, &manager.nodes().await?);
+    if request.engine.is_some() {
+        engine_warnings::warn(operator, &pool.nodes);
     }
     hosts.iter().for_each(|host| record.reboots.finish(&host.name));
     Ok((pool, record))

@@ -25,6 +25,7 @@ use crate::deploy::hosts::pool::Pool;
 use crate::deploy::operator::Operator;
 use crate::deploy::state::backup_file::{self, BackupReader, Identities};
 use crate::deploy::state::lock::{self, Lock};
+use crate::deploy::state::revisions::Revisions;
 use crate::deploy::state::{audit, digest_key};
 use crate::plan::operations::backup::{BackupError, Inventory};
 use hoist_compose::Project;
@@ -126,6 +127,8 @@ impl Restoring<'_> {
                     restored.saved.name
                 ));
                 self.name_images(&restored.project).await?;
+                let store = Revisions::of(&restored.saved.name, self.operator, &self.pool.engines);
+                store.drop_old(store.all().await?).await?;
                 continue;
             }
             restored.contents = std::mem::take(&mut restored.contents).with_digests(&self.key);

@@ -24,7 +24,6 @@ use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
 use crate::deploy::state::backup_file::{BackupWriter, Recipients};
 use crate::deploy::state::{audit, lock};
-use crate::plan::digest;
 use crate::plan::operations::backup::{BackupError, FORMAT, Inventory, SavedArchive};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -80,7 +79,7 @@ pub async fn save(
                 skips_hosts: !missing.is_empty(),
                 nodes: &pool.nodes,
                 writer,
-                inventory: empty_inventory(member, operator, options)?,
+                inventory: empty_inventory(member, operator, options),
             };
             for host in missing {
                 saving.leave_out(format!("volumes, files and images on {host}: the host does not answer"));
@@ -119,19 +118,18 @@ async fn project_names(engines: &Engines) -> Result<BTreeSet<String>, EngineErro
     Ok(names)
 }
 
-fn empty_inventory(member: &Project, operator: &Operator, options: SaveOptions) -> Result<Inventory, BackupError> {
-    let mut id = [0; 8];
-    aws_lc_rs::rand::fill(&mut id).map_err(|_| not_read("the pool", &"no random numbers"))?;
-    Ok(Inventory {
+fn empty_inventory(member: &Project, operator: &Operator, options: SaveOptions) -> Inventory {
+    Inventory {
         format: FORMAT,
-        id: digest::hexadecimal(&id),
+        // It is no secret, and the simulation can seed this generator.
+        id: format!("{:016x}", fastrand::u64(..)),
         pool: member.pool.name.clone(),
         at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         user: operator.user.clone(),
         machine: operator.machine.clone(),
         live: options.live,
         ..Inventory::default()
-    })
+    }
 }
 
 /// A save in progress.

@@ -95,6 +95,12 @@ pub(in crate::deploy) async fn update_with_patches(
         pool.failed.extend(failed);
         break;
     }
+    // The nodes may have other engines now. If a host has failed, its error is the one to report.
+    if let Some(manager) = &pool.engines.manager
+        && let Ok(nodes) = manager.nodes().await
+    {
+        pool.nodes = nodes;
+    }
     Ok(())
 }
 

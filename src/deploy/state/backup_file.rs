@@ -4,6 +4,7 @@
 //! `streams/STREAM/PART`. The last entry is `inventory.json`, which has their checksums. Plain text
 //! never reaches a disk, and memory holds only a few parts.
 
+mod background;
 mod keys;
 mod reader;
 #[cfg(test)]
@@ -24,8 +25,6 @@ const INVENTORY: &str = "inventory.json";
 const LARGEST_INVENTORY: usize = 256 << 20;
 /// Size of a part in bytes. Only the last one of a stream is smaller.
 const PART: usize = 1 << 20;
-/// Number of parts that wait between the file and the hosts.
-const QUEUE: usize = 4;
 
 fn part_name(stream: usize, part: u64) -> String {
     format!("streams/{stream}/{part:08}")

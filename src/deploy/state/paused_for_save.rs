@@ -25,7 +25,7 @@ pub(in crate::deploy) async fn store(
     let list = serde_json::json!((host, names)).to_string();
     let own = [(labels::PAUSED_FOR_SAVE.to_owned(), "true".to_owned())].into();
     let name = object_name(&format!("hoist-paused-for-save-{host}"));
-    manager.create_config(&name, &own, list.as_bytes()).await.map(drop)
+    manager.ensure_config(&name, &own, list.as_bytes()).await
 }
 
 /// Returns the stored lists. They are signed, so only a newer version can have stored one that this
@@ -63,17 +63,25 @@ pub(in crate::deploy) async fn resume(engines: &Engines, events: &Events) -> Res
         let Some(engine) = engines.hosts.get(&list.host) else {
             continue;
         };
-        let mut outcome = Ok(());
-        for found in engine.containers(&[]).await? {
-            if found.state == "paused" && list.names.contains_key(&found.id) {
-                let resumed = engine.unpause_container(&found.id).await;
-                let report = |()| events.container(&found.name, &engine.name, ContainerProgress::Unpaused);
-                outcome = outcome.and(resumed.map(report));
-                count += 1;
-            }
-        }
-        outcome?;
+        count += unpause(engine, &list.names, events).await?;
         unless_missing(manager.remove_config(&list.config).await)?;
     }
     Ok(count)
+}
+
+/// Lets those of the containers continue that are paused, and returns their number. Needs no manager.
+pub(in crate::deploy) async fn unpause(
+    engine: &Engine,
+    names: &BTreeMap<String, String>,
+    events: &Events,
+) -> Result<usize, EngineError> {
+    let mut paused = engine.containers(&[]).await?;
+    paused.retain(|found| found.state == "paused" && names.contains_key(&found.id));
+    let mut outcome = Ok(());
+    for found in &paused {
+        let resumed = engine.unpause_container(&found.id).await;
+        let report = |()| events.container(&found.name, &engine.name, ContainerProgress::Unpaused);
+        outcome = outcome.and(resumed.map(report));
+    }
+    outcome.map(|()| paused.len())
 }

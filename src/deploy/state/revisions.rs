@@ -117,12 +117,7 @@ impl Revisions {
                     (labels::REVISION_OBJECTS.to_owned(), names.join(",")),
                 ]);
                 let name = object_name(&format!("hoist-revision-{}-{}", self.project, revision.number));
-                if let Err(error) = manager.create_config(&name, &labels, &content).await {
-                    // A call whose answer was lost is repeated, and then finds its own config.
-                    if !error.is_conflict() || manager.config_content(&name).await?.as_ref() != Some(&content) {
-                        return Err(error.into());
-                    }
-                }
+                manager.ensure_config(&name, &labels, &content).await?;
             }
             Storage::Folder(folder) => {
                 let path = folder.join(format!("{}.json.gz", revision.number));

@@ -16,7 +16,6 @@ use tempfile::TempDir;
 use super::commands::{self, Command, Ending, Invocation};
 use super::files::{File, HOSTS, Shop};
 use super::observed;
-use super::run::on_large_stack;
 
 /// The revisions that `shop` has had. Hoist keeps ten, so each new one removes the oldest.
 pub const REVISIONS: u32 = 11;
@@ -88,10 +87,8 @@ pub fn prepare(from: &Snapshot, work: impl AsyncFnOnce(&VirtualPool)) -> Snapsho
 }
 
 /// Runs `work` on the pool of `blog`, with the state directory of an operator.
-pub fn without_shop(work: impl AsyncFnOnce(&VirtualPool, &Path) + Send + 'static) {
-    on_large_stack("without shop".to_owned(), || {
-        prepare(&WITHOUT_SHOP, async |pool| work(pool, state_directory().path()).await);
-    });
+pub fn without_shop(work: impl AsyncFnOnce(&VirtualPool, &Path)) {
+    prepare(&WITHOUT_SHOP, async |pool| work(pool, state_directory().path()).await);
 }
 
 /// Runs commands that must succeed.

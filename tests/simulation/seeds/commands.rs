@@ -22,7 +22,7 @@ use hoist_engine::{Endpoint, EngineError};
 use hoist_simulated_engine::VirtualPool;
 
 use super::files::{File, HOSTS};
-use super::observed;
+use super::{backups, observed};
 use crate::deploy::{self, Failure};
 
 /// A command that runs longer than this, in virtual time, counts as one that never ends.
@@ -66,6 +66,8 @@ pub enum Command {
     Down,
     /// `down --volumes --rmi all`.
     DownWithImages,
+    Save,
+    Restore,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -117,7 +119,7 @@ impl Invocation {
         let warnings = Arc::new(Mutex::new(Vec::new()));
         let (heard, trace, name) = (Arc::clone(&warnings), pool.clone(), user.clone());
         let early_report = Arc::new(OnceLock::new());
-        let (early, project_name) = (Arc::clone(&early_report), self.file.project());
+        let early = Arc::clone(&early_report);
         let events = Events::new(move |event| match event {
             Event::Warning { message, .. } => {
                 trace.note(format_args!("{name} warns: {message}"));
@@ -127,7 +129,9 @@ impl Invocation {
                 service,
                 progress: ServiceProgress::Running { replicas, .. },
             } => {
-                let all = trace.with(|state| observed::containers(state, project_name));
+                // `restore` deploys both projects.
+                let project = if service == "blog" { "blog" } else { "shop" };
+                let all = trace.with(|state| observed::containers(state, project));
                 let own = all.iter().filter(|found| found.is_running && found.service == service);
                 // The services of the ingress belong to no project, and have their full names here.
                 let running = own.count() as u64 + trace.with(|state| state.ready(&service));
@@ -256,6 +260,8 @@ impl Command {
                 let work = Box::pin(manage_hosts::activate(&project, operator, &hosts));
                 audit::recorded(&project.name, operator, "hosts activate", work).await
             }
+            Command::Save => backups::save(&project, operator).await,
+            Command::Restore => backups::restore(&project, operator).await,
             Command::Rebalance => Box::pin(rebalance::rebalance(project, operator, &[])).await,
             Command::MoveVolume(host) => Box::pin(move_volume::move_volume(project, operator, "data", host)).await,
             Command::Down | Command::DownWithImages => {

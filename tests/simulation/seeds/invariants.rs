@@ -1,16 +1,17 @@
 //! The invariants of a seed. docs/reliability.md explains them.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use hoist_engine::labels;
 use hoist_simulated_engine::{Fault, State, VirtualPool};
 use serde_json::Value;
 
 use super::commands::{Command, Ending, Invocation, Outcome};
+use super::each_change::Watched;
 use super::files::HOSTS;
-use super::observed;
 use super::scenarios::{Prepared, Scenario};
-use super::watch::Watched;
+use super::{backups, observed};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
@@ -32,6 +33,10 @@ pub enum Invariant {
     VolumeOnOneHost,
     /// Hoist stops no engine that the majority of the managers needs.
     KeepsQuorum,
+    /// A backup that exists has the same content as without faults.
+    WholeBackup,
+    /// Only a killed `save` leaves containers paused.
+    NothingPaused,
 }
 
 pub type Violation = (Invariant, String);
@@ -103,6 +108,20 @@ impl<'a> Checks<'a> {
         }
     }
 
+    /// Checks the file in an operator's state directory and the containers, if the command was `save`.
+    pub async fn after_save(&mut self, outcome: &Outcome, state: &Path) {
+        if self.prepared.command != Command::Save {
+            return;
+        }
+        let problem = backups::problem_of_file(state, &outcome.ending).await;
+        self.check(Invariant::WholeBackup, problem);
+        if outcome.ending != Ending::Killed {
+            let mut all = self.pool.with(|state| observed::containers(state, "shop")).into_iter();
+            let paused = all.find(|found| found.is_paused);
+            self.check(Invariant::NothingPaused, paused.map(|found| found.service));
+        }
+    }
+
     /// Checks the state after the command has run again without faults.
     pub fn after_repetition(&mut self, repeated: &Outcome, watched: &Watched) {
         let failure =
@@ -161,7 +180,8 @@ impl<'a> Checks<'a> {
             Scenario::Rebalance => web.saturating_sub(2 * elections as u64),
             _ => web.saturating_sub(elections as u64),
         };
-        let blog = u64::from(self.scenario != Scenario::Drain && !self.prepared.file.is_on_one_engine());
+        let keeps_blog = !matches!(self.scenario, Scenario::Drain | Scenario::Restore);
+        let blog = u64::from(keeps_blog && !self.prepared.file.is_on_one_engine());
         let mut services = vec![("shop_web", web), ("shop_worker", worker), ("blog_blog", blog)];
         if let Scenario::ChangedRoutes | Scenario::UpgradeWithRoute | Scenario::RollbackOfRoutes = self.scenario {
             // No host may close the port or lack a router. All three routers are in one batch of an update.

@@ -16,26 +16,23 @@ use super::commands::{self, Command, Ending, Invocation, Outcome};
 use super::files::{File, Shop};
 use super::observed;
 use super::recorded_versions::{Objects, Recording, audit_faults, read_history};
-use super::run::on_large_stack;
 
 const UNKNOWN: &str = "dev.hoist.later";
 
 /// Runs `work` with a pool whose containers have an unknown label, its file and a state directory.
-fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path) + Send + 'static) {
-    on_large_stack("newer version".to_owned(), || {
-        let mut recording = Recording::all().pop().unwrap();
-        for call in &mut recording.deployments {
-            if call["target"].as_str().unwrap().contains("/containers/create") {
-                call["body"]["Labels"][UNKNOWN] = json!("1");
-            }
+fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path)) {
+    let mut recording = Recording::all().pop().unwrap();
+    for call in &mut recording.deployments {
+        if call["target"].as_str().unwrap().contains("/containers/create") {
+            call["body"]["Labels"][UNKNOWN] = json!("1");
         }
-        let (file, state) = (recording.file(), recording.state_directory());
-        prepare(&recording.pool(), async |pool| work(pool, file, state.path()).await);
-    });
+    }
+    let (file, state) = (recording.file(), recording.state_directory());
+    prepare(&recording.pool(), async |pool| work(pool, file, state.path()).await);
 }
 
 /// Runs `work` with a manager that signs as Hoist does.
-pub async fn as_hoist<T>(pool: &VirtualPool, state: &Path, work: impl AsyncFnOnce(&Engine) -> T) -> T {
+async fn as_hoist<T>(pool: &VirtualPool, state: &Path, work: impl AsyncFnOnce(&Engine) -> T) -> T {
     let key = hoist::bootstrap::pki::pool_key(state, "lab").unwrap().unwrap();
     let signed = async {
         let address = VirtualPool::address(0);
@@ -46,7 +43,7 @@ pub async fn as_hoist<T>(pool: &VirtualPool, state: &Path, work: impl AsyncFnOnc
     pool.client("newer").run(signed).await.unwrap()
 }
 
-pub async fn store(manager: &Engine, name: &str, labels: &[(&str, &str)], content: &[u8]) {
+async fn store(manager: &Engine, name: &str, labels: &[(&str, &str)], content: &[u8]) {
     let labels = labels.iter().map(|&(key, value)| (key.to_owned(), value.to_owned()));
     manager.create_config(name, &labels.collect(), content).await.unwrap();
 }

@@ -21,6 +21,7 @@ pub struct Container {
     pub service: String,
     pub image: String,
     pub is_running: bool,
+    pub is_paused: bool,
 }
 
 /// Lets enough time pass for all updates to end and for the lease of a lock to expire.
@@ -32,7 +33,7 @@ pub async fn settle(pool: &VirtualPool) {
 /// Starts the containers that failed at the boot of their host, because it was not yet in contact
 /// with the cluster that has their network. Among Hoist's commands, only `up` and `start` do that.
 pub fn start_after_boot(state: &mut State) {
-    for found in containers(state, "shop") {
+    for found in containers(state, "shop").iter().filter(|found| !found.is_running) {
         let path = format!("/containers/{}", found.id);
         let report = state.send(found.host, "GET", &format!("{path}/json"), &Value::Null);
         let report = report.unwrap_or_default();
@@ -87,6 +88,7 @@ pub fn containers(state: &mut State, project: &str) -> Vec<Container> {
             service: text(&found["Labels"][labels::SERVICE]),
             image: text(&found["Image"]),
             is_running: found["State"] == "running",
+            is_paused: found["State"] == "paused",
         }));
     }
     all

@@ -1,31 +1,29 @@
 //! Runs commands that need another pool or another order of commands than the scenarios have.
 
 use std::path::Path;
+use std::time::Duration;
 
 use hoist::deploy::DeployError;
 use hoist::deploy::commands::{doctor, patch_hosts};
-use hoist::deploy::state::known_projects;
+use hoist::deploy::state::{known_projects, lock};
 use hoist::plan::diagnosis::{Check, Finding, Severity};
 use hoist::plan::operations::host_patches::PatchRequest;
 use hoist_engine::labels;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, Snapshot, VirtualPool};
+use tokio::time::sleep;
 
 use super::aged_pool::{label_as_bootstrapped_with, prepare, run_all, run_all_in, state_directory};
 use super::commands::{self, Command, Ending, Invocation};
 use super::files::{File, HOSTS, Shop};
-use super::newer_version::{as_hoist, store};
 use super::observed;
 use super::recorded_versions::{Objects, Recording};
-use super::run::on_large_stack;
 
 /// Runs `work` with a pool that has `blog` and `shop`, the file of `shop` and a state directory.
-fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path) + Send + 'static) {
-    on_large_stack("pool commands".to_owned(), || {
-        // This is faster than deploying all revisions.
-        let recording = Recording::all().pop().unwrap();
-        let (file, state) = (recording.file(), state_directory());
-        prepare(&recording.pool(), async |pool| work(pool, file, state.path()).await);
-    });
+fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path)) {
+    // This is faster than deploying all revisions.
+    let recording = Recording::all().pop().unwrap();
+    let (file, state) = (recording.file(), state_directory());
+    prepare(&recording.pool(), async |pool| work(pool, file, state.path()).await);
 }
 
 pub fn inject(pool: &VirtualPool, faults: &[(&'static str, Fault)]) {
@@ -45,19 +43,17 @@ fn only_manager_is_asked_again_after_a_broken_answer() {
 x-pool: {name: lab, encrypt: false, docker: {api: insecure-tcp}}
 services: {web: {image: nginx}}",
     );
-    on_large_stack("one manager".to_owned(), move || {
-        prepare(&Snapshot::of_new_cluster(&HOSTS[..1]), async |pool| {
-            label_as_bootstrapped_with(pool, file).await;
-            let faults = [
-                ("GET /nodes", Fault::Truncated),
-                ("GET /services", Fault::Truncated),
-                ("GET /secrets", Fault::CutBefore),
-                ("POST /configs/create", Fault::CutAfter),
-            ];
-            inject(pool, &faults);
-            run_all(pool, &[(file, Command::Up)]).await;
-            assert_eq!(pool.injected().len(), faults.len());
-        });
+    prepare(&Snapshot::of_new_cluster(&HOSTS[..1]), async |pool| {
+        label_as_bootstrapped_with(pool, file).await;
+        let faults = [
+            ("GET /nodes", Fault::Truncated),
+            ("GET /services", Fault::Truncated),
+            ("GET /secrets", Fault::CutBefore),
+            ("POST /configs/create", Fault::CutAfter),
+        ];
+        inject(pool, &faults);
+        run_all(pool, &[(file, Command::Up)]).await;
+        assert_eq!(pool.injected().len(), faults.len());
     });
 }
 
@@ -90,23 +86,15 @@ async fn paused_finding(pool: &VirtualPool, file: File, state: &Path) -> Option<
 fn up_resumes_what_a_killed_save_has_paused() {
     on_pool(async |pool, file, state| {
         let before = pool.with(Objects::of).running;
-        // `save` itself cannot run in virtual time, because its writer is a blocking task.
-        let containers = pool.with(|state| observed::containers(state, "shop"));
-        for service in ["db", "worker"] {
-            let mut own = containers
-                .iter()
-                .filter(|found| found.service == service && found.is_running);
-            let found = own.next().unwrap();
-            let list = serde_json::json!([found.host, {&found.id: service}]).to_string();
-            let (name, own) = (format!("hoist-paused-{service}"), [(labels::PAUSED_FOR_SAVE, "true")]);
-            as_hoist(pool, state, async |manager| {
-                store(manager, &name, &own, list.as_bytes()).await
-            })
-            .await;
-            let pause = format!("/containers/{}/pause", found.id);
-            pool.with(|state| state.send(found.host, "POST", &pause, &serde_json::Value::Null))
-                .unwrap();
-        }
+        inject(pool, &[("GET /containers/*/archive", Fault::Kill)]);
+        let save = Invocation {
+            user: "saver".to_owned(),
+            file,
+            command: Command::Save,
+            waits_for_lock: false,
+        };
+        assert_eq!(save.run(pool, state).await.ending, Ending::Killed);
+        observed::settle(pool).await;
 
         let finding = paused_finding(pool, file, state).await.unwrap();
         assert_eq!((finding.severity, &*finding.command), (Severity::Warning, "hoist up"));
@@ -129,7 +117,7 @@ fn hosts_patch_needs_the_locks_of_all_projects() {
             waits_for_lock: false,
         };
         let patching = async {
-            tokio::time::sleep(std::time::Duration::from_secs(10)).await;
+            sleep(Duration::from_secs(10)).await;
             let (project, operator) = (commands::project(File::Blog), commands::operator(state));
             let request = PatchRequest {
                 reboot: true,
@@ -144,5 +132,37 @@ fn hosts_patch_needs_the_locks_of_all_projects() {
         assert!(is_locked, "{patched:?}");
         let own = pool.with(|state| observed::of_cluster(state, "/configs/hoist-lock-blog"));
         assert!(own.unwrap().is_null());
+    });
+}
+
+#[test]
+fn unlock_of_the_pool_leaves_the_locks_of_projects() {
+    on_pool(async |pool, file, state| {
+        let (project, operator) = (commands::project(file), commands::operator(state));
+        let is_locked = |name: &str| {
+            let target = format!("/configs/hoist-lock-{name}");
+            !pool
+                .with(|state| observed::of_cluster(state, &target))
+                .unwrap()
+                .is_null()
+        };
+        let request = PatchRequest {
+            reboot: true,
+            ..PatchRequest::default()
+        };
+        let patch = Box::pin(patch_hosts::patch(&project, &operator, &[], &request));
+        let until_locked = async {
+            tokio::select! {
+                ended = patch => panic!("{ended:?}"),
+                () = async { while !is_locked(labels::LOCK_OF_POOL) { sleep(Duration::from_millis(50)).await } } => {}
+            }
+        };
+        // This kills the command.
+        pool.client("patcher").run(until_locked).await;
+
+        let unlocking = Box::pin(lock::unlock_pool(&project, &operator));
+        let unlocked = pool.client("colleague").run(unlocking).await.unwrap().unwrap();
+        assert!(unlocked.holder.unwrap().command.starts_with("hosts patch"));
+        assert!(!is_locked(labels::LOCK_OF_POOL) && is_locked("shop"));
     });
 }

@@ -18,7 +18,6 @@ use super::aged_pool::{self, in_virtual_time, prepare, run_all_in, state_directo
 use super::commands::{self, Command};
 use super::files::{File, HOSTS};
 use super::observed::{self, Summary};
-use super::run::on_large_stack;
 use super::scenarios::{Scenario, host_to_change};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/simulation/seeds/recorded_versions");
@@ -176,58 +175,54 @@ fn node_ids(state: &mut State) -> Vec<String> {
 /// each of its calls.
 #[test]
 fn commands_continue_the_work_of_recorded_versions() {
-    on_large_stack("recorded versions".to_owned(), || {
-        for recording in Recording::all() {
-            let deployed = recording.pool();
-            for recorded in &recording.scenarios {
-                let before = prepare(&deployed, async |pool| replay(pool, &recorded.before).await);
-                let after = prepare(&before, async |pool| replay(pool, &recorded.calls).await);
-                let after = in_virtual_time(async { VirtualPool::new(&after, 0, 0..=0).with(Objects::of) });
-                let all = recorded.calls.len();
-                let moments = match super::variable("EVERY_CALL") {
-                    Some(_) => (0..=all).collect(),
-                    None => vec![all / 2, all],
-                };
-                for sent in moments {
-                    recording.check(recorded, &before, &after, sent);
-                }
+    for recording in Recording::all() {
+        let deployed = recording.pool();
+        for recorded in &recording.scenarios {
+            let before = prepare(&deployed, async |pool| replay(pool, &recorded.before).await);
+            let after = prepare(&before, async |pool| replay(pool, &recorded.calls).await);
+            let after = in_virtual_time(async { VirtualPool::new(&after, 0, 0..=0).with(Objects::of) });
+            let all = recorded.calls.len();
+            let moments = match super::variable("EVERY_CALL") {
+                Some(_) => (0..=all).collect(),
+                None => vec![all / 2, all],
+            };
+            for sent in moments {
+                recording.check(recorded, &before, &after, sent);
             }
         }
-    });
+    }
 }
 
 #[test]
 fn oldest_revision_of_a_recorded_version_is_restored() {
-    on_large_stack("oldest revision".to_owned(), || {
-        for recording in Recording::all() {
-            let (file, state) = (recording.file(), recording.state_directory());
-            prepare(&recording.pool(), async |pool| {
-                let oldest = read_history(pool, file, state.path()).await.revisions.remove(0);
-                run_all_in(pool, state.path(), &[(file, Command::RollbackTo(oldest.number))]).await;
-                let running = pool.with(|state| observed::running(state, "shop"));
-                let expected = [
-                    ("db of postgres:17", 1),
-                    ("web of nginx:1.9", 3),
-                    ("worker of worker", 2),
-                ];
-                assert_eq!(running, expected.map(|(title, count)| (title.to_owned(), count)).into());
-                let containers = pool.with(|state| observed::containers(state, "shop"));
-                let mut workers = containers.into_iter().filter(|found| found.service == "worker");
-                assert!(workers.all(|found| Some(found.image) == oldest.applied.services["worker"].image));
-                let web = pool
-                    .with(|state| observed::of_cluster(state, "/services/shop_web"))
-                    .unwrap();
-                let config = &web["Spec"]["TaskTemplate"]["ContainerSpec"]["Configs"][0]["ConfigName"];
-                assert_eq!(*config, oldest.applied.configs["page"]);
-            });
-        }
-    });
+    for recording in Recording::all() {
+        let (file, state) = (recording.file(), recording.state_directory());
+        prepare(&recording.pool(), async |pool| {
+            let oldest = read_history(pool, file, state.path()).await.revisions.remove(0);
+            run_all_in(pool, state.path(), &[(file, Command::RollbackTo(oldest.number))]).await;
+            let running = pool.with(|state| observed::running(state, "shop"));
+            let expected = [
+                ("db of postgres:17", 1),
+                ("web of nginx:1.9", 3),
+                ("worker of worker", 2),
+            ];
+            assert_eq!(running, expected.map(|(title, count)| (title.to_owned(), count)).into());
+            let containers = pool.with(|state| observed::containers(state, "shop"));
+            let mut workers = containers.into_iter().filter(|found| found.service == "worker");
+            assert!(workers.all(|found| Some(found.image) == oldest.applied.services["worker"].image));
+            let web = pool
+                .with(|state| observed::of_cluster(state, "/services/shop_web"))
+                .unwrap();
+            let config = &web["Spec"]["TaskTemplate"]["ContainerSpec"]["Configs"][0]["ConfigName"];
+            assert_eq!(*config, oldest.applied.configs["page"]);
+        });
+    }
 }
 
 #[test]
 #[ignore = "writes a file for a release: make record-version"]
 fn record_this_version() {
-    let recording = on_large_stack("recording".to_owned(), record);
+    let recording = record();
     let path = Path::new(FOLDER).join(concat!(env!("CARGO_PKG_VERSION"), ".json.gz"));
     let mut file = GzEncoder::new(std::fs::File::create(path).unwrap(), Compression::best());
     std::io::Write::write_all(&mut file, &serde_json::to_vec_pretty(&recording).unwrap()).unwrap();

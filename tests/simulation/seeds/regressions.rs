@@ -236,3 +236,35 @@ fn rebalance_waits_for_the_nodes_after_an_election() {
     let mut before_the_move = later.take_while(|line| !line.contains(" POST /services/"));
     assert!(before_the_move.any(|line| line.contains("GET /nodes : ok")));
 }
+
+#[test]
+fn save_leaves_no_container_paused() {
+    for (call, fault) in [
+        ("POST /containers/*/unpause", Fault::CutBefore),
+        ("POST /containers/*/unpause", Fault::Error),
+        ("POST /containers/*/pause", Fault::CutAfter),
+        ("GET /containers/*/archive", Fault::ClientOffline),
+    ] {
+        check(Scenario::Save, fault_at(call, 0, fault));
+    }
+}
+
+#[test]
+fn save_never_stores_a_part_of_a_secret() {
+    check(Scenario::Save, fault_at("POST /exec/*/start", 0, Fault::Truncated));
+}
+
+#[test]
+fn save_recognises_its_own_objects_after_a_lost_answer() {
+    // Two locks, the audit records and the list of paused containers.
+    let configs = (0..4).map(|skip| ("POST /configs/create", skip));
+    for (call, skip) in configs.chain([("POST /services/create", 0)]) {
+        let ended = outcome(Scenario::Save, fault_at(call, skip, Fault::CutAfter));
+        assert_eq!(ended.ending, Ending::Succeeded);
+    }
+}
+
+#[test]
+fn repeated_restore_drops_the_oldest_revision() {
+    check(Scenario::Restore, fault_at("DELETE /configs/*", 1, Fault::Kill));
+}

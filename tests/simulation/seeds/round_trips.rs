@@ -6,17 +6,12 @@ use tokio::time::Instant;
 use super::aged_pool::{WITH_SHOP, in_virtual_time, state_directory};
 use super::commands::{Command, Ending, Invocation};
 use super::files::{File, Shop};
-use super::run::on_large_stack;
 
 /// Milliseconds in each direction.
 const LATENCY: u64 = 100;
 
 #[test]
 fn repeated_up_needs_one_round_trip() {
-    on_large_stack("round trips".to_owned(), count_round_trips);
-}
-
-fn count_round_trips() {
     let snapshot = &*WITH_SHOP;
     in_virtual_time(async {
         let (pool, state) = (VirtualPool::new(snapshot, 0, LATENCY..=LATENCY), state_directory());

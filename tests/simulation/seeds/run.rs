@@ -7,14 +7,11 @@ use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
 
 use super::aged_pool::{in_virtual_time, state_directory};
 use super::commands::{Command, Invocation, Outcome};
+use super::each_change::watch;
 use super::files::File;
 use super::invariants::{Checks, Violation};
 use super::observed;
 use super::scenarios::{Prepared, Scenario};
-use super::watch::watch;
-
-/// The stack of a main thread. That of a test is too small for the commands in a debug build.
-const STACK: usize = 8 << 20;
 
 /// The faults of cluster calls that a command must survive without an error.
 const SURVIVABLE: [Fault; 5] = [
@@ -62,14 +59,7 @@ pub fn run(seed: u64) -> Report {
 
 /// Runs a scenario. With a script, the seed decides only the latencies.
 pub fn run_scenario(seed: u64, scenario: Scenario, script: Option<Script>) -> Report {
-    let work = move || in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), script));
-    on_large_stack(format!("seed {seed}"), work)
-}
-
-/// Runs `work` in a thread with this name, whose stack is large enough for commands.
-pub fn on_large_stack<T: Send + 'static>(name: String, work: impl FnOnce() -> T + Send + 'static) -> T {
-    let thread = std::thread::Builder::new().name(name).stack_size(STACK);
-    thread.spawn(work).unwrap().join().expect("nothing panics")
+    in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), script))
 }
 
 async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script: Option<Script>) -> Report {
@@ -121,6 +111,7 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
     checks.after_faults(&outcomes, must_survive);
     if is_alone {
         checks.at_the_end_of(&outcomes[0]);
+        checks.after_save(&outcomes[0], states[0].path()).await;
     }
 
     pool.repair();
@@ -138,6 +129,7 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
         ..invocations[0].clone()
     };
     let repeated = again.run(&pool, states[0].path()).await;
+    checks.after_save(&repeated, states[0].path()).await;
     observed::settle(&pool).await;
     let watched = std::mem::take(&mut *watched.lock().unwrap());
     checks.after_repetition(&repeated, &watched);

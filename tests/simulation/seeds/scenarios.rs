@@ -1,13 +1,14 @@
 //! The scenarios, each with the state before it and its result without faults.
 
 use std::collections::BTreeMap;
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 
 use hoist_simulated_engine::{Snapshot, State};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::aged_pool::{self, REVISIONS, WITH_SHOP, WITHOUT_SHOP};
+use super::backups;
 use super::commands::Command;
 use super::files::{Addition, File, HOSTS, Health, Shop, WEB, WORKERS};
 use super::observed::{self, Summary};
@@ -54,6 +55,8 @@ pub enum Scenario {
     DownWithRoute,
     DownWithImages,
     Activate,
+    Save,
+    Restore,
 }
 
 /// What a scenario needs, computed once for all its seeds.
@@ -112,6 +115,8 @@ impl Scenario {
         match seed % 128 {
             // This one costs as much as twenty others.
             15 => TwentyOperators,
+            50 | 82 => Save,
+            54 | 90 => Restore,
             32..40 | 64..72 | 96..104 => further.as_flattened()[(seed % 8) as usize],
             40..48 | 104..112 => rarest.as_flattened()[(seed % 8) as usize],
             72..80 | 120..128 => published.as_flattened()[(seed % 8) as usize],
@@ -138,9 +143,9 @@ impl Scenario {
         match self {
             Scenario::FirstUp | Scenario::Down | Scenario::Remove => (0, 0),
             Scenario::Stop | Scenario::Start | Scenario::OneEngineFirstUp | Scenario::OneEngineDown => (0, 0),
-            Scenario::DownWithRoute | Scenario::DownWithImages => (0, 0),
+            Scenario::DownWithRoute | Scenario::DownWithImages | Scenario::Restore => (0, 0),
             Scenario::FirstRoute | Scenario::ChangedRoutes | Scenario::RemovedRoute => (WEB, WORKERS),
-            Scenario::UpgradeWithRoute | Scenario::Activate => (WEB, WORKERS),
+            Scenario::UpgradeWithRoute | Scenario::Activate | Scenario::Save => (WEB, WORKERS),
             Scenario::ScaleDown => (1, 1),
             // One replica at a time stops before its successor starts.
             Scenario::UpStopFirst | Scenario::OneEngineUnhealthy => (WEB - 1, WORKERS - 1),
@@ -155,12 +160,19 @@ impl Scenario {
     }
 
     pub fn prepared(self) -> &'static Prepared {
-        static ALL: [OnceLock<Prepared>; 40] = [const { OnceLock::new() }; _];
+        static ALL: [OnceLock<Prepared>; 42] = [const { OnceLock::new() }; _];
         ALL[self as usize].get_or_init(|| self.prepare())
     }
 
     fn prepare(self) -> Prepared {
+        if let Scenario::Save | Scenario::Restore = self {
+            // It needs a runtime of its own, so a command must not be the first to use it.
+            LazyLock::force(&backups::REFERENCE);
+        }
         let start = match self {
+            Scenario::Restore => {
+                &aged_pool::prepare(&Snapshot::of_new_cluster(&HOSTS), aged_pool::label_as_bootstrapped)
+            }
             Scenario::FirstUp => &*WITHOUT_SHOP,
             _ if self.commands(HOSTS[0])[0].0.is_on_one_engine() => &Snapshot::of_new_engine(HOSTS[0]),
             _ => &*WITH_SHOP,
@@ -182,7 +194,7 @@ impl Scenario {
             let after = pool.with(observed::summary);
             let has_moved = ids(containers_before) != ids(pool.with(|state| observed::containers(state, "shop")));
             assert!(
-                has_moved || after != summary_before || file.is_never_healthy(),
+                has_moved || after != summary_before || file.is_never_healthy() || self == Scenario::Save,
                 "{self:?} changes nothing"
             );
             result = Some(pool.with(|state| (after, observed::running(state, "shop"), observed::revisions(state))));
@@ -297,6 +309,8 @@ impl Scenario {
             }
             Scenario::DownWithRoute => vec![routed, (routed.0, Command::Down)],
             Scenario::DownWithImages => vec![(OLD, Command::DownWithImages)],
+            Scenario::Save => vec![(OLD, Command::Save)],
+            Scenario::Restore => vec![(OLD, Command::Restore)],
             Scenario::Activate => [Command::Up, Command::Drain(host), Command::Activate(host)]
                 .map(|command| (with(Addition::Agent, OLD), command))
                 .into(),

@@ -156,6 +156,23 @@ impl Engine {
         }
     }
 
+    /// Creates a config unless it exists with this content. A call whose answer was lost is repeated,
+    /// and then finds its own config.
+    pub async fn ensure_config(
+        &self,
+        name: &str,
+        labels: &BTreeMap<String, String>,
+        content: &[u8],
+    ) -> Result<(), EngineError> {
+        let Err(error) = self.create_config(name, labels, content).await else {
+            return Ok(());
+        };
+        match error.is_conflict() && self.config_content(name).await?.as_deref() == Some(content) {
+            true => Ok(()),
+            false => Err(error),
+        }
+    }
+
     /// Returns the content of a config, by id or name; `None` if it does not exist.
     pub async fn config_content(&self, config: &str) -> Result<Option<Vec<u8>>, EngineError> {
         Ok(self.versioned_config(config).await?.map(|found| found.content()))

@@ -78,7 +78,11 @@ impl Engine {
         let state = host.swarm_state().await?;
         let node = state.node_id().ok_or_else(|| failed("it is in no cluster"))?;
         let spec = service(name, image.id, node, host.has_path("/lib64").await?, secrets);
-        let id = self.create_service(spec, &Credentials::default()).await?;
+        let id = match self.create_service(spec, &Credentials::default()).await {
+            // A call whose answer was lost is repeated, and then finds its own service.
+            Err(error) if error.is_conflict() => self.service(name).await?.ok_or(error)?.id,
+            created => created?,
+        };
         let started = wait_until(START_LIMIT, Duration::from_millis(200), || async {
             let task = self.tasks_of(&[&id]).await?.into_iter().next().unwrap_or_default();
             let message = task.message.unwrap_or_else(|| "its task has not started".to_owned());
@@ -92,10 +96,17 @@ impl Engine {
             WaitError::Failed(error) => error,
             late => failed(&late.to_string()),
         })?;
+        // Output has no length, so a connection that ends early would give a part of a secret. The
+        // container's host name, which is the start of its id, marks the end.
+        let end = format!("{container:.12}\n");
         let mut contents = Vec::new();
         for (index, secret) in secrets.iter().enumerate() {
             let command = models::ExecConfig {
-                cmd: Some(vec!["/bin/cat".to_owned(), format!("/run/secrets/{index}")]),
+                cmd: Some(vec![
+                    "/bin/cat".to_owned(),
+                    format!("/run/secrets/{index}"),
+                    "/etc/hostname".to_owned(),
+                ]),
                 ..Default::default()
             };
             let mut content = Vec::new();
@@ -105,11 +116,11 @@ impl Engine {
                 }
             };
             let code = host.exec(&container, command, keep).await?;
-            // Swarm accepts no empty secret.
-            if code != 0 || content.is_empty() || content.len() > LARGEST {
+            if code != 0 {
                 return Err(failed(&format!("`cat` of `{}` ended with code {code}", secret.name)));
             }
-            contents.push(content);
+            let incomplete = || failed(&format!("`{}` has not arrived completely", secret.name));
+            contents.push(content.strip_suffix(end.as_bytes()).ok_or_else(incomplete)?.to_vec());
         }
         Ok(contents)
     }

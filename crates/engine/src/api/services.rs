@@ -1,6 +1,7 @@
 //! Lists, creates, updates and removes Swarm services, and lists their tasks. The engine must be a
 //! manager.
 
+use std::cmp::Reverse;
 use std::sync::{Mutex, PoisonError};
 
 use bollard::query_parameters::UpdateServiceOptions;
@@ -188,10 +189,10 @@ impl Engine {
     }
 
     async fn list_tasks(&self, pairs: &[(&str, &[&str])]) -> Result<Vec<ObservedTask>, EngineError> {
-        let mut listed: Vec<models::Task> = self.read("list tasks", listing("/tasks", pairs)).await?;
-        listed
-            .sort_by(|one, other| seconds(other.created_at.as_deref()).total_cmp(&seconds(one.created_at.as_deref())));
-        Ok(listed.into_iter().map(observed_task).collect())
+        // The model is large, so it moves in a box.
+        let mut listed: Vec<Box<models::Task>> = self.read("list tasks", listing("/tasks", pairs)).await?;
+        listed.sort_by_cached_key(|task| Reverse(time(task.created_at.as_deref())));
+        Ok(listed.into_iter().map(|task| observed_task(*task)).collect())
     }
 
     /// Lists the objects whose name starts with `name`.
@@ -209,10 +210,8 @@ impl Engine {
     }
 
     async fn read<T: DeserializeOwned>(&self, action: &str, target: RequestTarget) -> Result<T, EngineError> {
-        let mut answer: Value = self.get_json(action, target).await?;
-        name_healthchecks(&mut answer);
-        serde_json::from_value(answer)
-            .map_err(|error| self.refused(action, None, &format!("the answer cannot be read: {error}")))
+        let answer = self.get_body(action, target).await?;
+        self.parse_json(action, &name_healthchecks(answer.into()))
     }
 }
 
@@ -223,25 +222,20 @@ fn listing(path: &str, pairs: &[(&str, &[&str])]) -> RequestTarget {
 /// Renames `Healthcheck`, which engines send, to `HealthCheck`. The API's description uses this
 /// name, and so does the model. Without it, a service that is read and sent back would lose its
 /// healthcheck.
-fn name_healthchecks(answer: &mut Value) {
-    match answer {
-        Value::Object(fields) => {
-            if let Some(mut specification) = fields.remove("ContainerSpec") {
-                if let Some(container) = specification.as_object_mut()
-                    && let Some(check) = container.remove("Healthcheck")
-                {
-                    container.insert("HealthCheck".to_owned(), check);
-                }
-                fields.insert("ContainerSpec".to_owned(), specification);
-            }
-            let inner = ["Spec", "PreviousSpec", "TaskTemplate"];
-            for (_, value) in fields.iter_mut().filter(|(key, _)| inner.contains(&key.as_str())) {
-                name_healthchecks(value);
-            }
+///
+/// Parsing a long list of tasks twice would be slow, so this changes the text. Only a key can match,
+/// because quotes within strings are escaped. Labels and options have no objects as values.
+fn name_healthchecks(mut answer: Vec<u8>) -> Vec<u8> {
+    const KEY: &[u8] = br#""Healthcheck""#;
+    let starts: Vec<usize> = memchr::memmem::find_iter(&answer, KEY).collect();
+    for start in starts {
+        let (key, rest) = answer[start..].split_at_mut(KEY.len());
+        let next = rest.iter().filter(|byte| !byte.is_ascii_whitespace());
+        if next.take(2).eq(b":{") {
+            key.copy_from_slice(br#""HealthCheck""#);
         }
-        Value::Array(items) => items.iter_mut().for_each(name_healthchecks),
-        _ => {}
     }
+    answer
 }
 
 /// Returns the image of a service.
@@ -279,11 +273,9 @@ fn observed_task(task: models::Task) -> ObservedTask {
     let state = task_state(status.state);
     let container = status.container_status.unwrap_or_default();
     let whole = task.spec.map(Box::new);
-    let spec = whole
-        .as_ref()
-        .and_then(|spec| spec.container_spec.clone())
-        .unwrap_or_default();
-    let mut labels: std::collections::BTreeMap<_, _> = spec.labels.unwrap_or_default().into_iter().collect();
+    let spec = whole.as_ref().and_then(|spec| spec.container_spec.as_ref());
+    let of_container = spec.and_then(|spec| spec.labels.clone()).unwrap_or_default();
+    let mut labels: std::collections::BTreeMap<_, _> = of_container.into_iter().collect();
     labels.extend(task.labels.unwrap_or_default());
     let error = status.err.filter(|error| !error.is_empty());
     ObservedTask {
@@ -303,13 +295,12 @@ fn observed_task(task: models::Task) -> ObservedTask {
         container_id: container.container_id.filter(|id| !id.is_empty()),
         // The engine reports 0 while the task is running.
         exit_code: container.exit_code.filter(|_| state > TaskState::Running),
-        spec: whole,
         since: seconds(status.timestamp.as_deref()),
-        image: spec.image.unwrap_or_default(),
+        image: spec.and_then(|spec| spec.image.clone()).unwrap_or_default(),
         health_checked: spec
-            .health_check
-            .and_then(|check| check.test)
+            .and_then(|spec| spec.health_check.as_ref()?.test.as_ref())
             .is_some_and(|test| test.first().is_some_and(|word| word != "NONE")),
+        spec: whole,
         labels,
         ports: status
             .port_status
@@ -366,8 +357,7 @@ impl ObservedTask {
 }
 
 /// Returns whether two values are equal. Empty and missing values count as equal.
-fn same(one: &serde_json::Value, other: &serde_json::Value) -> bool {
-    use serde_json::Value;
+fn same(one: &Value, other: &Value) -> bool {
     match (one, other) {
         (Value::Object(one), Value::Object(other)) => {
             let keys = one.keys().chain(other.keys());
@@ -410,14 +400,14 @@ pub fn covers(now: &Value, wanted: &Value) -> bool {
 
 /// Returns whether a value is empty. Engines may omit empty values when they return a
 /// specification.
-pub fn is_empty(value: &serde_json::Value) -> bool {
+pub fn is_empty(value: &Value) -> bool {
     match value {
-        serde_json::Value::Object(map) => map.values().all(is_empty),
-        serde_json::Value::Array(items) => items.is_empty(),
-        serde_json::Value::Number(number) => number.as_f64() == Some(0.0),
-        serde_json::Value::String(text) => text.is_empty(),
-        serde_json::Value::Bool(flag) => !flag,
-        serde_json::Value::Null => true,
+        Value::Object(map) => map.values().all(is_empty),
+        Value::Array(items) => items.is_empty(),
+        Value::Number(number) => number.as_f64() == Some(0.0),
+        Value::String(text) => text.is_empty(),
+        Value::Bool(flag) => !flag,
+        Value::Null => true,
     }
 }
 
@@ -481,11 +471,13 @@ fn task_state(state: Option<models::TaskState>) -> TaskState {
     }
 }
 
+fn time(text: Option<&str>) -> Option<Timestamp> {
+    text?.parse().ok()
+}
+
 /// Converts a time to seconds since the epoch; 0 if it is missing or invalid.
 fn seconds(timestamp: Option<&str>) -> f64 {
-    timestamp
-        .and_then(|text| text.parse::<Timestamp>().ok())
-        .map_or(0.0, |timestamp| timestamp.as_nanosecond() as f64 / 1e9)
+    time(timestamp).map_or(0.0, |timestamp| timestamp.as_nanosecond() as f64 / 1e9)
 }
 
 #[cfg(test)]
@@ -494,16 +486,26 @@ mod tests {
 
     #[test]
     fn healthchecks_of_services_and_tasks_are_read() {
-        let mut answer = serde_json::json!([
+        let answer = serde_json::json!([
             {"ID": "a", "Spec": {"TaskTemplate": {"ContainerSpec": {"Image": "x", "Healthcheck": {"Test": ["CMD", "true"]}}}}},
             {"ID": "b", "Spec": {"ContainerSpec": {"Image": "x", "Healthcheck": {"Test": ["CMD", "true"]}}}},
         ]);
-        name_healthchecks(&mut answer);
+        let answer: Value = serde_json::from_slice(&name_healthchecks(format!("{answer:#}").into())).unwrap();
         let service: models::Service = serde_json::from_value(answer[0].clone()).unwrap();
         let task: models::Task = serde_json::from_value(answer[1].clone()).unwrap();
         let container = service.spec.unwrap().task_template.unwrap().container_spec.unwrap();
         assert!(container.health_check.is_some());
         assert!(observed_task(task).health_checked);
+    }
+
+    #[test]
+    fn labels_and_texts_are_not_taken_for_healthchecks() {
+        let answer = serde_json::json!({
+            "Labels": {"Healthcheck": "{", "\"Healthcheck": "Healthcheck"},
+            "Args": ["Healthcheck", r#"{"Healthcheck":{}}"#],
+        });
+        let text = answer.to_string().into_bytes();
+        assert_eq!(name_healthchecks(text.clone()), text);
     }
 
     #[test]
@@ -522,22 +524,19 @@ mod tests {
 
     #[test]
     fn job_replicas_are_numbered_from_one() {
-        let number = |mode: serde_json::Value, slot: serde_json::Value| {
+        let number = |mode: Value, slot: Value| {
             let service = serde_json::json!({"ID": "s", "Spec": {"Mode": mode}});
             let task = serde_json::json!({"ID": "t", "Slot": slot});
             let service = observed_service(serde_json::from_value(service).unwrap());
             service.number_of(&observed_task(serde_json::from_value(task).unwrap()))
         };
         let job = || serde_json::json!({"ReplicatedJob": {"TotalCompletions": 2}});
-        assert_eq!(number(job(), serde_json::Value::Null), Some(1));
+        assert_eq!(number(job(), Value::Null), Some(1));
         assert_eq!(number(job(), 1.into()), Some(2));
         assert_eq!(
             number(serde_json::json!({"Replicated": {"Replicas": 2}}), 1.into()),
             Some(1)
         );
-        assert_eq!(
-            number(serde_json::json!({"GlobalJob": {}}), serde_json::Value::Null),
-            None
-        );
+        assert_eq!(number(serde_json::json!({"GlobalJob": {}}), Value::Null), None);
     }
 }

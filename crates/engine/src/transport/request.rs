@@ -85,10 +85,14 @@ impl Engine {
         action: &str,
         target: RequestTarget,
     ) -> Result<T, EngineError> {
+        self.parse_json(action, &self.get_body(action, target).await?)
+    }
+
+    pub(crate) async fn get_body(&self, action: &str, target: RequestTarget) -> Result<Bytes, EngineError> {
         let response = self
             .request(action, Method::GET, target, &[], empty_body(), None)
             .await?;
-        self.read_json(action, response).await
+        self.read_body(response).await
     }
 
     pub(crate) async fn post_json<T: DeserializeOwned>(
@@ -108,13 +112,16 @@ impl Engine {
         action: &str,
         response: Response<Incoming>,
     ) -> Result<T, EngineError> {
-        let bytes = response
-            .into_body()
-            .collect()
-            .await
-            .map_err(|error| self.unreachable(error))?
-            .to_bytes();
-        serde_json::from_slice(&bytes)
+        self.parse_json(action, &self.read_body(response).await?)
+    }
+
+    async fn read_body(&self, response: Response<Incoming>) -> Result<Bytes, EngineError> {
+        let body = response.into_body().collect().await;
+        Ok(body.map_err(|error| self.unreachable(error))?.to_bytes())
+    }
+
+    pub(crate) fn parse_json<T: DeserializeOwned>(&self, action: &str, text: &[u8]) -> Result<T, EngineError> {
+        serde_json::from_slice(text)
             .map_err(|error| self.refused(action, None, &format!("the answer cannot be read: {error}")))
     }
 

@@ -233,6 +233,12 @@ impl State {
         }))
     }
 
+    /// Returns a description of the image in place of its archive.
+    pub(super) fn export_image(&self, host: usize, name: &str) -> ApiResult {
+        let image = self.image(host, name).ok_or_else(|| State::no_image(name))?;
+        SimulatedResponse::ok(json!({"Id": image.id, "Config": image.config}))
+    }
+
     pub(super) fn tag_image(&mut self, host: usize, name: &str, call: &ApiCall) -> ApiResult {
         let image = self.image(host, name).ok_or_else(|| State::no_image(name))?.clone();
         let tag = match call.parameter("tag") {

@@ -3,6 +3,7 @@
 //! Clients that wait list the same objects again and again, and each seed starts from a copy of the
 //! same state. So copies share an object and its report until one of them changes it.
 
+use std::collections::VecDeque;
 use std::hash::Hash;
 use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,18 +14,21 @@ use serde_json::Value;
 use crate::call::Refusal;
 use crate::fault::hash;
 
-/// An object with its last report. Any mutable access discards the report.
+/// The number of reports that an object keeps. That of a container changes with its age.
+const KEPT: usize = 64;
+
+/// An object with its last reports. Any mutable access discards them.
 #[derive(Debug, Clone)]
-pub(super) struct Reported<T>(Arc<(T, LastReport)>);
+pub(super) struct Reported<T>(Arc<(T, LastReports)>);
 
-/// The hash of the circumstances, and the report.
+/// The hashes of the circumstances with their reports, the newest first.
 #[derive(Debug, Default)]
-struct LastReport(Mutex<Option<(u64, Bytes)>>);
+struct LastReports(Mutex<VecDeque<(u64, Bytes)>>);
 
-impl Clone for LastReport {
+impl Clone for LastReports {
     /// An object is copied only to be changed.
     fn clone(&self) -> Self {
-        LastReport::default()
+        LastReports::default()
     }
 }
 
@@ -36,20 +40,21 @@ impl<T> Reported<T> {
         circumstances: impl Hash,
         write: impl FnOnce() -> Result<Value, Refusal>,
     ) -> Result<Bytes, Refusal> {
-        let (_, LastReport(last)) = &*self.0;
+        let (_, LastReports(last)) = &*self.0;
         let (mut last, key) = (last.lock().unwrap_or_else(PoisonError::into_inner), hash(circumstances));
-        if let Some((_, text)) = last.as_ref().filter(|(of, _)| *of == key) {
+        if let Some((_, text)) = last.iter().find(|(of, _)| *of == key) {
             return Ok(text.clone());
         }
         let text = Bytes::from(serde_json::to_vec(&write()?).unwrap_or_default());
-        *last = Some((key, text.clone()));
+        last.push_front((key, text.clone()));
+        last.truncate(KEPT);
         Ok(text)
     }
 }
 
 impl<T> From<T> for Reported<T> {
     fn from(object: T) -> Self {
-        Reported(Arc::new((object, LastReport::default())))
+        Reported(Arc::new((object, LastReports::default())))
     }
 }
 
@@ -64,7 +69,7 @@ impl<T> Deref for Reported<T> {
 impl<T: Clone> DerefMut for Reported<T> {
     fn deref_mut(&mut self) -> &mut T {
         let (object, last) = Arc::make_mut(&mut self.0);
-        *last = LastReport::default();
+        *last = LastReports::default();
         object
     }
 }

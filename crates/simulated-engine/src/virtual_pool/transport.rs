@@ -23,7 +23,7 @@ use super::{Change, Client, VirtualPool, locked};
 use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fault::{Fault, hash};
 use crate::fields::Fields;
-use crate::server::{Body, boxed, continued, response};
+use crate::server::{Body, boxed, continued, response, send_output};
 
 /// Bytes that a connection holds in each direction.
 const BUFFER: usize = 256 * 1024;
@@ -107,10 +107,6 @@ impl Client {
         // The delays between retries then depend on this answer, not on the order of earlier ones.
         fastrand::seed(sent.key);
         let outcome = outcome.ok_or(io::ErrorKind::ConnectionReset)?;
-        if outcome == Ok(SimulatedResponse::Attached) {
-            // The command has ended already, so its output is empty.
-            tokio::spawn(async move { upgrade.await.map(drop) });
-        }
         let is_truncated = fault == Some(Fault::Truncated);
         match outcome {
             Ok(SimulatedResponse::Events { next, .. }) => {
@@ -119,6 +115,11 @@ impl Client {
                 tokio::spawn(self.send_events(sent, next, is_truncated, sender));
                 let events = stream::poll_fn(move |context| events.poll_recv(context));
                 Ok(continued(response(outcome), events.chain(reset())))
+            }
+            Ok(SimulatedResponse::Attached(ref output)) if !(is_truncated && output.is_empty()) => {
+                let length = if is_truncated { output.len() / 2 } else { output.len() };
+                tokio::spawn(send_output(upgrade, output[..length].concat()));
+                Ok(response(outcome).map(boxed))
             }
             _ if is_truncated => truncated(response(outcome)).await,
             _ => Ok(response(outcome).map(boxed)),

@@ -19,7 +19,7 @@ use crate::plan::{ObjectKind, ingress};
 use hoist_compose::Project;
 use hoist_compose::model::MountKind;
 use hoist_engine::observation::ObservedObject;
-use hoist_engine::{Observation, labels, observe};
+use hoist_engine::{ImageName, Observation, labels, observe};
 
 impl Saving<'_> {
     /// Returns the project as it runs. `None` if it has no revision that could define it.
@@ -38,7 +38,14 @@ impl Saving<'_> {
             };
             revisions::load(&base, revision)
         };
-        let observed = observe(self.engines, name, &[], None).await?;
+        // A container knows only the id of its image, which is valid for one platform and in no registry.
+        let exact = last
+            .applied
+            .services
+            .values()
+            .filter_map(|service| service.image.as_deref());
+        let exact: Vec<ImageName> = exact.map(ImageName::parse).collect();
+        let observed = observe(self.engines, name, &exact, None).await?;
         let none = BTreeMap::new();
         let digests = Digests {
             configs: &none,

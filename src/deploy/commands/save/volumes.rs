@@ -5,6 +5,7 @@
 //! this one is killed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::{Saving, not_read};
 use crate::deploy::error::DeployError;
@@ -13,8 +14,16 @@ use crate::deploy::state::paused_for_save;
 use crate::plan::operations::backup::SavedVolume;
 use crate::plan::resources::volumes::{self, Pins};
 use hoist_compose::Project;
+use hoist_engine::error::cause_chain;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};
-use hoist_engine::{Engine, EngineError, Observation, labels};
+use hoist_engine::{Engine, EngineError, Observation, RetryPolicy, labels, retry};
+
+const UNPAUSING: RetryPolicy = RetryPolicy {
+    first: Duration::from_millis(200),
+    longest: Duration::from_secs(2),
+    attempts: u32::MAX,
+    limit: Duration::from_secs(600),
+};
 
 impl Saving<'_> {
     pub(super) async fn save_volumes(&mut self, projects: &[(Project, Observation)]) -> Result<(), DeployError> {
@@ -37,16 +46,20 @@ impl Saving<'_> {
     }
 
     async fn save_group(&mut self, engine: &Engine, group: &[ObservedVolume]) -> Result<(), DeployError> {
-        let mut holders = Vec::new();
+        let (mut holders, mut paused) = (Vec::new(), BTreeMap::new());
         let saved = async {
             for volume in group {
                 holders.push(engine.hold_volume(&volume.name).await?);
+            }
+            if !self.inventory.live {
+                paused = writers(engine, group).await?;
+                self.pause(engine, &paused).await?;
             }
             self.read_group(engine, group, &holders).await
         };
         let saved = saved.await;
         // The users continue first, because the removal of a container can take seconds.
-        let mut outcome = saved.and(self.resume_paused().await);
+        let mut outcome = saved.and(self.unpause(engine, &paused).await);
         for volume in group {
             outcome = outcome.and(engine.release_volume(&volume.name).await.map_err(DeployError::from));
         }
@@ -59,10 +72,6 @@ impl Saving<'_> {
         group: &[ObservedVolume],
         holders: &[String],
     ) -> Result<(), DeployError> {
-        let pauses = !self.inventory.live;
-        if pauses {
-            self.pause(engine, writers(engine, group).await?).await?;
-        }
         for (volume, holder) in group.iter().zip(holders) {
             let archive = self.save_archive(ResourceKind::Volume, &volume.name, engine.pack_volume(holder));
             let archive = archive.await?;
@@ -75,37 +84,56 @@ impl Saving<'_> {
                 archive,
             });
         }
-        if pauses && let Some(name) = writers(engine, group).await?.values().next() {
+        if !self.inventory.live
+            && let Some(name) = writers(engine, group).await?.values().next()
+        {
             let reason = format!("container `{name}` began to run while it was read");
             return Err(not_read(&format!("volume `{}`", group[0].name), &reason).into());
         }
         Ok(())
     }
 
-    async fn pause(&self, engine: &Engine, containers: BTreeMap<String, String>) -> Result<(), DeployError> {
+    async fn pause(&self, engine: &Engine, containers: &BTreeMap<String, String>) -> Result<(), DeployError> {
         if containers.is_empty() {
             return Ok(());
         }
-        paused_for_save::store(self.manager, &engine.name, &containers).await?;
+        paused_for_save::store(self.manager, &engine.name, containers).await?;
+        let events = &self.operator.events;
         for (id, name) in containers {
-            match engine.pause_container(&id).await {
+            match engine.pause_container(id).await {
                 // It has ended in the meantime.
                 Err(error) if error.is_not_found() || error.is_conflict() => {}
-                other => other.map(|()| self.report_container(engine, name, ContainerProgress::Paused))?,
+                other => other.map(|()| events.container(name, &engine.name, ContainerProgress::Paused))?,
             }
         }
         Ok(())
     }
 
-    /// Lets the containers continue that this run or a killed one has paused.
+    /// Lets the containers continue, also after errors: their services are down until then.
+    async fn unpause(&self, engine: &Engine, containers: &BTreeMap<String, String>) -> Result<(), DeployError> {
+        if containers.is_empty() {
+            return Ok(());
+        }
+        let events = &self.operator.events;
+        let attempt = || paused_for_save::unpause(engine, containers, events);
+        if let Err(error) = attempt().await {
+            let names: Vec<&str> = containers.values().map(String::as_str).collect();
+            let (names, minutes) = (names.join("`, `"), UNPAUSING.limit.as_secs() / 60);
+            events.emit(Event::Warning {
+                message: format!("`{names}` may still be paused: {}", cause_chain(&error)),
+                hint: Some(format!(
+                    "Hoist tries again for {minutes} minutes; if that fails, run `hoist up`"
+                )),
+            });
+            retry(UNPAUSING, |_| true, attempt).await?;
+        }
+        self.resume_paused().await
+    }
+
+    /// Removes the stored lists, and lets the containers continue that a killed run has paused.
     pub(super) async fn resume_paused(&self) -> Result<(), DeployError> {
         paused_for_save::resume(self.engines, &self.operator.events).await?;
         Ok(())
-    }
-
-    fn report_container(&self, engine: &Engine, name: String, progress: ContainerProgress) {
-        let host = engine.name.clone();
-        self.operator.events.emit(Event::Container { name, host, progress });
     }
 }
 

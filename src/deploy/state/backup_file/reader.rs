@@ -9,10 +9,19 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
-use super::{INVENTORY, Identities, LARGEST_INVENTORY, PART, QUEUE, StreamSum, part_name};
+use super::background::Background;
+use super::{INVENTORY, Identities, LARGEST_INVENTORY, PART, StreamSum, part_name};
 use crate::plan::operations::backup::{BackupError, FORMAT, Inventory, SavedStream};
+
+/// A tar archive pads each entry to a multiple of this many bytes.
+const BLOCK: u64 = 512;
+
+enum BackupEntry {
+    Part(StreamPart),
+    /// The text of the last entry.
+    Inventory(Vec<u8>),
+}
 
 /// A part of a stream. The last one has the checksum of the whole stream.
 struct StreamPart {
@@ -23,19 +32,13 @@ struct StreamPart {
 
 /// Reads the whole file and returns its inventory, if every byte is as it was written.
 pub(in crate::deploy) async fn verify(path: &Path, identities: &Identities) -> Result<Inventory, BackupError> {
-    let (own_path, identities) = (path.to_owned(), identities.clone());
-    // The thread must end if the caller is interrupted.
-    let stop = CancellationToken::new();
-    let _guard = stop.clone().drop_guard();
-    let reading = tokio::task::spawn_blocking(move || {
-        let mut streams = Vec::new();
-        let text = read(&own_path, &identities, |part| {
-            streams.extend(part.end);
-            !stop.is_cancelled()
-        })?;
-        Ok((streams, text))
-    });
-    let (streams, text) = reading.await.map_err(|error| damaged(path, &error))??;
+    let (mut entries, mut streams) = (BackupEntries::open(path, identities), Vec::new());
+    let text = loop {
+        match entries.next().await? {
+            BackupEntry::Part(part) => streams.extend(part.end),
+            BackupEntry::Inventory(text) => break text,
+        }
+    };
     let inventory = parse(&text).map_err(|reason| damaged(path, &reason))?;
     match inventory.streams == streams {
         true => Ok(inventory),
@@ -62,24 +65,15 @@ fn parse(text: &[u8]) -> Result<Inventory, String> {
 
 /// Gives the streams of a verified backup in their order.
 pub(in crate::deploy) struct BackupReader {
-    path: PathBuf,
     verified: Vec<SavedStream>,
-    parts: mpsc::Receiver<Result<StreamPart, BackupError>>,
+    entries: BackupEntries,
 }
 
 impl BackupReader {
     pub(in crate::deploy) fn open(path: &Path, identities: &Identities, inventory: &Inventory) -> BackupReader {
-        let (own_path, identities) = (path.to_owned(), identities.clone());
-        let (sender, parts) = mpsc::channel(QUEUE);
-        tokio::task::spawn_blocking(move || {
-            if let Err(error) = read(&own_path, &identities, |part| sender.blocking_send(Ok(part)).is_ok()) {
-                let _no_longer_read = sender.blocking_send(Err(error));
-            }
-        });
         BackupReader {
-            path: path.to_owned(),
             verified: inventory.streams.clone(),
-            parts,
+            entries: BackupEntries::open(path, identities),
         }
     }
 
@@ -113,7 +107,7 @@ impl BackupReader {
     }
 
     async fn next(&mut self, stream: usize) -> Result<StreamPart, BackupError> {
-        while let Some(part) = self.parts.recv().await.transpose()? {
+        while let BackupEntry::Part(part) = self.entries.next().await? {
             if part.stream < stream {
                 continue;
             }
@@ -123,12 +117,36 @@ impl BackupReader {
             }
             break;
         }
-        Err(damaged(&self.path, &"it has changed since it was verified"))
+        Err(damaged(&self.entries.path, &"it has changed since it was verified"))
     }
 }
 
-/// Passes each part to `take` until that returns false. Returns the text of the inventory.
-fn read(path: &Path, identities: &Identities, take: impl FnMut(StreamPart) -> bool) -> Result<Vec<u8>, BackupError> {
+/// The entries of a file. The next one is read while the caller uses the current one.
+struct BackupEntries {
+    path: PathBuf,
+    next: Background<Result<(DecryptedArchive, BackupEntry), BackupError>>,
+}
+
+impl BackupEntries {
+    fn open(path: &Path, identities: &Identities) -> BackupEntries {
+        let (own_path, identities) = (path.to_owned(), identities.clone());
+        BackupEntries {
+            path: path.to_owned(),
+            next: Background::start(move || decrypt(&own_path, &identities)?.advance(&own_path)),
+        }
+    }
+
+    async fn next(&mut self) -> Result<BackupEntry, BackupError> {
+        let path = self.path.clone();
+        let (archive, entry) = self.next.take().await.map_err(|error| damaged(&path, &error))??;
+        if matches!(entry, BackupEntry::Part(_)) {
+            self.next = Background::start(move || archive.advance(&path));
+        }
+        Ok(entry)
+    }
+}
+
+fn decrypt(path: &Path, identities: &Identities) -> Result<DecryptedArchive, BackupError> {
     let sealed = |reason: &dyn std::fmt::Display| BackupError::Sealed {
         path: path.display().to_string(),
         reason: reason.to_string(),
@@ -143,44 +161,77 @@ fn read(path: &Path, identities: &Identities, take: impl FnMut(StreamPart) -> bo
         age::DecryptError::ExcessiveWork { .. } => sealed(&"its passphrase needs too much memory"),
         _ => damaged(path, &"it does not begin with a valid header of age"),
     })?;
-    entries(plain, take).map_err(|error| damaged(path, &error))
+    Ok(DecryptedArchive {
+        plain: GzDecoder::new(plain),
+        stream: 0,
+        part: 0,
+        sum: StreamSum::new(),
+    })
 }
 
-fn entries(plain: impl Read, mut take: impl FnMut(StreamPart) -> bool) -> io::Result<Vec<u8>> {
-    let mut archive = tar::Archive::new(GzDecoder::new(plain));
-    let (mut stream, mut part, mut sum) = (0, 0, StreamSum::new());
-    let mut inventory = None;
-    // Without `raw`, the library would read a long name of any size into memory.
-    for entry in archive.entries()?.raw(true) {
-        let mut entry = entry?;
-        let is_inventory = part == 0 && *entry.path_bytes() == *INVENTORY.as_bytes();
-        let is_next = *entry.path_bytes() == *part_name(stream, part).as_bytes();
-        let (size, limit) = (entry.size(), if is_inventory { LARGEST_INVENTORY } else { PART });
-        if inventory.is_some() || !(is_inventory || is_next) || size > limit as u64 {
-            return Err(io::Error::other("it has an unexpected entry"));
+/// An archive that is read up to the start of an entry.
+struct DecryptedArchive {
+    plain: GzDecoder<age::stream::StreamReader<BufReader<File>>>,
+    stream: usize,
+    part: u64,
+    sum: StreamSum,
+}
+
+impl DecryptedArchive {
+    fn advance(mut self, path: &Path) -> Result<(Self, BackupEntry), BackupError> {
+        let entry = self.read_entry().map_err(|error| damaged(path, &error))?;
+        Ok((self, entry))
+    }
+
+    fn read_entry(&mut self) -> io::Result<BackupEntry> {
+        let unexpected = || io::Error::other("it has an unexpected entry");
+        let header = self
+            .read_header()?
+            .ok_or_else(|| io::Error::other("it has no inventory"))?;
+        let is_inventory = self.part == 0 && *header.path_bytes() == *INVENTORY.as_bytes();
+        let is_next = *header.path_bytes() == *part_name(self.stream, self.part).as_bytes();
+        let (size, limit) = (
+            header.entry_size()?,
+            if is_inventory { LARGEST_INVENTORY } else { PART },
+        );
+        if !(is_inventory || is_next) || size > limit as u64 {
+            return Err(unexpected());
         }
-        let mut content = Vec::new();
-        if entry.read_to_end(&mut content)? as u64 != size {
+        let (mut content, padded) = (Vec::new(), size.next_multiple_of(BLOCK));
+        if self.plain.by_ref().take(padded).read_to_end(&mut content)? as u64 != padded {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        if is_inventory {
-            inventory = Some(content);
-            continue;
+        content.truncate(size as usize);
+        if !is_inventory {
+            return Ok(BackupEntry::Part(self.count(content.into())));
         }
-        sum.add(&content);
-        let is_last = content.len() < PART;
-        let end = is_last.then(|| std::mem::replace(&mut sum, StreamSum::new()).finish());
-        let bytes = content.into();
-        if !take(StreamPart { stream, bytes, end }) {
-            return Err(io::ErrorKind::Interrupted.into());
+        if self.read_header()?.is_some() {
+            return Err(unexpected());
         }
-        (stream, part) = if is_last { (stream + 1, 0) } else { (stream, part + 1) };
+        // Only the last block of age shows that nothing was cut off or appended.
+        io::copy(&mut self.plain, &mut io::sink())?;
+        io::copy(self.plain.get_mut(), &mut io::sink())?;
+        Ok(BackupEntry::Inventory(content))
     }
-    // Only the last block of age shows that nothing was cut off or appended.
-    let mut rest = archive.into_inner();
-    io::copy(&mut rest, &mut io::sink())?;
-    io::copy(&mut rest.into_inner(), &mut io::sink())?;
-    inventory.ok_or_else(|| io::Error::other("it has no inventory"))
+
+    /// Returns `None` at the end of the archive.
+    fn read_header(&mut self) -> io::Result<Option<tar::Header>> {
+        let mut archive = tar::Archive::new(self.plain.by_ref().take(BLOCK));
+        let entry = archive.entries()?.raw(true).next().transpose()?;
+        Ok(entry.map(|entry| entry.header().clone()))
+    }
+
+    fn count(&mut self, bytes: Bytes) -> StreamPart {
+        self.sum.add(&bytes);
+        let (stream, is_last) = (self.stream, bytes.len() < PART);
+        let end = is_last.then(|| std::mem::replace(&mut self.sum, StreamSum::new()).finish());
+        (self.stream, self.part) = if is_last {
+            (stream + 1, 0)
+        } else {
+            (stream, self.part + 1)
+        };
+        StreamPart { stream, bytes, end }
+    }
 }
 
 fn damaged(path: &Path, reason: &dyn std::fmt::Display) -> BackupError {

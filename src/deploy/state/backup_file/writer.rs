@@ -7,18 +7,19 @@ use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 
-use super::{INVENTORY, LARGEST_INVENTORY, PART, QUEUE, Recipients, StreamSum, part_name};
+use super::background::Background;
+use super::{INVENTORY, LARGEST_INVENTORY, PART, Recipients, StreamSum, part_name};
 use crate::plan::operations::backup::{BackupError, Inventory, SavedStream};
+
+/// Without [`close`], the encryption stays unfinished, so that no program accepts the file.
+type EncryptedArchive = tar::Builder<GzEncoder<age::stream::StreamWriter<BufWriter<File>>>>;
 
 /// A backup in progress. If it is dropped, the file at its path stays as it was.
 pub(in crate::deploy) struct BackupWriter {
     path: PathBuf,
     partial: PartialFile,
-    entries: mpsc::Sender<(String, Vec<u8>)>,
-    thread: Option<JoinHandle<io::Result<()>>>,
+    archive: Background<io::Result<EncryptedArchive>>,
     streams: Vec<SavedStream>,
     sum: StreamSum,
     parts: u64,
@@ -49,12 +50,10 @@ impl Drop for PartialFile {
 impl BackupWriter {
     pub(in crate::deploy) fn create(path: &Path, recipients: Recipients) -> Result<BackupWriter, BackupError> {
         let (file, partial) = open(path).map_err(|error| unwritable(path, &error))?;
-        let (entries, queue) = mpsc::channel(QUEUE);
         Ok(BackupWriter {
             path: path.to_owned(),
             partial,
-            entries,
-            thread: Some(tokio::task::spawn_blocking(move || encrypt(file, &recipients, queue))),
+            archive: Background::start(move || encrypt(file, &recipients)),
             streams: Vec::new(),
             sum: StreamSum::new(),
             parts: 0,
@@ -96,8 +95,10 @@ impl BackupWriter {
         if text.len() > LARGEST_INVENTORY {
             return Err(failed(&"revisions, configs and secrets exceed 256 MiB"));
         }
-        self.send(INVENTORY.to_owned(), text).await?;
-        self.join().await?;
+        self.append(INVENTORY.to_owned(), text).await?;
+        let archive = self.written().await?;
+        let closed = Background::start(move || close(archive)).take().await;
+        closed.flatten().map_err(|error| failed(&error))?;
         if !self.partial.is_own() {
             return Err(failed(&"another command writes the same file"));
         }
@@ -113,23 +114,25 @@ impl BackupWriter {
             std::mem::take(&mut self.buffer),
         );
         self.parts += 1;
-        self.send(name, part).await
+        self.append(name, part).await
     }
 
-    async fn send(&mut self, name: String, content: Vec<u8>) -> Result<(), BackupError> {
-        if self.entries.send((name, content)).await.is_ok() {
-            return Ok(());
-        }
-        self.join().await?;
-        Err(unwritable(&self.path, &"the file is closed"))
+    /// Begins to write an entry. The next call returns its error.
+    async fn append(&mut self, name: String, content: Vec<u8>) -> Result<(), BackupError> {
+        let mut archive = self.written().await?;
+        self.archive = Background::start(move || {
+            let mut header = tar::Header::new_ustar();
+            header.set_size(content.len() as u64);
+            header.set_mode(0o600);
+            archive.append_data(&mut header, &name, content.as_slice())?;
+            Ok(archive)
+        });
+        Ok(())
     }
 
-    async fn join(&mut self) -> Result<(), BackupError> {
-        let Some(thread) = self.thread.take() else {
-            return Err(unwritable(&self.path, &"the file is closed"));
-        };
-        let written = thread.await.map_err(io::Error::other).flatten();
-        written.map_err(|error| unwritable(&self.path, &error))
+    async fn written(&mut self) -> Result<EncryptedArchive, BackupError> {
+        let archive = self.archive.take().await.flatten();
+        archive.map_err(|error| unwritable(&self.path, &error))
     }
 }
 
@@ -152,25 +155,17 @@ fn open(path: &Path) -> io::Result<(File, PartialFile)> {
     Ok((file, PartialFile { path: partial, inode }))
 }
 
-/// Writes entries up to the inventory. Without one, the encryption stays unfinished, so that no
-/// program accepts the file.
-fn encrypt(file: File, recipients: &Recipients, mut queue: mpsc::Receiver<(String, Vec<u8>)>) -> io::Result<()> {
+fn encrypt(file: File, recipients: &Recipients) -> io::Result<EncryptedArchive> {
     let recipients = recipients.0.iter().map(|one| one.as_ref() as &dyn age::Recipient);
     let encryptor = age::Encryptor::with_recipients(recipients).map_err(|error| io::Error::other(error.to_string()))?;
     let encrypted = encryptor.wrap_output(BufWriter::new(file))?;
-    let mut archive = tar::Builder::new(GzEncoder::new(encrypted, Compression::fast()));
-    while let Some((name, content)) = queue.blocking_recv() {
-        let mut header = tar::Header::new_ustar();
-        header.set_size(content.len() as u64);
-        header.set_mode(0o600);
-        archive.append_data(&mut header, &name, content.as_slice())?;
-        if name == INVENTORY {
-            let mut file = archive.into_inner()?.finish()?.finish()?;
-            file.flush()?;
-            return file.get_ref().sync_all();
-        }
-    }
-    Err(io::ErrorKind::Interrupted.into())
+    Ok(tar::Builder::new(GzEncoder::new(encrypted, Compression::fast())))
+}
+
+fn close(archive: EncryptedArchive) -> io::Result<()> {
+    let mut file = archive.into_inner()?.finish()?.finish()?;
+    file.flush()?;
+    file.get_ref().sync_all()
 }
 
 fn unwritable(path: &Path, reason: &dyn std::fmt::Display) -> BackupError {

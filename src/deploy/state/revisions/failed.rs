@@ -74,7 +74,7 @@ impl Revisions {
                     (labels::FAILED_CHANGE_AT.to_owned(), now.clone()),
                 ]);
                 let name = object_name(&format!("hoist-failed-{}-{now}", self.project));
-                manager.create_config(&name, &own, &content).await?;
+                manager.ensure_config(&name, &own, &content).await?;
             }
             Storage::Folder(folder) => {
                 let folder = folder.join(FOLDER);

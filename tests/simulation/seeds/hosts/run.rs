@@ -14,7 +14,7 @@ use crate::seeds::commands::Ending;
 use crate::seeds::files::HOSTS;
 use crate::seeds::invariants::{Invariant, Violation};
 use crate::seeds::observed;
-use crate::seeds::run::{Report, on_large_stack};
+use crate::seeds::run::Report;
 
 /// What happens to a scenario in place of the choices of a seed.
 pub struct Planned {
@@ -30,8 +30,7 @@ pub fn run(seed: u64) -> Report<HostScenario> {
 
 /// Runs a scenario. Also returns how the command that met the faults has ended.
 pub fn run_scenario(seed: u64, scenario: HostScenario, planned: Option<Planned>) -> (Report<HostScenario>, Ending) {
-    let work = move || in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), planned));
-    on_large_stack(format!("seed {seed}"), work)
+    in_virtual_time(run_prepared(seed, scenario, scenario.prepared(), planned))
 }
 
 async fn run_prepared(

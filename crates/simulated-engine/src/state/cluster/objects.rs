@@ -89,6 +89,15 @@ impl State {
         }
     }
 
+    /// Returns the content of the secret that a task has under this file name.
+    pub(in crate::state) fn mounted_secret(&self, task: &str, file: &str) -> Option<Vec<u8>> {
+        let cluster = self.cluster.as_ref()?;
+        let references = cluster.tasks.get(task)?.template["ContainerSpec"].items("Secrets");
+        let reference = references.iter().find(|one| one["File"].text("Name") == file)?;
+        let secret = cluster.secrets.get(reference.text("SecretID"))?;
+        STANDARD.decode(secret.spec.text("Data")).ok()
+    }
+
     fn object_id(&self, host: usize, kind: ConfigOrSecretKind, wanted: &str) -> Result<String, Refusal> {
         let objects = kind.of(self.managed(host)?).iter();
         let found = find(

@@ -1,13 +1,18 @@
-//! Commands in containers. A command writes nothing and ends at once.
+//! Commands in containers. A command ends at once. Only `cat` writes something: Swarm secrets and
+//! `/etc/hostname`.
 
 use serde_json::{Value, json};
 
 use super::RunState;
 use super::ending::exit_code;
+use super::logs::frame;
 use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fields::Fields;
 use crate::schema::form;
 use crate::state::State;
+
+/// The most bytes in one frame of output. It is small, so that short secrets have several.
+const FRAME: usize = 8;
 
 impl State {
     pub(in crate::state) fn create_command(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
@@ -42,10 +47,26 @@ impl State {
     pub(in crate::state) fn start_command(&mut self, host: usize, exec: &str, call: &ApiCall) -> ApiResult {
         let report = self.command_report(host, exec)?;
         report["ExitCode"] = json!(exit_code(report["ProcessConfig"].texts("arguments")).unwrap_or(0));
+        let report = report.clone();
+        let output = self.output(host, &report).unwrap_or_default();
+        let frames = output.chunks(FRAME).map(frame).collect();
         match call.json()?.flag("Detach") {
             true => Ok(SimulatedResponse::Empty(200)),
-            false => Ok(SimulatedResponse::Attached),
+            false => Ok(SimulatedResponse::Attached(frames)),
         }
+    }
+
+    fn output(&self, host: usize, command: &Value) -> Option<Vec<u8>> {
+        let words: Vec<&str> = command["ProcessConfig"].texts("arguments").collect();
+        let ["cat" | "/bin/cat", paths @ ..] = &words[..] else {
+            return None;
+        };
+        let container = self.hosts[host].containers.get(command.text("ContainerID"))?;
+        let contents = paths.iter().map(|path| match *path {
+            "/etc/hostname" => Some(format!("{}\n", container.config.text("Hostname")).into_bytes()),
+            _ => self.mounted_secret(container.task()?, path.strip_prefix("/run/secrets/")?),
+        });
+        Some(contents.collect::<Option<Vec<_>>>()?.concat())
     }
 
     pub(in crate::state) fn inspect_command(&mut self, host: usize, exec: &str) -> ApiResult {

@@ -11,6 +11,12 @@ use crate::state::events::time_parameter;
 /// The first bytes of a frame of standard output.
 const STDOUT: [u8; 4] = [1, 0, 0, 0];
 
+/// Returns a frame of standard output.
+pub(super) fn frame(output: &[u8]) -> Vec<u8> {
+    let length = u32::try_from(output.len()).unwrap_or_default().to_be_bytes();
+    [&STDOUT[..], &length[..], output].concat()
+}
+
 impl SimulatedContainer {
     pub(super) fn write_log(&mut self, at: Timestamp) {
         let words: Vec<&str> = self.command().collect();
@@ -47,11 +53,10 @@ impl State {
                 true => format!("{at:.9} {text}\n"),
                 false => format!("{text}\n"),
             };
-            if !container.config.flag("Tty") {
-                frames.extend(STDOUT);
-                frames.extend(u32::try_from(line.len()).unwrap_or_default().to_be_bytes());
-            }
-            frames.extend(line.into_bytes());
+            frames.extend(match container.config.flag("Tty") {
+                true => line.into_bytes(),
+                false => frame(line.as_bytes()),
+            });
         }
         Ok(SimulatedResponse::Stream(frames))
     }

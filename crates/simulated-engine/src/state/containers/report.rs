@@ -115,50 +115,10 @@ fn duration(seconds: i64) -> String {
 
 impl State {
     pub(in crate::state) fn inspect_container(&self, host: usize, wanted: &str) -> ApiResult {
-        let container = self.container(host, wanted)?;
-        let id = &container.id;
-        let command: Vec<&str> = container.command().collect();
-        let (path, arguments) = command.split_first().map_or(("", &[][..]), |(path, rest)| (path, rest));
-        let file = |name: &str| match container.started {
-            Some(_) => format!("/var/lib/docker/containers/{id}/{name}"),
-            None => String::new(),
-        };
-        let log = match container.host_config["LogConfig"].text("Type") {
-            "json-file" => file(&format!("{id}-json.log")),
-            _ => String::new(),
-        };
-        let sandbox = container.started.map_or("", |_| id);
-        let mut settings = json!({
-            "SandboxID": sandbox, "Networks": container.endpoints, "Ports": container.ports,
-            "SandboxKey": match sandbox {
-                "" => String::new(),
-                sandbox => format!("/var/run/docker/netns/{}", &sandbox[..12]),
-            },
-        });
-        if let (Some(bridge), Some(settings)) = (container.endpoints.get("bridge"), settings.as_object_mut()) {
-            // These fields exist twice, because the default bridge was once the only network.
-            let own = [
-                "EndpointID",
-                "Gateway",
-                "GlobalIPv6Address",
-                "GlobalIPv6PrefixLen",
-                "IPAddress",
-                "IPPrefixLen",
-                "IPv6Gateway",
-                "MacAddress",
-            ];
-            settings.extend(own.map(|field| (field.to_owned(), bridge[field].clone())));
-        }
-        let report = json!({
-            "Id": id, "Created": container.created.to_string(), "Path": path, "Args": arguments,
-            "State": container.state_report(), "Image": container.image_id,
-            "ResolvConfPath": file("resolv.conf"), "HostnamePath": file("hostname"), "HostsPath": file("hosts"),
-            "LogPath": log, "Name": format!("/{}", container.name), "RestartCount": container.restarts,
-            "Driver": "overlay2", "Platform": "linux", "HostConfig": container.host_config,
-            "GraphDriver": {"Data": null, "Name": "overlay2"}, "Mounts": container.mounts,
-            "Config": container.config, "NetworkSettings": settings,
-        });
-        SimulatedResponse::ok(form("ContainerInspect", report, self.hosts[host].api)?)
+        let container = &self.hosts[host].containers[&self.container_id(host, wanted)?];
+        let api = self.hosts[host].api;
+        let report = container.report(api, || form("ContainerInspect", details(container), api));
+        report.map(SimulatedResponse::Report)
     }
 
     pub(in crate::state) fn list_containers(&self, host: usize, call: &ApiCall) -> ApiResult {
@@ -205,6 +165,51 @@ impl State {
             form("ContainerSummary", summary(container, image, &status), api)
         })
     }
+}
+
+fn details(container: &SimulatedContainer) -> Value {
+    let id = &container.id;
+    let command: Vec<&str> = container.command().collect();
+    let (path, arguments) = command.split_first().map_or(("", &[][..]), |(path, rest)| (path, rest));
+    let file = |name: &str| match container.started {
+        Some(_) => format!("/var/lib/docker/containers/{id}/{name}"),
+        None => String::new(),
+    };
+    let log = match container.host_config["LogConfig"].text("Type") {
+        "json-file" => file(&format!("{id}-json.log")),
+        _ => String::new(),
+    };
+    let sandbox = container.started.map_or("", |_| id);
+    let mut settings = json!({
+        "SandboxID": sandbox, "Networks": container.endpoints, "Ports": container.ports,
+        "SandboxKey": match sandbox {
+            "" => String::new(),
+            sandbox => format!("/var/run/docker/netns/{}", &sandbox[..12]),
+        },
+    });
+    if let (Some(bridge), Some(settings)) = (container.endpoints.get("bridge"), settings.as_object_mut()) {
+        // These fields exist twice, because the default bridge was once the only network.
+        let own = [
+            "EndpointID",
+            "Gateway",
+            "GlobalIPv6Address",
+            "GlobalIPv6PrefixLen",
+            "IPAddress",
+            "IPPrefixLen",
+            "IPv6Gateway",
+            "MacAddress",
+        ];
+        settings.extend(own.map(|field| (field.to_owned(), bridge[field].clone())));
+    }
+    json!({
+        "Id": id, "Created": container.created.to_string(), "Path": path, "Args": arguments,
+        "State": container.state_report(), "Image": container.image_id,
+        "ResolvConfPath": file("resolv.conf"), "HostnamePath": file("hostname"), "HostsPath": file("hosts"),
+        "LogPath": log, "Name": format!("/{}", container.name), "RestartCount": container.restarts,
+        "Driver": "overlay2", "Platform": "linux", "HostConfig": container.host_config,
+        "GraphDriver": {"Data": null, "Name": "overlay2"}, "Mounts": container.mounts,
+        "Config": container.config, "NetworkSettings": settings,
+    })
 }
 
 fn summary(container: &SimulatedContainer, image: &str, status: &str) -> Value {
