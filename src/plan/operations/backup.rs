@@ -135,7 +135,8 @@ impl SavedArchive {
 
     /// Returns whether files with this digest equal the saved ones.
     pub fn matches(&self, found: &ArchiveDigest) -> bool {
-        *self == SavedArchive::new(self.stream, found)
+        let checksums = [found.digest, found.with_types].map(|sum| digest::hexadecimal(&sum));
+        checksums.contains(&self.checksum) && (self.entries, self.bytes) == (found.entries, found.bytes)
     }
 }
 

@@ -15,6 +15,9 @@ use tokio::sync::mpsc::Receiver;
 pub struct ArchiveDigest {
     /// SHA-256 over all entries.
     pub digest: [u8; 32],
+    /// The same with the type of each file in its mode, as engine 20.10 writes it and engine 26 does
+    /// not. Earlier versions of Hoist have stored this digest in backups.
+    pub with_types: [u8; 32],
     /// Number of files, folders and links.
     pub entries: u64,
     /// Total size of the files in bytes.
@@ -33,20 +36,24 @@ const LEFT_OUT: [&[u8]; 3] = [b"atime", b"ctime", b"mtime"];
 /// The archive ends early, or the data is not a tar archive.
 pub(super) fn of(archive: impl Read) -> io::Result<ArchiveDigest> {
     let mut archive = tar::Archive::new(archive);
-    let mut found: Vec<[u8; 32]> = Vec::new();
+    let (mut found, mut with_types) = (Vec::new(), Vec::new());
     let mut bytes = 0;
     for entry in archive.entries()? {
         let mut entry = entry?;
-        let mut own = Sha256::new();
+        let (mut own, header) = (Sha256::new(), entry.header());
+        add(&mut own, &entry.path_bytes());
+        add(&mut own, &entry.link_name_bytes().unwrap_or_default());
+        add(&mut own, &[header.entry_type().as_byte()]);
+        let (mut typed, permissions) = (own.clone(), header.mode()? & 0o7777);
+        add(&mut own, &permissions.to_be_bytes());
+        add(
+            &mut typed,
+            &(permissions | type_bits(header.entry_type())).to_be_bytes(),
+        );
         let mut field = |value: &[u8]| {
-            own.update((value.len() as u64).to_be_bytes());
-            own.update(value);
+            add(&mut own, value);
+            add(&mut typed, value);
         };
-        field(&entry.path_bytes());
-        field(&entry.link_name_bytes().unwrap_or_default());
-        let header = entry.header();
-        field(&[header.entry_type().as_byte()]);
-        field(&header.mode()?.to_be_bytes());
         field(&header.uid()?.to_be_bytes());
         field(&header.gid()?.to_be_bytes());
         field(&header.mtime()?.to_be_bytes());
@@ -71,15 +78,36 @@ pub(super) fn of(archive: impl Read) -> io::Result<ArchiveDigest> {
         bytes += io::copy(&mut entry, &mut content)?;
         field(&content.finalize());
         found.push(own.finalize().into());
+        with_types.push(typed.finalize().into());
     }
-    found.sort_unstable();
-    let mut all = Sha256::new();
-    found.iter().for_each(|one| all.update(one));
     Ok(ArchiveDigest {
-        digest: all.finalize().into(),
         entries: found.len() as u64,
+        digest: in_any_order(found),
+        with_types: in_any_order(with_types),
         bytes,
     })
+}
+
+fn add(hash: &mut Sha256, field: &[u8]) {
+    hash.update((field.len() as u64).to_be_bytes());
+    hash.update(field);
+}
+
+fn in_any_order(mut digests: Vec<[u8; 32]>) -> [u8; 32] {
+    digests.sort_unstable();
+    Sha256::digest(digests.as_flattened()).into()
+}
+
+/// Returns the bits that `stat` has in the mode of such a file.
+fn type_bits(kind: tar::EntryType) -> u32 {
+    match kind {
+        tar::EntryType::Fifo => 0o010_000,
+        tar::EntryType::Char => 0o020_000,
+        tar::EntryType::Directory => 0o040_000,
+        tar::EntryType::Block => 0o060_000,
+        tar::EntryType::Symlink => 0o120_000,
+        _ => 0o100_000,
+    }
 }
 
 /// Reads the chunks of a stream. It blocks until the next chunk arrives, so it must not run on a
@@ -159,6 +187,21 @@ mod tests {
         header.set_mtime(0);
         archive.append_link(&mut header, "volume/link", to).unwrap();
         of(archive.into_inner().unwrap().as_slice()).unwrap()
+    }
+
+    #[test]
+    fn type_bits_of_older_engines_do_not_count() {
+        let with_mode = |mode| {
+            let (mut archive, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_ustar());
+            header.set_mode(mode);
+            header.set_size(0);
+            header.set_uid(0);
+            header.set_gid(0);
+            archive.append_data(&mut header, "file", io::empty()).unwrap();
+            of(&archive.into_inner().unwrap()[..]).unwrap()
+        };
+        assert_eq!(with_mode(0o100_750), with_mode(0o750));
+        assert_ne!(with_mode(0o4750).digest, with_mode(0o750).digest);
     }
 
     #[test]
