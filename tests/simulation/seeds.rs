@@ -12,6 +12,7 @@
 mod aged_pool;
 mod backups;
 mod commands;
+mod drills;
 mod each_change;
 mod files;
 mod hosts;

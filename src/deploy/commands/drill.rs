@@ -13,6 +13,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::faults::{FaultAction, FaultInjector};
+pub use self::trial::run_faults;
 use super::up;
 use crate::deploy::error::DeployError;
 use crate::deploy::event::Event;
@@ -101,7 +103,8 @@ pub async fn drill(
         let (project, isolated) = (Arc::new(twin.project.clone()), isolated(name, operator));
         let outcome = async {
             up::up(Arc::clone(&project), &isolated, &UpOptions::default()).await?;
-            let trial = trial::run(twin, &project, &engine, &isolated, options);
+            let hosts = faults::LocalHosts(&engine);
+            let trial = run_faults(twin, &project, &hosts, &isolated, options);
             operator.unless_interrupted("the drill", Box::pin(trial)).await?
         };
         let outcome = Box::pin(outcome).await;

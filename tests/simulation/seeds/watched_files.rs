@@ -1,5 +1,6 @@
 //! Runs `watch` while calls fail and a host is off. The watched files are real.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -27,13 +28,34 @@ fn copies(state: &mut State, name: &str) -> usize {
     all.len()
 }
 
-async fn until_copied(pool: &VirtualPool, name: &str, replicas: usize) {
+async fn until(what: &str, is_done: impl Fn() -> bool) {
     // The events of files arrive in real time.
     let started = std::time::Instant::now();
-    while pool.with(|state| copies(state, name)) < replicas {
-        assert!(started.elapsed().as_secs() < 30, "`{name}` is missing");
+    while !is_done() {
+        assert!(started.elapsed().as_secs() < 30, "waited in vain until {what}");
         sleep(Duration::from_secs(1)).await;
     }
+}
+
+async fn until_copied(pool: &VirtualPool, name: &str, replicas: usize) {
+    let is_copied = || pool.with(|state| copies(state, name)) >= replicas;
+    until(&format!("`{name}` is copied"), is_copied).await;
+}
+
+/// Returns an operator, and the notes and warnings that it gets.
+fn listening(state: &Path) -> (Operator, Arc<Mutex<Vec<String>>>) {
+    let messages = Arc::new(Mutex::new(Vec::new()));
+    let heard = Arc::clone(&messages);
+    let events = Events::new(move |event| match event {
+        Event::Warning { message, .. } => heard.lock().unwrap().push(format!("warning: {message}")),
+        Event::Note { message, .. } => heard.lock().unwrap().push(message),
+        _ => {}
+    });
+    let operator = Operator {
+        events,
+        ..commands::operator(state)
+    };
+    (operator, messages)
 }
 
 #[test]
@@ -46,15 +68,11 @@ fn replicas_get_the_changes_that_they_have_missed() {
         let file = File::Services(format!("services: {{web: {web}}}").leak());
         run_all_in(pool, state, &[(file, Command::Up)]).await;
 
-        let warnings = Arc::new(Mutex::new(Vec::new()));
-        let heard = Arc::clone(&warnings);
-        let operator = Operator {
-            events: Events::new(move |event| {
-                if let Event::Warning { message, .. } = event {
-                    heard.lock().unwrap().push(message);
-                }
-            }),
-            ..commands::operator(state)
+        let (operator, messages) = listening(state);
+        let warnings = || {
+            let mut all = messages.lock().unwrap().clone();
+            all.retain(|message| message.starts_with("warning: "));
+            all
         };
         let watch = ProjectWatch::open(&commands::project(file), &UpOptions::default());
         let watching = Box::pin(
@@ -73,10 +91,10 @@ fn replicas_get_the_changes_that_they_have_missed() {
             write("second");
             until_copied(pool, "second", 2).await;
             sleep(Duration::from_secs(10)).await;
-            let warned = warnings.lock().unwrap().clone();
+            let warned = warnings();
             assert!(warned.last().unwrap().contains(HOSTS[2]), "{warned:?}");
             sleep(Duration::from_secs(30)).await;
-            assert_eq!(*warnings.lock().unwrap(), warned);
+            assert_eq!(warnings(), warned);
 
             // The host gets a new container, which lacks both files.
             pool.repair();
@@ -86,5 +104,36 @@ fn replicas_get_the_changes_that_they_have_missed() {
         };
         let client = pool.client("developer");
         tokio::join!(client.run(watching), changes).0.unwrap().unwrap();
+    });
+}
+
+#[test]
+fn change_runs_the_command_and_restarts_the_replica() {
+    without_shop(async |pool, state| {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path();
+        let rules = format!(
+            "[{{path: {path:?}, action: sync+exec, target: /app, exec: {{command: ['false']}}}}, \
+              {{path: {path:?}, action: restart}}]"
+        );
+        let web = format!("{{image: nginx, x-runtime: container, develop: {{watch: {rules}}}}}");
+        let file = File::Services(format!("services: {{web: {web}}}").leak());
+        run_all_in(pool, state, &[(file, Command::Up)]).await;
+
+        let (operator, messages) = listening(state);
+        let watch = ProjectWatch::open(&commands::project(file), &UpOptions::default());
+        let watch = watch.unwrap().unwrap();
+        let watching = Box::pin(watch.run(false, &operator, &|error| panic!("{error}")));
+        let has_said = |text: &str| messages.lock().unwrap().iter().any(|message| message.contains(text));
+        let change = async {
+            until("the watch is enabled", || has_said("Watch enabled")).await;
+            std::fs::write(path.join("first"), "text").unwrap();
+            until("the replica restarts", || has_said("service `web` restarted")).await;
+            assert!(has_said("exited with code 1"), "{messages:?}");
+            assert_eq!(pool.with(|state| copies(state, "first")), 1);
+            operator.interrupt.cancel();
+        };
+        let client = pool.client("developer");
+        tokio::join!(client.run(watching), change).0.unwrap().unwrap();
     });
 }

@@ -29,6 +29,17 @@ pub fn current() -> Option<Connect> {
     CONNECT.try_with(Arc::clone).ok()
 }
 
+/// Lets `work` use the network of this task, also if it runs in a task of its own.
+pub fn inherited<T>(work: impl Future<Output = T>) -> impl Future<Output = T> {
+    let connect = current();
+    async move {
+        match connect {
+            Some(connect) => connecting_with(connect, work).await,
+            None => work.await,
+        }
+    }
+}
+
 /// Connects to a TCP port, or to the simulation if this task has one.
 ///
 /// # Errors

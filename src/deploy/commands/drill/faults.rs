@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+
 use crate::deploy::error::DeployError;
 use crate::hosts::Host;
 use crate::plan::drill::schedule::HostFault;
@@ -9,57 +11,45 @@ use hoist_engine::{Engine, Progress, WaitError, models, wait_until};
 
 const SCRIPT: &str = include_str!("../../../../provision/drill/fault.sh");
 
-/// A local host of the twin.
-pub(super) struct Victim<'a> {
-    /// The engine that runs the host's container.
-    pub outer: &'a Engine,
-    pub host: &'a Host,
+/// One action on a host of the twin.
+#[derive(Debug, Clone, Copy)]
+pub enum FaultAction<'a> {
+    Begin(HostFault),
+    End(HostFault),
+    /// Kills the main process of a container.
+    Kill {
+        container: &'a str,
+        process: i64,
+    },
 }
 
-impl Victim<'_> {
-    pub(super) async fn begin(&self, fault: HostFault) -> Result<(), DeployError> {
-        match fault {
-            HostFault::Kill => Ok(self.outer.kill_container(&self.host.id, "KILL").await?),
-            HostFault::RestartEngine => self.run(&["stop-engine"]).await,
-            HostFault::CutOff => self.run(&["cut-off"]).await,
-        }
-    }
+/// Causes faults on hosts. The simulation has an implementation for its own hosts.
+pub trait FaultInjector: Sync {
+    /// Carries out an action, without waiting for the cluster to notice it.
+    fn apply<'a>(&'a self, host: &'a Host, action: FaultAction<'a>) -> BoxFuture<'a, Result<(), DeployError>>;
+}
 
-    pub(super) async fn end(&self, fault: HostFault) -> Result<(), DeployError> {
-        match fault {
-            HostFault::Kill => Ok(self.outer.start_container(&self.host.id).await?),
-            HostFault::RestartEngine => self.run(&["start-engine"]).await,
-            HostFault::CutOff => self.run(&["reconnect"]).await,
-        }
-    }
+/// The engine that runs the containers of local hosts.
+pub(super) struct LocalHosts<'a>(pub &'a Engine);
 
-    /// Kills the main process of a container. `inner` is the host's own engine.
-    pub(super) async fn kill_replica(&self, inner: &Engine, container: &str) -> Result<(), DeployError> {
-        let main_process = || async {
-            match inner.inspect_container(container).await {
-                Err(error) if error.is_not_found() => Ok(None),
-                found => found.map(|found| found.state.and_then(|state| state.pid)),
+impl FaultInjector for LocalHosts<'_> {
+    fn apply<'a>(&'a self, host: &'a Host, action: FaultAction<'a>) -> BoxFuture<'a, Result<(), DeployError>> {
+        Box::pin(async move {
+            match action {
+                FaultAction::Begin(HostFault::Kill) => Ok(self.0.kill_container(&host.id, "KILL").await?),
+                FaultAction::Begin(HostFault::RestartEngine) => self.run(host, &["stop-engine"]).await,
+                FaultAction::Begin(HostFault::CutOff) => self.run(host, &["cut-off"]).await,
+                FaultAction::End(HostFault::Kill) => Ok(self.0.start_container(&host.id).await?),
+                FaultAction::End(HostFault::RestartEngine) => self.run(host, &["start-engine"]).await,
+                FaultAction::End(HostFault::CutOff) => self.run(host, &["reconnect"]).await,
+                FaultAction::Kill { process, .. } => self.run(host, &["kill-process", &process.to_string()]).await,
             }
-        };
-        let Some(process) = main_process().await?.filter(|process| *process > 1) else {
-            return Err(self.failed("the replica has ended before the fault"));
-        };
-        self.run(&["kill-process", &process.to_string()]).await?;
-        // Until the engine has noticed it, the service would seem to have recovered.
-        let has_ended = || async {
-            main_process().await.map(|now| match now == Some(process) {
-                true => Progress::Pending("the killed replica still runs".to_owned()),
-                false => Progress::Ready(()),
-            })
-        };
-        match wait_until(Duration::from_secs(60), Duration::from_millis(200), has_ended).await {
-            Ok(()) => Ok(()),
-            Err(WaitError::Failed(error)) => Err(error.into()),
-            Err(timeout) => Err(self.failed(&timeout.to_string())),
-        }
+        })
     }
+}
 
-    async fn run(&self, arguments: &[&str]) -> Result<(), DeployError> {
+impl LocalHosts<'_> {
+    async fn run(&self, host: &Host, arguments: &[&str]) -> Result<(), DeployError> {
         let words = ["sh", "-c", SCRIPT, "fault"]
             .into_iter()
             .chain(arguments.iter().copied());
@@ -71,19 +61,49 @@ impl Victim<'_> {
         };
         let mut output = Vec::new();
         let collect = |part: hoist_engine::attach::OutputChunk| output.extend_from_slice(&part.bytes);
-        match self.outer.exec(&self.host.id, command, collect).await? {
-            0 => Ok(()),
-            code => Err(self.failed(&format!(
-                "`{}` exited with code {code}: {}",
-                arguments.join(" "),
-                String::from_utf8_lossy(&output).trim()
-            ))),
+        let code = self.0.exec(&host.id, command, collect).await?;
+        if code == 0 {
+            return Ok(());
         }
+        let (command, output) = (arguments.join(" "), String::from_utf8_lossy(&output));
+        let reason = format!("`{command}` exited with code {code}: {}", output.trim());
+        Err(failed(host, &reason))
     }
+}
 
-    fn failed(&self, reason: &str) -> DeployError {
-        DeployError::Drill {
-            reason: format!("host `{}`: {reason}", self.host.name),
+/// Kills the main process of a container, and waits until `engine`, the host's own, has noticed it.
+pub(super) async fn kill_replica(
+    injector: &dyn FaultInjector,
+    host: &Host,
+    engine: &Engine,
+    container: &str,
+) -> Result<(), DeployError> {
+    let main_process = || async {
+        match engine.inspect_container(container).await {
+            Err(error) if error.is_not_found() => Ok(None),
+            found => found.map(|found| found.state.and_then(|state| state.pid)),
         }
+    };
+    let Some(process) = main_process().await?.filter(|process| *process > 1) else {
+        return Err(failed(host, "the replica has ended before the fault"));
+    };
+    injector.apply(host, FaultAction::Kill { container, process }).await?;
+    // Until the engine has noticed it, the service would seem to have recovered.
+    let has_ended = || async {
+        main_process().await.map(|now| match now == Some(process) {
+            true => Progress::Pending("the killed replica still runs".to_owned()),
+            false => Progress::Ready(()),
+        })
+    };
+    match wait_until(Duration::from_secs(60), Duration::from_millis(200), has_ended).await {
+        Ok(()) => Ok(()),
+        Err(WaitError::Failed(error)) => Err(error.into()),
+        Err(timeout) => Err(failed(host, &timeout.to_string())),
+    }
+}
+
+fn failed(host: &Host, reason: &str) -> DeployError {
+    DeployError::Drill {
+        reason: format!("host `{}`: {reason}", host.name),
     }
 }

@@ -16,6 +16,7 @@ use crate::plan::drill::verdict::Sample;
 use crate::plan::ingress::{self, RouteProtocol};
 use hoist_compose::Project;
 use hoist_compose::model::Protocol;
+use hoist_engine::in_memory;
 
 /// Time between two requests to one target, whether or not the first has its answer.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -134,7 +135,7 @@ impl Load {
         let samples = Arc::new(Mutex::new(vec![Vec::new(); targets.len()]));
         for (index, target) in targets.iter().cloned().map(Arc::new).enumerate() {
             let (addresses, samples) = (Arc::clone(&addresses), Arc::clone(&samples));
-            clients.spawn(async move {
+            clients.spawn(in_memory::inherited(async move {
                 let (mut ticks, mut requests) = (tokio::time::interval(INTERVAL), JoinSet::new());
                 ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
                 for turn in 0_usize.. {
@@ -144,12 +145,12 @@ impl Load {
                     let first = turn.checked_rem(order.len()).unwrap_or(0);
                     order.rotate_left(first);
                     let (target, samples, at) = (Arc::clone(&target), Arc::clone(&samples), began.elapsed());
-                    requests.spawn(async move {
+                    requests.spawn(in_memory::inherited(async move {
                         let is_good = target.ask(&order).await;
                         samples.lock().unwrap_or_else(PoisonError::into_inner)[index].push(Sample { at, is_good });
-                    });
+                    }));
                 }
-            });
+            }));
         }
         Load {
             targets,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::faults::Victim;
+use super::faults::{self, FaultAction, FaultInjector};
 use super::load::{self, Load};
 use super::replicas::{ReadyReplicas, is_cluster_whole};
 use super::{DrillOptions, DrillReport, FaultRecovery, FaultReport, markers};
@@ -17,12 +17,12 @@ use crate::deploy::error::DeployError;
 use crate::deploy::event::{Event, Events};
 use crate::deploy::hosts::pool::{self, Pool};
 use crate::deploy::operator::Operator;
+use crate::hosts::Host;
 use crate::plan::UpOptions;
 use crate::plan::drill::schedule::{Fault, HostFault, schedule};
 use crate::plan::drill::twin::Twin;
 use crate::plan::drill::verdict::{Measurements, Sample, Verdict};
 use hoist_compose::Project;
-use hoist_engine::Engine;
 use hoist_engine::error::cause_chain;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -33,8 +33,7 @@ const STEADY: Duration = Duration::from_secs(3);
 struct Trial<'a> {
     twin: &'a Twin,
     project: &'a Arc<Project>,
-    /// The engine that runs the twin's hosts.
-    outer: &'a Engine,
+    injector: &'a dyn FaultInjector,
     operator: &'a Operator,
     options: DrillOptions,
     pool: Pool,
@@ -45,10 +44,14 @@ struct Trial<'a> {
 }
 
 /// Runs all faults on a twin that is up.
-pub(super) async fn run(
+///
+/// # Errors
+///
+/// No replica runs, a host does not answer between two faults, or a fault cannot be caused.
+pub async fn run_faults(
     twin: &Twin,
     project: &Arc<Project>,
-    outer: &Engine,
+    injector: &dyn FaultInjector,
     operator: &Operator,
     options: DrillOptions,
 ) -> Result<DrillReport, DeployError> {
@@ -82,7 +85,7 @@ pub(super) async fn run(
         load: Load::start(answering.into_iter().flatten().collect(), addresses),
         twin,
         project,
-        outer,
+        injector,
         operator,
         options,
         pool,
@@ -190,8 +193,8 @@ impl Trial<'_> {
         };
         self.measured.entry(service.to_owned()).or_default().lost_all_replicas |= replicas.len() == 1;
         let replica = &replicas[index];
-        let inner = &self.pool.engines.hosts[&replica.host];
-        self.victim(&replica.host)?.kill_replica(inner, &replica.id).await
+        let engine = &self.pool.engines.hosts[&replica.host];
+        faults::kill_replica(self.injector, self.host(&replica.host)?, engine, &replica.id).await
     }
 
     async fn disturb_host(&mut self, before: &ReadyReplicas, host: &str, kind: HostFault) -> Result<(), DeployError> {
@@ -200,13 +203,13 @@ impl Trial<'_> {
         }
         self.load.use_addresses(addresses(&self.pool, Some(host)));
         self.replicas(Some(host)).await;
-        self.victim(host)?.begin(kind).await?;
+        self.injector.apply(self.host(host)?, FaultAction::Begin(kind)).await?;
         let began = Instant::now();
         while began.elapsed() < self.options.fault_duration {
             sleep(POLL_INTERVAL).await;
             self.replicas(Some(host)).await;
         }
-        self.victim(host)?.end(kind).await
+        self.injector.apply(self.host(host)?, FaultAction::End(kind)).await
     }
 
     /// Waits until the twin is whole again. Runs `up` if it does not get there by itself.
@@ -284,12 +287,9 @@ impl Trial<'_> {
         replicas
     }
 
-    fn victim(&self, name: &str) -> Result<Victim<'_>, DeployError> {
+    fn host(&self, name: &str) -> Result<&Host, DeployError> {
         let host = self.pool.hosts.iter().find(|host| host.name == name);
-        Ok(Victim {
-            outer: self.outer,
-            host: host.ok_or_else(|| failed(format!("the twin has no host `{name}`")))?,
-        })
+        host.ok_or_else(|| failed(format!("the twin has no host `{name}`")))
     }
 
     /// Returns an operator that reports no progress, and waits no longer than for a recovery.

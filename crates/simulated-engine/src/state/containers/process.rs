@@ -6,7 +6,8 @@ use std::ops::RangeInclusive;
 use jiff::SignedDuration;
 
 use super::ending::{exit_code, sleep_time};
-use super::{RunState, SimulatedHealth};
+use super::{KILLED, RunState, SimulatedHealth};
+use crate::call::Refusal;
 use crate::fields::Fields;
 use crate::state::State;
 use crate::state::timeline::DueChange;
@@ -118,6 +119,19 @@ impl State {
                 self.hosts[host].containers[id].restarts = restarts;
             }
         }
+    }
+
+    /// Kills the process of a container without the engine, so that its restart policy applies.
+    ///
+    /// # Errors
+    ///
+    /// There is no such host or container.
+    pub fn kill_process(&mut self, host: &str, container: &str) -> Result<(), Refusal> {
+        let host = self.hosts.get_index_of(host);
+        let host = host.ok_or_else(|| Refusal::not_found("no such host"))?;
+        let id = self.container_id(host, container)?;
+        self.schedule_process(host, &id, SignedDuration::ZERO, ProcessChange::Exit(KILLED));
+        Ok(())
     }
 
     /// Ends a process with a code, and applies the restart policy of its container.

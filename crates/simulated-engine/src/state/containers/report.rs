@@ -52,7 +52,7 @@ impl SimulatedContainer {
         let mut report = json!({
             "Status": self.state.word(), "Running": self.is_running(), "Paused": self.state == RunState::Paused,
             "Restarting": self.state == RunState::Restarting, "ExitCode": self.exit_code, "Error": self.error,
-            "Pid": if self.is_running() { 1000 } else { 0 },
+            "Pid": if self.is_running() { 1000 + self.starts } else { 0 },
             "StartedAt": time(self.started), "FinishedAt": time(self.finished),
         });
         if let Some(health) = health {
