@@ -24,6 +24,13 @@ RUN printf '%s\n' 'PasswordAuthentication no' 'PermitRootLogin no' 'UseDNS no' '
        fstrim.timer systemd-networkd-wait-online.service \
     && : >/etc/machine-id
 
+# Save processor time. udev runs programs for each interface of a container.
+RUN systemctl mask getty-static.service getty@.service serial-getty@.service \
+    && mkdir -p /etc/systemd/system.conf.d /etc/systemd/system/docker.service.d \
+    && printf '[Manager]\nDefaultEnvironment=GOGC=400\n' >/etc/systemd/system.conf.d/go.conf \
+    && printf '[Service]\nExecStartPost=/bin/udevadm control --stop-exec-queue\n' >/etc/systemd/system/docker.service.d/udev.conf \
+    && echo 'KexAlgorithms curve25519-sha256' >/etc/ssh/sshd_config.d/key-exchange.conf
+
 # A server that has Docker already, because an emulated processor needs minutes to install it. The
 # engine does not start before Hoist has configured it.
 FROM bare AS docker
@@ -35,16 +42,11 @@ RUN apt-get update \
        unattended-upgrades \
     && rm /etc/systemd/system/multi-user.target.wants/docker.service /etc/systemd/system/sockets.target.wants/docker.socket
 
-# Save processor time. runc needs seconds for each healthcheck, and udev runs programs for each
-# interface of a container. The engine loads its AppArmor profile itself.
+# Save more processor time. runc needs seconds for each healthcheck. The engine loads its AppArmor
+# profile itself.
 RUN ln -s /usr/bin/crun /usr/local/sbin/runc \
-    && systemctl mask apparmor.service getty-static.service getty@.service serial-getty@.service systemd-logind.service \
-       unattended-upgrades.service \
-    && sed -i /pam_systemd/d /etc/pam.d/common-session \
-    && mkdir -p /etc/systemd/system.conf.d /etc/systemd/system/docker.service.d \
-    && printf '[Manager]\nDefaultEnvironment=GOGC=400\n' >/etc/systemd/system.conf.d/go.conf \
-    && printf '[Service]\nExecStartPost=/bin/udevadm control --stop-exec-queue\n' >/etc/systemd/system/docker.service.d/udev.conf \
-    && echo 'KexAlgorithms curve25519-sha256' >/etc/ssh/sshd_config.d/key-exchange.conf
+    && systemctl mask apparmor.service systemd-logind.service unattended-upgrades.service \
+    && sed -i /pam_systemd/d /etc/pam.d/common-session
 
 # The only package source is a folder, which has the same engine under a higher version. Tests of
 # updates add it to the list of packages.

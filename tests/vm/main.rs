@@ -51,8 +51,8 @@ networks:
 #[test]
 fn project_runs_on_bare_virtual_machines() {
     let machines = Machines::boot("12-bare 12-bare 12-bare", 1500);
-    let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "vm");
-    // With a fixed name, a run on reused machines continues the project of the failed run.
+    // With a fixed name and state, a run on reused machines continues the project of the failed run.
+    let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "vm").on_pool("virtual-machines", &machines.state());
     project.name = "virtual-machines".to_owned();
     let service = format!("{}_web", project.name);
     project.compose(&compose(&project.name, &machines));
@@ -66,6 +66,7 @@ fn project_runs_on_bare_virtual_machines() {
     println!("from bare to a cluster of three: {:.0?}", hosts.took);
     assert!(hosts.succeeds().stderr.contains("starting a test container") || machines.kept);
     raise_heartbeat_period(&machines);
+    replace_runc(&machines);
 
     let up = project.run(&["--progress", "plain", "up", "--wait-timeout", "1500"]);
     println!("from the cluster to a running project: {:.0?}", up.took);
@@ -102,6 +103,18 @@ fn raise_heartbeat_period(machines: &Machines) {
             Ok(())
         } else {
             Err(nodes)
+        }
+    });
+}
+
+/// Lets the engines use crun once bootstrap has started its container with runc, which needs seconds
+/// for each healthcheck on an emulated processor. Only crun needs D-Bus.
+fn replace_runc(machines: &Machines) {
+    let script = "DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends crun dbus && \
+                  systemctl start dbus && ln -sf /usr/bin/crun /usr/local/sbin/runc";
+    std::thread::scope(|scope| {
+        for machine in &machines.all {
+            scope.spawn(|| machine.root(script));
         }
     });
 }
@@ -260,7 +273,7 @@ fn replica_restarts_after_reboot(machines: &Machines, project: &Project, service
             "docker ps --quiet --filter health=healthy --filter label=com.docker.swarm.service.name={service}"
         ))?;
         if ids.is_empty() {
-            Err("not yet".to_owned())
+            Err(machine.try_root("cat /proc/loadavg; docker ps --all --format '{{.Names}} {{.Status}}'")?)
         } else {
             Ok(())
         }
@@ -314,9 +327,16 @@ fn down_removes_all_resources(machines: &Machines, project: &Project) {
     down.succeeds();
     println!("down: {:.0?}", down.took);
     for machine in &machines.all {
-        assert_eq!(machine.root("docker ps --all --quiet"), "", "{}", machine.name);
+        assert_eq!(machine.root("docker ps --quiet"), "", "{}", machine.name);
         page(machine, PUBLISHED).unwrap_err();
         page(machine, ROUTED).unwrap_err();
+    }
+    // Swarm removes the stopped containers of tasks by itself, some seconds later.
+    for machine in &machines.all {
+        wait_for("no container remains", WAIT_LIMIT, || {
+            let left = machine.try_root("docker ps --all --format '{{.Names}}'")?;
+            if left.is_empty() { Ok(()) } else { Err(left) }
+        });
     }
     let networks = manager(machines).root("docker network ls --filter driver=overlay --format '{{.Name}}'");
     assert_eq!(networks, "ingress");
