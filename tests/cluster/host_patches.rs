@@ -54,8 +54,9 @@ fn killed_engine_updates_continue_without_a_failed_request() {
     (project.run(&["hosts", "patch", "--engine", "99"])).fails(12, &["only these versions: 26."]);
     assert_eq!(starts(), before);
 
-    // An update cannot be repeated like a reboot, and it has about 14 stages.
-    let killed = under_load(&project, &words, kills().div_ceil(10));
+    // An update cannot be repeated like a reboot. It has about 14 stages, and some of them pass during
+    // the delay of a kill.
+    let killed = under_load(&project, &words, kills().div_ceil(7));
     assert!(killed >= kills(), "the command has fewer stages than ROUNDS");
     assert!(hosts.iter().all(|host| version(host).starts_with("26.")));
 
