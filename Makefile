@@ -58,9 +58,13 @@ test-vm: ## test bootstrap, the routing mesh, reboots and faults on virtual mach
 test-fast: ## run the tests that need no Docker Engine
 	@setup/run-tests fast
 
-.PHONY: simulate planted-bugs
+.PHONY: simulate simulated-waits planted-bugs
 simulate: ## run commands on a simulated pool with faults (SEEDS=2000 FIRST_SEED=0 SCENARIO=Drain)
 	SEEDS=$${SEEDS:-2000} cargo test --locked --profile fast --test simulation seeds::invariants_hold -- --nocapture
+
+simulated-waits: ## list the waits and retries of src/deploy that the simulation does not reach
+	@setup/packages waits
+	@setup/simulated-waits
 
 .PHONY: record-version
 record-version: ## record what this version stores in a pool, for the tests of later versions

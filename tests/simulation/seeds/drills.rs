@@ -120,3 +120,17 @@ fn drill_skips_further_faults_if_a_host_stays_off() {
     assert!(!later.is_empty(), "{report:?}");
     assert!(later.iter().all(|one| *one == FaultRecovery::Skipped), "{report:?}");
 }
+
+#[test]
+fn drill_does_not_wait_for_a_port_that_never_answered() {
+    let services = "services:
+  web: {image: nginx, deploy: {mode: global}}
+  idle: {image: nginx, ports: [{target: 80, published: 8080, mode: host}], deploy: {replicas: 0}}";
+    let report = drill(services, false);
+    assert_eq!(
+        verdicts(&report),
+        [("web", Availability::Available, Data::None)],
+        "{report:?}"
+    );
+    assert_eq!(report.failures(), [""; 0]);
+}

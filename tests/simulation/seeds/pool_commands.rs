@@ -4,17 +4,18 @@ use std::path::Path;
 use std::time::Duration;
 
 use hoist::deploy::DeployError;
-use hoist::deploy::commands::{doctor, patch_hosts};
+use hoist::deploy::commands::{doctor, manage_hosts, patch_hosts, read_state};
 use hoist::deploy::state::{known_projects, lock};
 use hoist::plan::diagnosis::{Check, Finding, Severity};
 use hoist::plan::operations::host_patches::PatchRequest;
 use hoist_engine::labels;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, Snapshot, VirtualPool};
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::aged_pool::{label_as_bootstrapped_with, prepare, run_all, run_all_in, state_directory};
 use super::commands::{self, Command, Ending, Invocation};
-use super::files::{File, HOSTS, Shop};
+use super::files::{File, HOSTS, Shop, WEB};
 use super::observed;
 use super::recorded_versions::{Objects, Recording};
 
@@ -24,6 +25,22 @@ fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path)) {
     let recording = Recording::all().pop().unwrap();
     let (file, state) = (recording.file(), state_directory());
     prepare(&recording.pool(), async |pool| work(pool, file, state.path()).await);
+}
+
+fn new_version() -> Shop {
+    Shop {
+        version: 1,
+        ..Shop::default()
+    }
+}
+
+fn up(user: &str, shop: Shop) -> Invocation {
+    Invocation {
+        user: user.to_owned(),
+        file: File::Shop(shop),
+        command: Command::Up,
+        waits_for_lock: false,
+    }
 }
 
 pub fn inject(pool: &VirtualPool, faults: &[(&'static str, Fault)]) {
@@ -107,15 +124,7 @@ fn up_resumes_what_a_killed_save_has_paused() {
 #[test]
 fn hosts_patch_needs_the_locks_of_all_projects() {
     on_pool(async |pool, _, state| {
-        let deployment = Invocation {
-            user: "other".to_owned(),
-            file: File::Shop(Shop {
-                version: 1,
-                ..Shop::default()
-            }),
-            command: Command::Up,
-            waits_for_lock: false,
-        };
+        let deployment = up("other", new_version());
         let patching = async {
             sleep(Duration::from_secs(10)).await;
             let (project, operator) = (commands::project(File::Blog), commands::operator(state));
@@ -164,5 +173,81 @@ fn unlock_of_the_pool_leaves_the_locks_of_projects() {
         let unlocked = pool.client("colleague").run(unlocking).await.unwrap().unwrap();
         assert!(unlocked.holder.unwrap().command.starts_with("hosts patch"));
         assert!(!is_locked(labels::LOCK_OF_POOL) && is_locked("shop"));
+    });
+}
+
+#[test]
+fn up_stops_if_its_lock_is_removed() {
+    on_pool(async |pool, _, state| {
+        pool.observe(|state, change| {
+            if change.call.starts_with("POST /services/") && change.is_done {
+                // Only the first change of a service finds the lock.
+                let _ = state.send(HOSTS[0], "DELETE", "/configs/hoist-lock-shop", &Value::Null);
+            }
+        });
+        let ending = up("ann", new_version()).run(pool, state).await.ending;
+        assert_eq!(ending, Ending::Failed("the lock was lost".to_owned()));
+    });
+}
+
+#[test]
+fn locked_file_counts_before_its_holder_has_written_it() {
+    let shop = Shop {
+        on_one_engine: true,
+        ..Shop::default()
+    };
+    prepare(&Snapshot::of_new_engine(HOSTS[0]), async |pool| {
+        let state = state_directory();
+        let second = async {
+            let file = loop {
+                sleep(Duration::from_millis(50)).await;
+                if let Some(file) = std::fs::read_dir(state.path().join("locks"))
+                    .into_iter()
+                    .flatten()
+                    .next()
+                {
+                    break file.unwrap().path();
+                }
+            };
+            std::fs::write(file, "").unwrap();
+            up("bob", shop).run(pool, state.path()).await
+        };
+        let first = up("ann", shop);
+        let (first, second) = tokio::join!(first.run(pool, state.path()), second);
+        assert_eq!((first.ending, second.ending), (Ending::Succeeded, Ending::Locked));
+    });
+}
+
+#[test]
+fn list_of_hosts_shows_a_silent_host_before_the_cluster_does() {
+    on_pool(async |pool, file, state| {
+        let (project, operator) = (commands::project(file), commands::operator(state));
+        pool.kill_host(HOSTS[2]);
+        let listing = Box::pin(read_state::hosts(&project, &operator));
+        let hosts = pool.client("reader").run(listing).await.unwrap().unwrap();
+        let states: Vec<&str> = hosts.iter().map(|host| host.state.as_str()).collect();
+        assert_eq!(states, ["ready", "ready", "no answer"]);
+    });
+}
+
+#[test]
+fn interrupted_drain_leaves_the_host_active_and_loses_no_replica() {
+    on_pool(async |pool, file, state| {
+        let (project, operator) = (commands::project(file), commands::operator(state));
+        pool.with(|state| state.reset_lowest_ready());
+        let interrupt = operator.interrupt.clone();
+        pool.observe(move |_, change| {
+            if change.call.starts_with("POST /services/") && change.is_done {
+                interrupt.cancel();
+            }
+        });
+        let hosts = [HOSTS[1].to_owned()];
+        let draining = Box::pin(manage_hosts::drain(&project, &operator, &hosts));
+        pool.client("ann").run(draining).await.unwrap().unwrap_err();
+        observed::settle(pool).await;
+        let node = pool.with(|state| observed::of_cluster(state, &format!("/nodes/{}", HOSTS[1])));
+        assert_eq!(node.unwrap()["Spec"]["Availability"], "active");
+        let ready = pool.with(|state| (state.lowest_ready("shop_web"), state.ready("shop_web")));
+        assert_eq!(ready, (WEB, WEB));
     });
 }

@@ -10,11 +10,16 @@ use super::aged_pool::without_shop;
 use super::commands::{Command, Ending, Invocation};
 use super::files::{File, HOSTS};
 
-/// Runs `up`, and returns its error. `interfere` runs after the plan, when Hoist has created the
-/// network.
-async fn error_of_up(pool: &VirtualPool, state: &Path, services: &'static str, interfere: fn(&mut State)) -> String {
+/// Runs `up`, and returns its error. `interfere` runs after the plan, when `call` has taken effect.
+async fn error_of_up(
+    pool: &VirtualPool,
+    state: &Path,
+    services: &'static str,
+    call: &'static str,
+    interfere: fn(&mut State),
+) -> String {
     pool.observe(move |state, change| {
-        if change.call == "POST /networks/create" && change.is_done {
+        if change.call == call && change.is_done {
             interfere(state);
         }
     });
@@ -42,7 +47,7 @@ networks: {default: {ipam: {config: [subnet: 10.99.0.0/28]}}}";
         state.send(HOSTS[0], "POST", "/services/create", &service).unwrap();
     };
     without_shop(async move |pool, state| {
-        let error = error_of_up(pool, state, services, fill_network).await;
+        let error = error_of_up(pool, state, services, "POST /networks/create", fill_network).await;
         assert!(error.contains("address"), "{error}");
     });
 }
@@ -65,7 +70,16 @@ fn up_does_not_wait_for_a_late_restart_on_a_taken_port() {
         }
     };
     without_shop(async move |pool, state| {
-        let error = error_of_up(pool, state, services, take_port).await;
+        let error = error_of_up(pool, state, services, "POST /networks/create", take_port).await;
         assert!(error.contains("8080") && error.contains("in use"), "{error}");
+    });
+}
+
+#[test]
+fn up_names_the_rate_limit_that_keeps_hosts_from_pulling() {
+    let services = "services: {web: {image: nginx}}";
+    without_shop(async move |pool, state| {
+        let error = error_of_up(pool, state, services, "POST /services/create", State::reach_rate_limit).await;
+        assert!(error.contains("the rate limit of Docker Hub is reached"), "{error}");
     });
 }

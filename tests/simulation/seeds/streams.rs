@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use hoist::deploy::commands::attach::AttachedProcess;
 use hoist::deploy::commands::attached_up::{ContainerReport, Phases, Runs};
 use hoist::deploy::commands::logs::Logs;
 use hoist::deploy::commands::selection::Selection;
 use hoist::deploy::commands::{events, lifecycle};
 use hoist::deploy::{DeployError, Operator};
-use hoist_engine::LogOptions;
+use hoist_engine::{Endpoint, Engine, LogOptions};
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
@@ -181,5 +182,32 @@ fn attached_up_reports_each_exit_after_its_lines() {
         reports.sort_by(|one, other| one.0.cmp(&other.0));
         let reports: Vec<String> = reports.iter().map(|(host, text)| format!("{host} {text}")).collect();
         assert_eq!(reports, on_each_host(&["one", "two", "exit 3"]));
+    });
+}
+
+#[test]
+fn attach_tells_a_detached_user_from_a_restarted_container() {
+    let services = "services: {shell: {image: tools, x-runtime: container, stdin_open: true, tty: true}}";
+    without_shop(async |pool, state| {
+        run_all_in(pool, state, &[(File::Services(services), Command::Up)]).await;
+        let shell = pool.with(|state| observed::containers(state, "shop")).remove(0);
+        let address = VirtualPool::address(HOSTS.iter().position(|host| *host == shell.host).unwrap());
+        let attaching = async {
+            let engine = Engine::new(shell.host, &Endpoint::Tcp { address, port: 2375 }).unwrap();
+            let details = engine.inspect_container(&shell.id).await.unwrap();
+            for (restarts, code) in [(false, 0), (true, 137)] {
+                let attached = AttachedProcess::open(&engine, &details, true, None).await.unwrap();
+                if restarts {
+                    for action in ["kill", "start"] {
+                        let target = format!("/containers/{}/{action}", shell.id);
+                        pool.with(|state| state.send(shell.host, "POST", &target, &Value::Null))
+                            .unwrap();
+                        sleep(Duration::from_secs(1)).await;
+                    }
+                }
+                assert_eq!(attached.exit.code().await.unwrap(), code);
+            }
+        };
+        until_it_ends(pool, attaching).await;
     });
 }

@@ -21,6 +21,7 @@ pub(super) struct SimulatedRegistry {
     /// The current digests of described images, by `repository:tag`.
     current: BTreeMap<String, String>,
     configs: BTreeMap<String, ImageConfig>,
+    has_reached_rate_limit: bool,
 }
 
 /// An image that an engine has.
@@ -88,6 +89,13 @@ impl SimulatedRegistry {
         self.current.insert(name, digest);
     }
 
+    fn check_rate_limit(&self) -> Result<(), Refusal> {
+        match self.has_reached_rate_limit {
+            true => Err(Refusal::failed("toomanyrequests: the rate limit is reached")),
+            false => Ok(()),
+        }
+    }
+
     /// Returns the digest that a name refers to now.
     fn digest(&self, name: &str) -> String {
         let reference = ImageReference::parse(name);
@@ -111,6 +119,11 @@ impl State {
         self.registry.push(name, config);
     }
 
+    /// Lets the registry refuse all further requests.
+    pub fn reach_rate_limit(&mut self) {
+        self.registry.has_reached_rate_limit = true;
+    }
+
     /// Returns the image with this name or id.
     pub(super) fn image(&self, host: usize, name: &str) -> Option<&SimulatedImage> {
         let images = &self.hosts[host].images;
@@ -131,7 +144,8 @@ impl State {
     }
 
     /// Pulls an image from the registry.
-    pub(super) fn pull(&mut self, host: usize, name: &str) {
+    pub(super) fn pull(&mut self, host: usize, name: &str) -> Result<(), Refusal> {
+        self.registry.check_rate_limit()?;
         let digest = self.registry.digest(name);
         let config = self.registry.config(&digest);
         let reference = ImageReference::parse(name);
@@ -144,6 +158,7 @@ impl State {
         };
         let tag = reference.digest.is_none().then(|| reference.listed());
         self.add_image(host, image, tag);
+        Ok(())
     }
 
     /// Adds an image or its names, and moves the tag from its previous image.
@@ -190,7 +205,7 @@ impl State {
             digest if digest.starts_with("sha256:") => format!("{repository}@{digest}"),
             tag => format!("{repository}:{tag}"),
         };
-        self.pull(host, &name);
+        self.pull(host, &name)?;
         message(format!("Status: Downloaded newer image for {name}"))
     }
 
@@ -294,6 +309,7 @@ impl State {
 
     /// Returns the description of an image in the registry.
     pub(super) fn distribution(&self, name: &str) -> ApiResult {
+        self.registry.check_rate_limit()?;
         let digest = self.registry.digest(name);
         SimulatedResponse::ok(json!({
             "Descriptor": {

@@ -49,6 +49,7 @@ impl State {
             ("POST", ["containers", name, "rename"]) => self.rename_container(host, name, call),
             ("POST", ["containers", name, "update"]) => self.update_container(host, name, call),
             ("POST", ["containers", name, "wait"]) => self.wait_for_container(host, name, call),
+            ("POST", ["containers", name, "attach"]) => self.attach_to_container(host, name),
             ("GET", ["containers", name, "logs"]) => self.logs(host, name, call),
             ("PUT", ["containers", name, "archive"]) => self.upload(host, name, call),
             ("GET" | "HEAD", ["containers", name, "archive"]) => self.download(host, name, call),

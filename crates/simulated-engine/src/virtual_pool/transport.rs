@@ -12,6 +12,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::upgrade::OnUpgrade;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
@@ -24,6 +25,7 @@ use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
 use crate::fault::{Fault, hash};
 use crate::fields::Fields;
 use crate::server::{Body, boxed, continued, response, send_output};
+use crate::state::State;
 
 /// Bytes that a connection holds in each direction.
 const BUFFER: usize = 256 * 1024;
@@ -93,6 +95,31 @@ impl Client {
         let mut random = fastrand::Rng::with_seed(sent.key);
         self.travel(&sent, &mut random).await;
         let fault = self.fault_for(&sent, &mut random);
+        if fault.is_some() || !self.waits_for_container(&sent) {
+            return self.answer(sent, fault, random, upgrade).await;
+        }
+        // An engine confirms such a call at once, and sends the exit code later as the body.
+        self.travel(&sent, &mut random).await;
+        self.until_online().await?;
+        // A task of its own, because `travel` must not be cancelled.
+        let answer = tokio::spawn(self.answer(sent, None, random, upgrade));
+        let exit_code = async { Ok(answer.await??.into_body().collect().await?.to_bytes()) };
+        Ok(continued(Response::default(), stream::once(exit_code)))
+    }
+
+    fn waits_for_container(&self, sent: &SentCall) -> bool {
+        let waits = |state: &mut State| matches!(state.answer(sent.host, &sent.call), Ok(SimulatedResponse::Later));
+        sent.text.ends_with("/wait") && self.is_running(sent.host) && self.pool.with(waits)
+    }
+
+    /// Lets a call that has reached its host take effect, and carries the answer back.
+    async fn answer(
+        self,
+        sent: SentCall,
+        fault: Option<Fault>,
+        mut random: fastrand::Rng,
+        upgrade: OnUpgrade,
+    ) -> io::Result<Response<Body>> {
         let outcome = self.take_effect(&sent, fault, &mut random).await;
         let status = match &outcome {
             None => "no answer".to_owned(),
@@ -100,7 +127,7 @@ impl Client {
             Some(Err(refusal)) => refusal.to_string(),
         };
         let marked = fault.map_or_else(String::new, |fault| format!(" <== {fault:?}"));
-        let (client, engine, SentCall { text, name, .. }) = (&self.name, &self.pool.0.hosts[host], &sent);
+        let (client, engine, SentCall { text, name, .. }) = (&self.name, &self.pool.0.hosts[sent.host], &sent);
         (self.pool).note(format_args!("{client} > {engine} {text} {name}: {status}{marked}"));
         self.travel(&sent, &mut random).await;
         self.until_online().await?;

@@ -3,7 +3,7 @@
 use hoist_simulated_engine::{Fault, PlannedFault};
 
 use super::run::{Planned, run_scenario};
-use super::scenarios::HostScenario;
+use super::scenarios::{HostCommand, HostScenario};
 use crate::seeds::commands::Ending;
 
 /// Checks that all faults happen and all invariants hold. Returns the end of the command that has
@@ -19,6 +19,7 @@ fn check(
             .map(|&(call, skip, fault)| PlannedFault { call, skip, fault })
             .collect(),
         dying_host,
+        repeats_at_once: false,
     };
     let (report, ending) = run_scenario(0, scenario, Some(planned));
     let trace = report.trace.join("\n");
@@ -104,4 +105,22 @@ fn second_operator_changes_no_host_until_the_first_is_done() {
     let of_second = || meanwhile.lines().filter(|line| line.contains("op2 > "));
     assert!(of_second().any(|line| line.contains("hoist-lock-_pool already exists")));
     assert!(!of_second().any(|line| line.contains("POST /nodes/") || line.contains(" SSH ")));
+}
+
+#[test]
+fn repeated_patch_waits_for_the_host_that_still_boots() {
+    let (call, skip, fault) = ("SSH /boot", 3, Fault::Kill);
+    let planned = Planned {
+        command: HostCommand::Reboot,
+        faults: vec![PlannedFault { call, skip, fault }],
+        dying_host: None,
+        repeats_at_once: true,
+    };
+    let (report, ending) = run_scenario(0, HostScenario::Reboot, Some(planned));
+    let trace = report.trace.join("\n");
+    assert_eq!((ending, report.violations), (Ending::Killed, Vec::new()), "{trace}");
+    let (before, _) = trace.split_once("again starts").unwrap();
+    let (_, since_stop) = before.split_once("the engine stops").unwrap();
+    let is_booting = !since_stop.contains("POST /nodes/");
+    assert!(is_booting, "adjust the number of calls before the fault: {trace}");
 }

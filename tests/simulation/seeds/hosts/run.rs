@@ -22,6 +22,8 @@ pub struct Planned {
     pub faults: Vec<PlannedFault>,
     /// This host dies when the command first changes a node, and is off until the repetition.
     pub dying_host: Option<&'static str>,
+    /// The repetition begins while scripts may still run and hosts may still boot.
+    pub repeats_at_once: bool,
 }
 
 pub fn run(seed: u64) -> Report<HostScenario> {
@@ -45,12 +47,15 @@ async fn run_prepared(
     let machines = Machines::new(&prepared.before.hosts, seed, latency);
     let (pool, state) = (&machines.pool, prepared.before.state_directory());
     pool.with(|state| state.reset_lowest_ready());
-    let repeats_at_once = planned.is_none() && random.bool();
+    let repeats_at_once = planned
+        .as_ref()
+        .map_or_else(|| random.bool(), |planned| planned.repeats_at_once);
     let (command, faults) = match planned {
         Some(Planned {
             command,
             faults,
             dying_host,
+            ..
         }) => {
             if let Some(host) = dying_host {
                 kill_at_change_of_node(pool, host);

@@ -243,7 +243,8 @@ impl State {
         let image = request.text("Image").to_owned();
         if self.image(host, &image).is_none() {
             self.check_space(host, "write /var/lib/docker/tmp")?;
-            self.pull(host, &image);
+            // Swarm only logs a failed pull, and then fails to create the container.
+            self.pull(host, &image).map_err(|_| State::no_image(&image))?;
         }
         for mount in volumes
             .iter()

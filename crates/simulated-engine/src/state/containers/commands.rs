@@ -56,6 +56,12 @@ impl State {
         }
     }
 
+    /// Ends the streams at once, as an engine does after the detach keys.
+    pub(in crate::state) fn attach_to_container(&self, host: usize, wanted: &str) -> ApiResult {
+        self.container(host, wanted)?;
+        Ok(SimulatedResponse::Attached(Vec::new()))
+    }
+
     fn output(&self, host: usize, command: &Value) -> Option<Vec<u8>> {
         let words: Vec<&str> = command["ProcessConfig"].texts("arguments").collect();
         let ["cat" | "/bin/cat", paths @ ..] = &words[..] else {
