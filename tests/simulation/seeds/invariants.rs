@@ -178,6 +178,10 @@ impl<'a> Checks<'a> {
         let web = match self.scenario {
             // During a move, it stops both replicas of the excluded host: docs/moving.md.
             Scenario::Rebalance => web.saturating_sub(2 * elections as u64),
+            // The unhealthy replica may fail just as the update begins: docs/in-service-upgrade.md.
+            Scenario::UpAfterPause => {
+                web.saturating_sub(elections as u64 + self.pool.with(|state| state.adopted_restarts()))
+            }
             _ => web.saturating_sub(elections as u64),
         };
         let keeps_blog = !matches!(self.scenario, Scenario::Drain | Scenario::Restore);

@@ -10,6 +10,7 @@ pub(super) struct Measurements {
     /// By the name of the service.
     lowest_ready: BTreeMap<String, u64>,
     volumes_on_two_hosts: BTreeSet<String>,
+    pub adopted_restarts: u64,
 }
 
 impl State {
@@ -32,12 +33,20 @@ impl State {
 
     /// Begins to measure [`State::lowest_ready`] with the replicas that are ready now.
     pub fn reset_lowest_ready(&mut self) {
+        self.measurements.adopted_restarts = 0;
         let lowest = &mut self.measurements.lowest_ready;
         lowest.clear();
         let containers = self.hosts.values().flat_map(|host| host.containers.values());
         for container in containers.filter(|container| container.is_ready()) {
             *lowest.entry(container.service.clone()).or_default() += 1;
         }
+    }
+
+    /// Returns how often, since [`State::reset_lowest_ready`], an update has kept a task that still
+    /// waited for its restart delay. It then stops the old task at once, also with `start-first`
+    /// (SwarmKit: `useExistingTask`).
+    pub fn adopted_restarts(&self) -> u64 {
+        self.measurements.adopted_restarts
     }
 
     /// Returns the local volumes that running containers have ever used on two hosts at the same

@@ -202,7 +202,8 @@ impl State {
         let kept = matching.min_by_key(|(_, id)| cluster.tasks[*id].desired != DesiredState::Running);
         let has_lost_node =
             (replica.1.as_ref()).is_some_and(|id| cluster.nodes.get(id).is_none_or(|node| node.must_be_left()));
-        if let Some((index, _)) = kept {
+        if let Some((index, id)) = kept {
+            self.measurements.adopted_restarts += u64::from(cluster.tasks[id].desired == DesiredState::Ready);
             old.remove(index);
         } else if !has_lost_node {
             let new = self.add_task(service, replica);
