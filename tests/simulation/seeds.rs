@@ -17,6 +17,7 @@ mod each_change;
 mod files;
 mod hosts;
 mod invariants;
+mod locks;
 mod newer_version;
 mod observed;
 mod pool_commands;

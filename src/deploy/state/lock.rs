@@ -134,6 +134,8 @@ pub(in crate::deploy) enum Attempt {
         from: Option<Holder>,
     },
     HeldBy(Holder),
+    /// The lease seems to have expired. Later attempts show whether its holder still renews it.
+    Overdue(Holder),
 }
 
 /// The result of checking a lock that this process holds.
@@ -281,7 +283,7 @@ impl Lock {
                 self.holder.clone(),
             ))),
         };
-        let mut waited_for: Option<Holder> = None;
+        let mut last_note: Option<String> = None;
         loop {
             // The holder may be a newer version that changes the format while this command waits.
             format::check(&self.operator.state, engines).await?;
@@ -289,7 +291,8 @@ impl Lock {
                 LockStore::Cluster(lock) => lock.try_to_take().await?,
                 LockStore::File(lock) => lock.try_to_take()?,
             };
-            match attempt {
+            let subject = locked_subject(&self.project);
+            let note = match attempt {
                 Attempt::Taken { from } => {
                     // A pool has no history, and the lock of the project tells of the same command.
                     if let Some(from) = from.filter(|_| self.project != labels::LOCK_OF_POOL) {
@@ -306,17 +309,17 @@ impl Lock {
                         holder: Box::new(holder),
                     });
                 }
-                Attempt::HeldBy(holder) => {
-                    if waited_for.as_ref() != Some(&holder) {
-                        self.note(format!(
-                            "{} is locked by {holder}; waiting for the lock",
-                            locked_subject(&self.project)
-                        ));
-                    }
-                    waited_for = Some(holder);
-                    self.pause().await?;
-                }
+                Attempt::HeldBy(holder) => format!("{subject} is locked by {holder}; waiting for the lock"),
+                Attempt::Overdue(holder) => format!(
+                    "{subject} has an expired lock of {holder}; waiting up to {} s in case that command still runs",
+                    cluster::RENEWAL_LIMIT.as_secs()
+                ),
+            };
+            if last_note.as_ref() != Some(&note) {
+                self.note(note.clone());
             }
+            last_note = Some(note);
+            self.pause().await?;
         }
         let watch = tokio::spawn(watch(store.clone(), self.stop.clone(), Arc::clone(&self.loss)).in_current_span());
         *held = Some(HeldLock {
@@ -326,7 +329,7 @@ impl Lock {
             _tunnels: tunnels.to_vec(),
         });
         audit::begin(&self.operator).await;
-        Ok(match waited_for {
+        Ok(match last_note {
             None => Acquisition::AtOnce,
             Some(_) => Acquisition::AfterWaiting,
         })

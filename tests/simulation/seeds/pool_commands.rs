@@ -1,46 +1,24 @@
 //! Runs commands that need another pool or another order of commands than the scenarios have.
 
 use std::path::Path;
-use std::time::Duration;
 
-use hoist::deploy::DeployError;
-use hoist::deploy::commands::{doctor, manage_hosts, patch_hosts, read_state};
-use hoist::deploy::state::{known_projects, lock};
+use hoist::deploy::commands::{doctor, manage_hosts, read_state};
+use hoist::deploy::state::known_projects;
 use hoist::plan::diagnosis::{Check, Finding, Severity};
-use hoist::plan::operations::host_patches::PatchRequest;
-use hoist_engine::labels;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, Snapshot, VirtualPool};
-use serde_json::Value;
-use tokio::time::sleep;
 
 use super::aged_pool::{label_as_bootstrapped_with, prepare, run_all, run_all_in, state_directory};
 use super::commands::{self, Command, Ending, Invocation};
-use super::files::{File, HOSTS, Shop, WEB};
+use super::files::{File, HOSTS, WEB};
 use super::observed;
 use super::recorded_versions::{Objects, Recording};
 
 /// Runs `work` with a pool that has `blog` and `shop`, the file of `shop` and a state directory.
-fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path)) {
+pub fn on_pool(work: impl AsyncFnOnce(&VirtualPool, File, &Path)) {
     // This is faster than deploying all revisions.
     let recording = Recording::all().pop().unwrap();
     let (file, state) = (recording.file(), state_directory());
     prepare(&recording.pool(), async |pool| work(pool, file, state.path()).await);
-}
-
-fn new_version() -> Shop {
-    Shop {
-        version: 1,
-        ..Shop::default()
-    }
-}
-
-fn up(user: &str, shop: Shop) -> Invocation {
-    Invocation {
-        user: user.to_owned(),
-        file: File::Shop(shop),
-        command: Command::Up,
-        waits_for_lock: false,
-    }
 }
 
 pub fn inject(pool: &VirtualPool, faults: &[(&'static str, Fault)]) {
@@ -88,15 +66,15 @@ fn rollback_remembers_the_hosts_of_the_current_file() {
     });
 }
 
-/// Returns the finding of `hoist doctor` about a paused container.
-async fn paused_finding(pool: &VirtualPool, file: File, state: &Path) -> Option<Finding> {
+/// Returns the finding of `hoist doctor` about a paused container or update.
+async fn paused_finding(pool: &VirtualPool, file: File, state: &Path, check: Check) -> Option<Finding> {
     let (project, operator) = (commands::project(file), commands::operator(state));
     let diagnosis = pool
         .client("doctor")
         .run(Box::pin(doctor::diagnose(&project, &operator)))
         .await;
     let mut findings = diagnosis.unwrap().unwrap().findings.into_iter();
-    findings.find(|finding| finding.check == Check::Orphan && finding.cause.contains("paused"))
+    findings.find(|finding| finding.check == check && finding.cause.contains("paused"))
 }
 
 #[test]
@@ -113,108 +91,11 @@ fn up_resumes_what_a_killed_save_has_paused() {
         assert_eq!(save.run(pool, state).await.ending, Ending::Killed);
         observed::settle(pool).await;
 
-        let finding = paused_finding(pool, file, state).await.unwrap();
+        let finding = paused_finding(pool, file, state, Check::Orphan).await.unwrap();
         assert_eq!((finding.severity, &*finding.command), (Severity::Warning, "hoist up"));
         run_all_in(pool, state, &[(file, Command::Up)]).await;
         assert_eq!(pool.with(Objects::of).running, before);
-        assert_eq!(paused_finding(pool, file, state).await, None);
-    });
-}
-
-#[test]
-fn hosts_patch_needs_the_locks_of_all_projects() {
-    on_pool(async |pool, _, state| {
-        let deployment = up("other", new_version());
-        let patching = async {
-            sleep(Duration::from_secs(10)).await;
-            let (project, operator) = (commands::project(File::Blog), commands::operator(state));
-            let request = PatchRequest {
-                reboot: true,
-                ..PatchRequest::default()
-            };
-            let patch = Box::pin(patch_hosts::patch(&project, &operator, &[], &request));
-            pool.client("patcher").run(patch).await.unwrap()
-        };
-        let (deployed, patched) = tokio::join!(deployment.run(pool, state), patching);
-        assert_eq!(deployed.ending, Ending::Succeeded);
-        let is_locked = matches!(&patched, Err(DeployError::Locked { project, .. }) if project == "shop");
-        assert!(is_locked, "{patched:?}");
-        let own = pool.with(|state| observed::of_cluster(state, "/configs/hoist-lock-blog"));
-        assert!(own.unwrap().is_null());
-    });
-}
-
-#[test]
-fn unlock_of_the_pool_leaves_the_locks_of_projects() {
-    on_pool(async |pool, file, state| {
-        let (project, operator) = (commands::project(file), commands::operator(state));
-        let is_locked = |name: &str| {
-            let target = format!("/configs/hoist-lock-{name}");
-            !pool
-                .with(|state| observed::of_cluster(state, &target))
-                .unwrap()
-                .is_null()
-        };
-        let request = PatchRequest {
-            reboot: true,
-            ..PatchRequest::default()
-        };
-        let patch = Box::pin(patch_hosts::patch(&project, &operator, &[], &request));
-        let until_locked = async {
-            tokio::select! {
-                ended = patch => panic!("{ended:?}"),
-                () = async { while !is_locked(labels::LOCK_OF_POOL) { sleep(Duration::from_millis(50)).await } } => {}
-            }
-        };
-        // This kills the command.
-        pool.client("patcher").run(until_locked).await;
-
-        let unlocking = Box::pin(lock::unlock_pool(&project, &operator));
-        let unlocked = pool.client("colleague").run(unlocking).await.unwrap().unwrap();
-        assert!(unlocked.holder.unwrap().command.starts_with("hosts patch"));
-        assert!(!is_locked(labels::LOCK_OF_POOL) && is_locked("shop"));
-    });
-}
-
-#[test]
-fn up_stops_if_its_lock_is_removed() {
-    on_pool(async |pool, _, state| {
-        pool.observe(|state, change| {
-            if change.call.starts_with("POST /services/") && change.is_done {
-                // Only the first change of a service finds the lock.
-                let _ = state.send(HOSTS[0], "DELETE", "/configs/hoist-lock-shop", &Value::Null);
-            }
-        });
-        let ending = up("ann", new_version()).run(pool, state).await.ending;
-        assert_eq!(ending, Ending::Failed("the lock was lost".to_owned()));
-    });
-}
-
-#[test]
-fn locked_file_counts_before_its_holder_has_written_it() {
-    let shop = Shop {
-        on_one_engine: true,
-        ..Shop::default()
-    };
-    prepare(&Snapshot::of_new_engine(HOSTS[0]), async |pool| {
-        let state = state_directory();
-        let second = async {
-            let file = loop {
-                sleep(Duration::from_millis(50)).await;
-                if let Some(file) = std::fs::read_dir(state.path().join("locks"))
-                    .into_iter()
-                    .flatten()
-                    .next()
-                {
-                    break file.unwrap().path();
-                }
-            };
-            std::fs::write(file, "").unwrap();
-            up("bob", shop).run(pool, state.path()).await
-        };
-        let first = up("ann", shop);
-        let (first, second) = tokio::join!(first.run(pool, state.path()), second);
-        assert_eq!((first.ending, second.ending), (Ending::Succeeded, Ending::Locked));
+        assert_eq!(paused_finding(pool, file, state, Check::Orphan).await, None);
     });
 }
 

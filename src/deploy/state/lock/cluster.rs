@@ -1,8 +1,10 @@
 //! Implements the project lock in a cluster as a Swarm config with the project's name.
 //!
 //! Only one process can create the config. A change of its labels fails if someone else changed it
-//! first, so only one process can take over an expired lease. The lease depends on the cluster's
-//! clocks only: the config's last change is compared with the times at the managers.
+//! first, so only one process can take over an expired lease.
+//!
+//! The clocks of the managers tell the age of a lease at once, but they can jump. So a command takes
+//! over a lease only after it has seen for itself that the renewals have ended.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -20,6 +22,8 @@ use hoist_engine::{Engine, EngineError, Engines, labels};
 const LEASE: Duration = Duration::from_secs(60);
 /// Interval between renewals.
 const RENEWAL: Duration = Duration::from_secs(10);
+/// How long to wait for a renewal of a lease that has expired by the clocks of the managers.
+pub(super) const RENEWAL_LIMIT: Duration = RENEWAL.saturating_mul(2);
 /// Time limit for releasing the lock at the end of a command.
 const LAST_CALL: Duration = Duration::from_secs(5);
 /// How long to wait for any manager to confirm that a seemingly lost lock is still held.
@@ -33,6 +37,15 @@ pub(super) struct ClusterLock {
     /// The manager changes if the command adds or removes hosts.
     engines: Mutex<Engines>,
     renewed: Mutex<Instant>,
+    observed: Mutex<Option<ObservedLease>>,
+}
+
+/// The lease of another command, as this one has last read it.
+struct ObservedLease {
+    config: VersionedConfig,
+    unchanged_since: Instant,
+    /// Whether this command has seen the change itself, and so knows the age of the lease.
+    is_age_known: bool,
 }
 
 impl ClusterLock {
@@ -43,6 +56,7 @@ impl ClusterLock {
             holder,
             engines: Mutex::new(engines.clone()),
             renewed: Mutex::new(Instant::now()),
+            observed: Mutex::default(),
         }
     }
 
@@ -76,8 +90,14 @@ impl ClusterLock {
             if holder == self.holder {
                 return Ok(Attempt::Taken { from: None });
             }
-            if !holder.is_gone() && !self.has_expired(&manager, &found).await? {
-                return Ok(Attempt::HeldBy(holder));
+            let (unchanged_for, is_age_known) = self.observe(&found);
+            if !holder.is_gone() && unchanged_for <= LEASE {
+                if is_age_known || !self.has_expired(&manager, &found).await? {
+                    return Ok(Attempt::HeldBy(holder));
+                }
+                if unchanged_for <= RENEWAL_LIMIT {
+                    return Ok(Attempt::Overdue(holder));
+                }
             }
             match manager.relabel_config(&found, &labels).await {
                 // Create a new config, which has its own id. The old holder may still send a
@@ -91,6 +111,18 @@ impl ClusterLock {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    /// Returns for how long this command has seen the lease unchanged, and whether that is its age.
+    fn observe(&self, found: &VersionedConfig) -> (Duration, bool) {
+        let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
+        let has_changed = observed.take_if(|lease| lease.config != *found).is_some();
+        let lease = observed.get_or_insert_with(|| ObservedLease {
+            config: found.clone(),
+            unchanged_since: Instant::now(),
+            is_age_known: has_changed,
+        });
+        (lease.unchanged_since.elapsed(), lease.is_age_known)
     }
 
     /// Returns whether the lease has expired by the clock of each manager that answers. The time of
