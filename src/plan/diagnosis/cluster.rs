@@ -205,7 +205,7 @@ fn of_service(examined: &Examination, service: &ObservedService, tasks: &[&Obser
         let command = for_service(examined, service, "start", "update --force");
         return Some(finding(cause, command).with_evidence([&task.id]));
     }
-    let is_paused = matches!(service.update_state.as_deref(), Some("paused" | "rollback_paused"));
+    let is_paused = replicas::is_stopped(service, tasks.iter().copied());
     let message = service.update_message.as_deref().unwrap_or_default();
     is_paused.then(|| finding(format!("its update is paused: {message}"), up()))
 }

@@ -9,7 +9,7 @@
 //! If a replica has no such task, its newest task shows how it ended, regardless of the restart
 //! policy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan::{Readiness, ServicePlan};
 use hoist_compose::model::Service;
@@ -153,14 +153,21 @@ pub(in crate::plan) fn why_run_again(
     (stopped && serves(service)).then_some("not running")
 }
 
-/// Returns whether the cluster paused an update before it finished.
-pub(in crate::plan) fn is_stopped(running: &ObservedService, tasks: &[ObservedTask]) -> bool {
-    let mut own = tasks.iter().filter(|task| task.service_id == running.id);
+/// Returns whether the cluster paused an update before it finished: a replica has an outdated task,
+/// or two tasks. If a host fails during a start-first update, Swarm restarts both the old and the
+/// new task, and only an update stops one of them.
+pub(in crate::plan) fn is_stopped<'a>(
+    running: &ObservedService,
+    tasks: impl IntoIterator<Item = &'a ObservedTask>,
+) -> bool {
+    let own = tasks.into_iter().filter(|task| task.service_id == running.id);
+    let mut wanted = own.filter(|task| task.desired_state <= TaskState::Running);
+    let mut seen = BTreeSet::new();
     let paused = running
         .update_state
         .as_deref()
         .is_some_and(|state| state.ends_with("paused"));
-    paused && own.any(|task| task.is_left_over(running))
+    paused && wanted.any(|task| task.is_left_over(running) || !seen.insert(replica_of(&running.spec, task)))
 }
 
 /// Returns whether the service serves requests. If it does, a replica that exited with code 0 was

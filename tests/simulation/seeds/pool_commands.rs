@@ -1,13 +1,15 @@
 //! Runs commands that need another pool or another order of commands than the scenarios have.
 
 use std::path::Path;
+use std::time::Duration;
 
 use hoist::deploy::commands::{doctor, manage_hosts, read_state};
 use hoist::deploy::state::known_projects;
 use hoist::plan::diagnosis::{Check, Finding, Severity};
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, Snapshot, VirtualPool};
+use tokio::time::sleep;
 
-use super::aged_pool::{label_as_bootstrapped_with, prepare, run_all, run_all_in, state_directory};
+use super::aged_pool::{label_as_bootstrapped_with, prepare, run_all, run_all_in, state_directory, without_shop};
 use super::commands::{self, Command, Ending, Invocation};
 use super::files::{File, HOSTS, WEB};
 use super::observed;
@@ -130,5 +132,65 @@ fn interrupted_drain_leaves_the_host_active_and_loses_no_replica() {
         assert_eq!(node.unwrap()["Spec"]["Availability"], "active");
         let ready = pool.with(|state| (state.lowest_ready("shop_web"), state.ready("shop_web")));
         assert_eq!(ready, (WEB, WEB));
+    });
+}
+
+/// Lets the host of a replica fail during its update, and return later. Swarm restarts the tasks
+/// that it wanted there, and pauses the update. Returns the file of the update.
+async fn lose_host_during_update(pool: &VirtualPool, state: &Path, order: &str) -> File {
+    let [old, new] = [1, 2].map(|version| {
+        let services = format!(
+            "services:
+  web:
+    image: nginx:1.{version}
+    healthcheck: {{test: [CMD, 'true'], interval: 10s}}
+    deploy: {{update_config: {{order: {order}}}, placement: {{constraints: [node.hostname == lab-3]}}}}"
+        );
+        File::Services(services.leak())
+    });
+    run_all_in(pool, state, &[(old, Command::Up)]).await;
+    let update = Invocation {
+        user: "ann".to_owned(),
+        file: new,
+        command: Command::Up,
+        waits_for_lock: false,
+    };
+    let outage = async {
+        while !(pool.with(|state| observed::running(state, "shop"))).contains_key("web of nginx:1.2") {
+            sleep(Duration::from_millis(200)).await;
+        }
+        pool.kill_host("lab-3");
+        observed::settle(pool).await;
+        pool.repair();
+    };
+    tokio::join!(update.run(pool, state), outage);
+    observed::settle(pool).await;
+    let web = pool.with(|state| observed::of_cluster(state, "/services/shop_web"));
+    assert_eq!(web.unwrap()["UpdateStatus"]["State"], "paused");
+    new
+}
+
+#[test]
+fn up_removes_the_surplus_task_of_a_paused_update() {
+    without_shop(async |pool, state| {
+        let file = lose_host_during_update(pool, state, "start-first").await;
+        assert_eq!(pool.with(|state| state.ready("shop_web")), 2);
+        let finding = paused_finding(pool, file, state, Check::Task).await;
+        assert_eq!(finding.unwrap().command, "hoist up");
+
+        pool.with(|state| state.reset_lowest_ready());
+        run_all_in(pool, state, &[(file, Command::Up)]).await;
+        let ready = pool.with(|state| (state.lowest_ready("shop_web"), state.ready("shop_web")));
+        assert_eq!(ready, (1, 1));
+        assert_eq!(paused_finding(pool, file, state, Check::Task).await, None);
+    });
+}
+
+#[test]
+fn doctor_ignores_a_paused_update_that_is_complete() {
+    without_shop(async |pool, state| {
+        let file = lose_host_during_update(pool, state, "stop-first").await;
+        assert_eq!(pool.with(|state| state.ready("shop_web")), 1);
+        assert_eq!(paused_finding(pool, file, state, Check::Task).await, None);
     });
 }
