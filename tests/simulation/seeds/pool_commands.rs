@@ -114,7 +114,7 @@ fn list_of_hosts_shows_a_silent_host_before_the_cluster_does() {
 }
 
 #[test]
-fn interrupted_drain_leaves_the_host_active_and_loses_no_replica() {
+fn interrupted_drain_keeps_the_host_active_and_all_replicas() {
     on_pool(async |pool, file, state| {
         let (project, operator) = (commands::project(file), commands::operator(state));
         pool.with(|state| state.reset_lowest_ready());
