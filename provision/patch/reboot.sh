@@ -5,4 +5,5 @@ systemctl reset-failed hoist-reboot.service 2>/dev/null
 systemd-run --quiet --unit hoist-reboot.service sh -c "
   systemctl stop docker.service docker.socket docker-tcp.socket
   sleep ${pause:?}
-  systemctl reboot || { systemctl start docker.service; exit 1; }"
+  touch /run/hoist-rebooting
+  systemctl reboot || { rm -f /run/hoist-rebooting; systemctl start docker.service; exit 1; }"
