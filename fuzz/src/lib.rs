@@ -6,7 +6,7 @@
 
 pub mod ui;
 #[allow(dead_code, reason = "findings use only some of its functions")]
-#[path = "../../src/visible.rs"]
+#[path = "../../crates/base/src/visible.rs"]
 mod visible;
 
 /// Format of the inputs. It is the format of the conformance cases, so each case can be a seed.

@@ -39,7 +39,7 @@ fn row(found: &UsedAttribute) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::loaded;
+    use hoist_test_support::compose_text::loaded;
 
     const TEXT: &str = "services:
   web:

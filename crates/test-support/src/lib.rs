@@ -11,6 +11,7 @@
 mod case_file;
 mod cleanup;
 mod command;
+pub mod compose_text;
 mod docker;
 mod environment;
 mod local_host;

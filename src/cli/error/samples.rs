@@ -6,8 +6,8 @@ use std::io;
 use super::CliError;
 use crate::deploy::DeployError;
 use crate::deploy::error::{HostFailure, HostFailureCause};
-use crate::testing;
 use hoist_compose::Diagnostic;
+use hoist_test_support::compose_text;
 
 /// An error as a command returns it.
 pub struct Sample {
@@ -99,7 +99,7 @@ fn command_line() -> Vec<Sample> {
 }
 
 fn findings(text: &str) -> Vec<Diagnostic> {
-    testing::load(text).expect_err("the text has an error")
+    compose_text::load(text).expect_err("the text has an error")
 }
 
 fn not_found() -> io::Error {

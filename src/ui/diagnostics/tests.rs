@@ -238,7 +238,7 @@ fn trail_starts_with_the_nearest_place() {
 fn secret_values_are_masked() {
     let text =
         "services: {a: {image: x, restart: '${PASSWORD}', cpus: '$PASSWORD'}}\nsecrets: {s: {environment: PASSWORD}}\n";
-    let found = crate::testing::load(text).expect_err("the words make no sense");
+    let found = hoist_test_support::compose_text::load(text).expect_err("the words make no sense");
     let rendered = render(&found, 100, false);
     assert!(
         rendered.contains("***") && !rendered.contains("swordfish"),

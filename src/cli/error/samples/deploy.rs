@@ -13,7 +13,7 @@ use crate::plan::operations::in_service::Decision;
 use crate::plan::operations::in_service::UpgradeState;
 use crate::plan::operations::rolling::{Scales, UpgradeError};
 use crate::plan::operations::volume_move::VolumeMoveError;
-use crate::testing;
+use hoist_test_support::compose_text;
 
 pub fn deployments() -> Vec<Sample> {
     samples!(
@@ -279,7 +279,7 @@ fn located() -> LocatedError {
         service: "web".into(),
         constraint: "node.role = worker".into(),
     };
-    let project = testing::loaded(text).project;
+    let project = compose_text::loaded(text).project;
     let place = error.path().and_then(|path| project.places.nearest(&path).cloned());
     LocatedError { error, place }
 }

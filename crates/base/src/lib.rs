@@ -1,0 +1,6 @@
+//! Small parts that all layers of Hoist use: differences between values, private files, and text
+//! that is safe to print.
+
+pub mod difference;
+pub mod private_file;
+pub mod visible;

@@ -1,0 +1,111 @@
+//! Runs the preflight checks: whether a host can be bootstrapped at all. They change nothing.
+
+use super::facts::HostSurvey;
+use super::{Api, BootstrapError, BootstrapSettings, Sudo};
+use hoist_hosts::Host;
+
+/// Minimum free disk space in bytes, for Docker and a few images.
+const LEAST_DISK: u64 = 1 << 30;
+
+pub(super) fn preflight(host: &Host, survey: &HostSurvey) -> Result<(), BootstrapError> {
+    let facts = &survey.facts;
+    let no_root = |reason: String| BootstrapError::NoRoot {
+        host: host.name.clone(),
+        user: facts.user.clone(),
+        reason,
+    };
+    let unsupported = |reason: String| BootstrapError::Unsupported {
+        host: host.name.clone(),
+        reason,
+    };
+    match facts.sudo {
+        Sudo::Root | Sudo::Passwordless => {}
+        Sudo::Missing => return Err(no_root("sudo is not installed".to_string())),
+        Sudo::AsksForPassword => {
+            // sudo also refuses for other reasons, such as a missing terminal. Report its own
+            // message then.
+            let message = survey
+                .state
+                .sudo_error
+                .clone()
+                .filter(|message| !message.contains("password"));
+            return Err(no_root(
+                message.unwrap_or_else(|| "sudo asks for a password".to_string()),
+            ));
+        }
+    }
+    if !facts.systemd {
+        return Err(unsupported("systemd is not running".to_string()));
+    }
+    if facts.docker_version.is_none() && facts.free_disk < LEAST_DISK {
+        let mebibytes = facts.free_disk >> 20;
+        return Err(unsupported(format!(
+            "only {mebibytes} MiB of disk space are free for Docker's data"
+        )));
+    }
+    Ok(())
+}
+
+/// Returns a message if the host's firewall seems to block the cluster's ports.
+///
+/// This is no error, because the check may miss a rule: it can be defined elsewhere or written
+/// differently.
+pub(super) fn firewall_note(settings: &BootstrapSettings, survey: &HostSurvey) -> Option<String> {
+    let firewall = survey.state.firewall.as_deref()?;
+    let api = match settings.api {
+        Api::Ssh => String::new(),
+        Api::Tls | Api::InsecureTcp => format!("{}/tcp, ", settings.port),
+    };
+    Some(format!(
+        "its firewall ({firewall}) has no rule for 2377/tcp; if hosts cannot join the cluster, open {api}2377/tcp, \
+         7946/tcp, 7946/udp and 4789/udp"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{test_host, test_survey};
+    use super::*;
+
+    fn refusal(change: impl FnOnce(&mut HostSurvey)) -> String {
+        let mut survey = test_survey();
+        change(&mut survey);
+        preflight(&test_host().0, &survey).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn typical_host_passes_preflight_checks() {
+        assert!(preflight(&test_host().0, &test_survey()).is_ok());
+    }
+
+    #[test]
+    fn failed_preflight_checks_name_the_blocker() {
+        let asks = refusal(|survey| survey.facts.sudo = Sudo::AsksForPassword);
+        assert_eq!(
+            asks,
+            "host `web-1`: user `debian` cannot become root: sudo asks for a password"
+        );
+        let tty = refusal(|survey| {
+            survey.facts.sudo = Sudo::AsksForPassword;
+            survey.state.sudo_error = Some("sudo: sorry, you must have a tty to run sudo".to_string());
+        });
+        assert!(tty.contains("must have a tty"), "{tty}");
+        assert!(refusal(|survey| survey.facts.systemd = false).contains("systemd"));
+        assert!(refusal(|survey| survey.facts.free_disk = 5 << 20).contains("5 MiB"));
+    }
+
+    #[test]
+    fn firewall_note_lists_the_ports_to_open() {
+        let (_, mut settings) = test_host();
+        let mut survey = test_survey();
+        assert_eq!(firewall_note(&settings, &survey), None);
+        survey.state.firewall = Some("ufw".to_string());
+        assert!(
+            firewall_note(&settings, &survey)
+                .unwrap()
+                .contains("open 2376/tcp, 2377/tcp")
+        );
+        settings.api = Api::Ssh;
+        assert!(firewall_note(&settings, &survey).unwrap().contains("open 2377/tcp"));
+    }
+}

@@ -1,0 +1,9 @@
+//! SSH connections to hosts: sessions, options, port forwarding and the classification of failures.
+
+pub(crate) mod failure;
+pub(crate) mod kept_session;
+pub(crate) mod options;
+pub(crate) mod reach;
+pub(crate) mod root_shell;
+pub(crate) mod session;
+pub(crate) mod tunnel;

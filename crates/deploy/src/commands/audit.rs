@@ -1,0 +1,25 @@
+//! Runs `audit`.
+
+use super::manage_hosts::needs_groups;
+use crate::error::DeployError;
+use crate::hosts::pool;
+use crate::operator::Operator;
+use crate::state::audit::chain::{AuditChain, Log};
+use hoist_compose::Project;
+
+/// Reads and verifies the records of the project's pool.
+///
+/// # Errors
+///
+/// The project has no pool, or no manager answers.
+pub async fn read(project: &Project, operator: &Operator) -> Result<Log, DeployError> {
+    needs_groups(project)?;
+    let name = &project.pool.name;
+    let pool = pool::reached(project, operator).await?;
+    let manager = pool
+        .engines
+        .manager
+        .clone()
+        .ok_or_else(|| DeployError::NoHosts { pool: name.clone() })?;
+    Ok(AuditChain::new(manager, &operator.state, name).read().await?)
+}

@@ -1,0 +1,86 @@
+//! Runs `hoist doctor`: examines the pool until its findings are confirmed, and heals on request.
+//!
+//! `doctor/examine.rs` gathers the data, and `plan::diagnosis` judges it.
+
+mod examine;
+mod host_probes;
+
+use std::sync::Arc;
+
+use super::lifecycle::{self, RestartOptions};
+use super::manage_hosts::needs_groups;
+use super::selection::Selection;
+use crate::error::DeployError;
+use crate::hosts::restart_engine::restart_engine;
+use crate::operator::Operator;
+use crate::state::lock;
+use hoist_compose::Project;
+use hoist_plan::diagnosis::{self, Confirmation, Cure, Finding};
+
+/// The result of `hoist doctor`.
+#[derive(Debug)]
+pub struct Diagnosis {
+    pub findings: Vec<Finding>,
+    pub hosts: usize,
+    /// Number of running containers on overlay networks.
+    pub replicas: usize,
+    /// Number of network probes in the last examination.
+    pub probes: usize,
+}
+
+/// Examines the pool without changing it. A fault of the pool is a finding, not an error.
+///
+/// # Errors
+///
+/// The project has no pool, a provider cannot list the hosts, or they belong to someone else.
+pub async fn diagnose(project: &Project, operator: &Operator) -> Result<Diagnosis, DeployError> {
+    needs_groups(project)?;
+    let (mut confirmation, mut thorough) = (Confirmation::default(), false);
+    loop {
+        let examining = Box::pin(examine::examine(project, operator, thorough));
+        let examined = operator.unless_interrupted("the examination", examining).await??;
+        let Some(pause) = confirmation.add(diagnosis::diagnose(&examined)) else {
+            return Ok(Diagnosis {
+                findings: confirmation.findings(),
+                hosts: examined.hosts.len(),
+                replicas: examined.replicas.len(),
+                probes: examined.probes.len(),
+            });
+        };
+        tracing::debug!(findings = ?confirmation.findings(), "examining again");
+        (operator.unless_interrupted("the examination", tokio::time::sleep(pause))).await?;
+        thorough = true;
+    }
+}
+
+/// Restarts one service or one engine, with the project's lock.
+///
+/// # Errors
+///
+/// The project is locked, the rules of host updates forbid the restart, or it fails.
+pub async fn heal(project: &Arc<Project>, operator: &Operator, cure: &Cure) -> Result<(), DeployError> {
+    match cure {
+        Cure::RestartService(service) => {
+            let selection = Selection {
+                project: Arc::clone(project),
+                by_labels: true,
+                services: vec![service.clone()],
+                hosts: Vec::new(),
+                index: None,
+                one_offs: false,
+            };
+            let options = RestartOptions {
+                no_deps: true,
+                ..RestartOptions::default()
+            };
+            Box::pin(lifecycle::restart(&selection, operator, &options)).await
+        }
+        Cure::RestartEngine(host) => {
+            lock::while_holding(&project.name, operator, "doctor --heal", async |lock, operator| {
+                let _pool = lock.reach(project, operator).await?;
+                Box::pin(restart_engine(project, operator, host)).await
+            })
+            .await
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! Runs `down`: removes services and networks and, on request, volumes and hosts.
+
+mod images;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Instant;
+
+pub use images::RemovedImages;
+
+use super::history;
+use crate::deployment::Deployment;
+use crate::error::DeployError;
+use crate::event::Event;
+use crate::hosts::{pool, remove_hosts};
+use crate::operator::Operator;
+use crate::session::until_hosts_answer;
+use crate::state::command_text;
+use crate::state::contents::Contents;
+use crate::state::lock::{self, Lock};
+use crate::state::revisions::Revisions;
+use crate::steps::execute;
+use crate::steps::{hooks, mirror, stop_timeout};
+use hoist_compose::Project;
+use hoist_engine::{Observation, labels, observe};
+use hoist_plan::{self as plan, Action, Note, Plan, Step};
+
+/// Options of `down`.
+#[derive(Debug, Clone, Default)]
+pub struct DownOptions {
+    /// The parts of the project to remove.
+    pub what: plan::DownPlanOptions,
+    /// The images to remove from the hosts.
+    pub images: Option<RemovedImages>,
+    /// Remove the pool's hosts too.
+    pub hosts: bool,
+    /// Remove the hosts even if other projects run on them.
+    pub force: bool,
+}
+
+/// Removes a project.
+///
+/// # Errors
+///
+/// Describes what could not be removed. The next run continues there.
+pub async fn down(project: Arc<Project>, operator: &Operator, options: DownOptions) -> Result<(), DeployError> {
+    let flags = [
+        ("--volumes", options.what.volumes),
+        ("--remove-orphans", options.what.remove_orphans),
+        ("--rmi local", options.images == Some(RemovedImages::Local)),
+        ("--rmi all", options.images == Some(RemovedImages::All)),
+        ("--hosts", options.hosts),
+        ("--force", options.force),
+    ];
+    let words = command_text::of("down", &flags, &options.what.services);
+    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+        remove(&project, operator, options, lock).await
+    })
+    .await
+}
+
+async fn remove(
+    project: &Arc<Project>,
+    operator: &Operator,
+    options: DownOptions,
+    lock: &Lock,
+) -> Result<(), DeployError> {
+    let started = Instant::now();
+    let mut all_goes = true;
+    let mut hooks_outcome = Ok(());
+    let mut changes = match lock.reach(project, operator).await {
+        Ok(pool) => {
+            let removal = prepare(project, operator, &pool, &options).await?;
+            for host in pool.unobserved_hosts(&removal.observed).filter(|_| !options.hosts) {
+                operator.events.emit(Event::Warning {
+                    message: format!("host `{host}` does not answer, so its containers and volumes stay"),
+                    hint: Some("repeat this command when the host answers".to_owned()),
+                });
+            }
+            all_goes = removal.is_complete;
+            let deployment = Deployment::new(
+                Arc::clone(project),
+                operator,
+                pool.engines.clone(),
+                None,
+                Arc::new(Contents::default()),
+            );
+            let steps = execute::execute(&removal.plan, &deployment);
+            let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
+            replicas.retain(|replica| options.what.is_chosen(replica.service()));
+            let changes = stop_timeout::during(&deployment, replicas, options.what.timeout, steps).await?;
+            hooks_outcome = hooks::check_pre_stop(&deployment);
+            if all_goes {
+                mirror::remove(&deployment, &removal.observed).await?;
+            }
+            // After an interruption here, only the last revision has the digests of the images.
+            let images = images::remove(&removal.images, &pool.engines, operator).await?;
+            if all_goes {
+                // The revisions are of no use without the configs and secrets that they refer to.
+                Revisions::of(&project.name, operator, &pool.engines).forget().await?;
+            }
+            changes + images
+        }
+        // Without hosts, nothing runs.
+        Err(DeployError::NoHosts { .. }) => 0,
+        // Hosts that will be removed need not answer. Partially created hosts never do.
+        Err(
+            DeployError::NotReady { .. }
+            | DeployError::NoLeader { .. }
+            | DeployError::Cluster(_)
+            | DeployError::Engine(_),
+        ) if options.hosts => 0,
+        Err(error) => return Err(error),
+    };
+    if all_goes && !options.hosts && !project.hosts.is_empty() {
+        for provider in pool::providers(project, operator)?.all() {
+            changes += provider.withdraw(&project.name).await.map_err(DeployError::Provider)?;
+        }
+    }
+    if options.hosts && !project.hosts.is_empty() {
+        lock.leave_to_the_cluster().await;
+        changes += remove_hosts::remove_hosts(project, operator, options.force, Some(&project.name)).await?;
+    }
+    operator.events.emit(Event::Finished {
+        command: "down",
+        project: project.name.clone(),
+        changes,
+        took: started.elapsed(),
+    });
+    hooks_outcome
+}
+
+/// Plans `down` without changing anything.
+///
+/// # Errors
+///
+/// The pool does not answer, or [`down`] would refuse the command.
+pub async fn plan(project: &Project, operator: &Operator, options: &DownOptions) -> Result<Plan, DeployError> {
+    let pool = match pool::reached(project, operator).await {
+        Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
+        other => other?,
+    };
+    let ProjectRemoval { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
+    plan.notes.extend(images.iter().map(|image| Note {
+        message: format!("image `{image}` is removed, unless it is still in use"),
+        path: None,
+        place: None,
+        differences: Vec::new(),
+    }));
+    plan.steps
+        .extend(pool.hosts.iter().filter(|_| options.hosts).map(|host| Step {
+            action: Action::RemoveHost {
+                host: host.name.clone(),
+            },
+            after: Vec::new(),
+            reason: "requested".into(),
+        }));
+    Ok(plan)
+}
+
+/// The resources that `down` removes.
+struct ProjectRemoval {
+    plan: Plan,
+    images: BTreeSet<String>,
+    observed: Observation,
+    /// No service of the project remains.
+    is_complete: bool,
+}
+
+async fn prepare(
+    project: &Project,
+    operator: &Operator,
+    pool: &pool::Pool,
+    options: &DownOptions,
+) -> Result<ProjectRemoval, DeployError> {
+    if options.hosts && !options.force {
+        // Check this before anything stops, so that a refused command changes nothing.
+        remove_hosts::check_unused(project, &pool.engines, Some(&project.name)).await?;
+    }
+    let observe = || observe::observe(&pool.engines, &project.name, &[], None);
+    let observed = until_hosts_answer(&pool.engines, observe).await?;
+    // Without a Compose file, the last revision defines the services and the order in which
+    // they stop.
+    let applied = match options.what.whole && project.services.is_empty() {
+        true => history::last_applied(project, operator, pool).await,
+        false => None,
+    };
+    let applied = applied.as_ref().unwrap_or(project);
+    check_named(applied, &observed, &options.what)?;
+    let left = plan::left_running(applied, &observed, &options.what);
+    if options.hosts && !options.force && !left.is_empty() {
+        return Err(DeployError::ServicesLeft {
+            project: project.name.clone(),
+            services: left.into_iter().map(str::to_owned).collect(),
+        });
+    }
+    let is_complete = left.is_empty();
+    let mut images = BTreeSet::new();
+    if let Some(which) = options.images {
+        let revisions = Revisions::of(&project.name, operator, &pool.engines);
+        // An unreadable revision must not keep a project from being removed.
+        let last = revisions.last_services(&observed).await.ok().flatten();
+        images = images::select(applied, &observed, &last.unwrap_or_default(), &options.what, which);
+    }
+    Ok(ProjectRemoval {
+        plan: plan::down(applied, &observed, &options.what),
+        images,
+        observed,
+        is_complete,
+    })
+}
+
+/// Fails if a named service is not in the file. Without a file, the labels of existing services and
+/// containers provide the names.
+fn check_named(project: &Project, observed: &Observation, what: &plan::DownPlanOptions) -> Result<(), DeployError> {
+    let mut known: indexmap::IndexSet<&String> = project.services.keys().collect();
+    if what.whole {
+        known.extend(
+            observed
+                .services
+                .iter()
+                .filter_map(|found| found.labels.get(labels::SERVICE)),
+        );
+        known.extend(
+            observed
+                .containers
+                .iter()
+                .filter_map(|found| found.labels.get(labels::SERVICE)),
+        );
+    }
+    match what.services.iter().find(|service| !known.contains(service)) {
+        Some(service) => Err(DeployError::NoSuchService {
+            service: service.clone(),
+            project: project.name.clone(),
+            known: known.into_iter().cloned().collect(),
+        }),
+        None => Ok(()),
+    }
+}

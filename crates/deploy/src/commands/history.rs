@@ -1,0 +1,341 @@
+//! Lists, compares and prunes the revisions of a project, and rolls a project back to one of them.
+
+use std::sync::Arc;
+
+use super::{plan_up, up};
+use crate::error::DeployError;
+use crate::event::Event;
+use crate::hosts::pool::{self, Pool};
+use crate::operator::Operator;
+use crate::state::contents::{Contents, in_cluster};
+use crate::state::revisions::{self, Revisions};
+use crate::state::{digest_key, lock};
+use hoist_compose::model::DeployMode;
+use hoist_compose::model::{FileObject, FileReference, FileSource};
+use hoist_compose::{Project, Service};
+use hoist_engine::{ImageName, labels, observe};
+use hoist_plan::operations::revision::{
+    self, AppliedService, DiffSection, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side,
+};
+use hoist_plan::swarm::runtime::{self, Runtime};
+use hoist_plan::{Intent, Plan};
+
+/// The recorded changes of a project. Each list starts with the oldest.
+#[derive(Debug, Clone, Default)]
+pub struct History {
+    pub revisions: Vec<Revision>,
+    pub failed: Vec<FailedChange>,
+}
+
+impl History {
+    /// Hides values that may be secret.
+    pub fn redact(&mut self, project: &Project) {
+        let redaction = redaction(project, &self.revisions);
+        for change in &mut self.failed {
+            change.reason = redaction.reason(&change.reason);
+        }
+    }
+}
+
+fn redaction<'a>(project: &Project, revisions: impl IntoIterator<Item = &'a Revision>) -> Redaction {
+    let current = project.canonical.loadable_yaml();
+    let mut all = vec![current.as_str()];
+    for revision in revisions {
+        all.push(&revision.applied.project);
+    }
+    Redaction::of(all)
+}
+
+/// Removes all but the last `keep` revisions, the failed changes, and the configs and secrets that
+/// nothing needs any more. With `dry_run`, only returns them.
+///
+/// # Errors
+///
+/// No engine answers, the project is locked, or a revision cannot be read.
+pub async fn prune(
+    project: &Project,
+    operator: &Operator,
+    keep: usize,
+    dry_run: bool,
+) -> Result<Obsolete, DeployError> {
+    if dry_run {
+        return obsolete(project, operator, &pool::reached(project, operator).await?, keep).await;
+    }
+    let words = format!("history prune --keep {keep}");
+    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+        let pool = lock.reach(project, operator).await?;
+        let obsolete = obsolete(project, operator, &pool, keep).await?;
+        Revisions::of(&project.name, operator, &pool.engines)
+            .prune(obsolete)
+            .await
+    })
+    .await
+}
+
+async fn obsolete(project: &Project, operator: &Operator, pool: &Pool, keep: usize) -> Result<Obsolete, DeployError> {
+    let all = Revisions::of(&project.name, operator, &pool.engines).all().await?;
+    let observed = observe(&pool.engines, &project.name, &[], None).await?;
+    Ok(revision::obsolete(&all, &observed, keep))
+}
+
+/// Returns the recorded changes of a project.
+///
+/// # Errors
+///
+/// No engine answers, or a revision cannot be read.
+pub async fn history(project: &Project, operator: &Operator) -> Result<History, DeployError> {
+    let pool = pool::reached(project, operator).await?;
+    let kept = Revisions::of(&project.name, operator, &pool.engines);
+    let (revisions, failed) = tokio::try_join!(kept.all(), kept.failed())?;
+    Ok(History { revisions, failed })
+}
+
+/// A comparison of two revisions, or of a revision with the current Compose file.
+#[derive(Debug, Clone)]
+pub struct RevisionComparison {
+    pub old: Revision,
+    /// `None` stands for the current Compose file.
+    pub new: Option<Revision>,
+    pub sections: Vec<DiffSection>,
+}
+
+impl RevisionComparison {
+    /// Hides values that may be secret.
+    pub fn redact(&mut self, project: &Project) {
+        let redaction = redaction(project, self.new.iter().chain([&self.old]));
+        for change in self.sections.iter_mut().flat_map(|section| &mut section.changes) {
+            redaction.apply(change);
+        }
+    }
+}
+
+/// Compares two revisions. Without `new`, compares `old` with the Compose file. Without `old`, uses
+/// the last revision.
+///
+/// # Errors
+///
+/// [`DeployError::NoSuchRevision`], or no engine answers.
+pub async fn compare(
+    project: &Project,
+    operator: &Operator,
+    old: Option<u64>,
+    new: Option<u64>,
+) -> Result<RevisionComparison, DeployError> {
+    let revisions = history(project, operator).await?.revisions;
+    let last = revisions.last().map_or(0, |last| last.number);
+    let old = find(project, &revisions, old.unwrap_or(last))?.clone();
+    if let Some(new) = new {
+        let new = find(project, &revisions, new)?.clone();
+        let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
+        return Ok(RevisionComparison {
+            old,
+            new: Some(new),
+            sections,
+        });
+    }
+    let (configs, secrets) = match contents_now(project, operator) {
+        Ok(names) => names,
+        Err(error) => {
+            operator.events.emit(Event::Warning {
+                message: format!("contents of configs and secrets are not compared: {error}"),
+                hint: None,
+            });
+            (old.applied.configs.clone(), old.applied.secrets.clone())
+        }
+    };
+    let text = project.canonical.loadable_yaml();
+    let file = Side {
+        project: &text,
+        services: None,
+        configs: &configs,
+        secrets: &secrets,
+    };
+    let sections = differences(&project.name, old.applied.side(), file)?;
+    Ok(RevisionComparison {
+        old,
+        new: None,
+        sections,
+    })
+}
+
+/// Rolls the whole project back to a revision and records the result as a new one.
+///
+/// Restores its services with their exact images and numbers of replicas, and removes all others.
+/// Hosts stay as the current Compose file defines them.
+///
+/// # Errors
+///
+/// [`DeployError::NoSuchRevision`], a revision that cannot be loaded, and all errors of [`up::up`].
+pub async fn roll_back_to(project: Arc<Project>, operator: &Operator, number: u64) -> Result<(), DeployError> {
+    let words = format!("rollback --to {number}");
+    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+        let pool = lock.reach(&project, operator).await?;
+        let (former, contents, restore) = former(&project, operator, &pool, number, false).await?;
+        let named = up::CommandName {
+            command: "rollback",
+            words: &words,
+        };
+        up::change_with(&Arc::new(former), contents, operator, &restore, lock, named).await
+    })
+    .await
+}
+
+/// Plans [`roll_back_to`] without changing anything.
+///
+/// # Errors
+///
+/// The same as [`roll_back_to`], as far as they occur while reading files and querying engines.
+pub async fn planned(project: &Project, operator: &Operator, number: u64) -> Result<Plan, DeployError> {
+    let pool = pool::reached(project, operator).await?;
+    let (former, contents, restore) = former(project, operator, &pool, number, true).await?;
+    plan_up::plan_with(&former, contents, operator, &restore, |_| ()).await
+}
+
+/// Returns the project of a revision, its contents and the intent to restore it.
+async fn former(
+    project: &Project,
+    operator: &Operator,
+    pool: &Pool,
+    number: u64,
+    dry_run: bool,
+) -> Result<(Project, Contents, Intent), DeployError> {
+    let revisions = Revisions::of(&project.name, operator, &pool.engines).all().await?;
+    let revision = find(project, &revisions, number)?;
+    let mut former = revisions::load(project, revision)?;
+    former.disabled.extend(revision.services_of_other_files(&revisions));
+    let mut contents = Contents::default();
+    if let Some(manager) = &pool.engines.manager {
+        // Verify the configs of the revision, because someone may have replaced one.
+        let verified = manager
+            .configs(&[&format!("{}={}", labels::PROJECT, project.name)])
+            .await?;
+        let mut usable = revision.clone();
+        usable
+            .applied
+            .configs
+            .retain(|_, name| verified.iter().any(|config| config.name == *name));
+        recall_contents(&mut former, &usable);
+        contents = in_cluster::lost(&former, &usable.applied, &pool.engines, dry_run).await?;
+        revisions::check_files(&former, project, &contents, &operator.state, number)?;
+    }
+    // The sources of bind mounts are not read, so the hosts keep what they have.
+    let contents = contents.with_files(&former)?.with_sources(&former, false)?;
+    let contents = contents.with_digests(&digest_key::of_project(&former, operator)?);
+    warn_of_changed_contents(&former, &contents, revision, operator);
+    let restore = intent_of(&former, revision);
+    Ok((former, contents, restore))
+}
+
+/// Returns the intent to run the exact images and numbers of replicas of a revision.
+pub(super) fn intent_of(former: &Project, revision: &Revision) -> Intent {
+    let services = &revision.applied.services;
+    // Revisions count the containers of global services too, but these cannot be scaled.
+    let is_global = |name: &String| {
+        let mode = former.services.get(name).map(|service| service.deploy.mode);
+        matches!(mode, Some(DeployMode::Global | DeployMode::GlobalJob))
+    };
+    let replicas = |(name, applied): (&String, &AppliedService)| {
+        Some((name.clone(), applied.replicas.filter(|_| !is_global(name))?))
+    };
+    let image = |(name, applied): (&String, &AppliedService)| {
+        let image = applied.image.as_deref()?;
+        Some((name.clone(), ImageName::parse(image)))
+    };
+    Intent::Restore {
+        replicas: services.iter().filter_map(replicas).collect(),
+        images: services.iter().filter_map(image).collect(),
+    }
+}
+
+fn find<'a>(project: &Project, revisions: &'a [Revision], number: u64) -> Result<&'a Revision, DeployError> {
+    let found = revisions.iter().find(|revision| revision.number == number);
+    found.ok_or_else(|| DeployError::NoSuchRevision {
+        project: project.name.clone(),
+        number,
+        known: revisions.iter().map(|revision| revision.number).collect(),
+    })
+}
+
+fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSection>, DeployError> {
+    revision::differences(old, new).map_err(|reason| DeployError::Content {
+        kind: "revision",
+        key: project.to_owned(),
+        reason,
+    })
+}
+
+/// Returns the project as it was last deployed, if that revision exists and can be read.
+pub(crate) async fn last_applied(project: &Project, operator: &Operator, pool: &Pool) -> Option<Project> {
+    let kept = Revisions::of(&project.name, operator, &pool.engines).all().await;
+    revisions::load(project, kept.ok()?.last()?).ok()
+}
+
+/// Makes configs and secrets refer to the existing objects in the cluster, which still have the
+/// contents of the revision. This works only for those that no container uses, because containers
+/// get their contents from files.
+fn recall_contents(former: &mut Project, revision: &Revision) {
+    let is_placed = |service: &&Service| !matches!(runtime::of(former, service), Ok(Runtime::Service));
+    let placed = former.services.values().filter(is_placed);
+    let placed: Vec<String> = placed.map(|service| service.name.clone()).collect();
+    let in_containers = |references: fn(&Service) -> &Vec<FileReference>, services: &[&Service], key: &str| {
+        let uses = |service: &&&Service| references(service).iter().any(|reference| reference.source == key);
+        let mut users = services.iter().filter(uses);
+        users.any(|service| placed.contains(&service.name))
+    };
+    let services: Vec<&Service> = former.services.values().collect();
+    let (mut configs, mut secrets) = (former.configs.clone(), former.secrets.clone());
+    for (all, names, references) in [
+        (
+            &mut configs,
+            &revision.applied.configs,
+            (|service| &service.configs) as fn(&Service) -> &Vec<FileReference>,
+        ),
+        (&mut secrets, &revision.applied.secrets, |service| &service.secrets),
+    ] {
+        for (key, object) in all.iter_mut() {
+            if let (Some(name), false) = (names.get(key), in_containers(references, &services, key)) {
+                *object = FileObject {
+                    name: name.clone(),
+                    external: true,
+                    source: FileSource::External,
+                    labels: object.labels.clone(),
+                };
+            }
+        }
+    }
+    former.configs = configs;
+    former.secrets = secrets;
+}
+
+/// Returns the names that configs and secrets with their current contents have in the cluster.
+fn contents_now(project: &Project, operator: &Operator) -> Result<(ObjectNames, ObjectNames), DeployError> {
+    let contents = Contents::read(project)?.with_digests(&digest_key::of_project(project, operator)?);
+    Ok(names_of(project, &contents))
+}
+
+fn names_of(project: &Project, contents: &Contents) -> (ObjectNames, ObjectNames) {
+    let digests = Digests {
+        configs: &contents.config_digests,
+        secrets: &contents.secret_digests,
+    };
+    revision::object_names(project, digests)
+}
+
+/// Warns about contents that cannot be restored, because their files have changed since.
+fn warn_of_changed_contents(former: &Project, contents: &Contents, revision: &Revision, operator: &Operator) {
+    let (configs, secrets) = names_of(former, contents);
+    let pairs = [
+        ("config", configs, &revision.applied.configs),
+        ("secret", secrets, &revision.applied.secrets),
+    ];
+    for (kind, now, then) in pairs {
+        for (key, name) in now {
+            if then.get(&key).is_some_and(|then| *then != name) {
+                operator.events.emit(Event::Warning {
+                    message: format!("{kind} `{key}` uses its current content: Hoist does not store former contents"),
+                    hint: None,
+                });
+            }
+        }
+    }
+}

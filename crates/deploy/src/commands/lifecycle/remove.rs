@@ -1,0 +1,126 @@
+//! Runs `rm`: removes stopped containers and stopped Swarm services.
+
+use super::targets::Targets;
+use super::{containers, swarm};
+use crate::commands::selection::{Replica, Selection};
+use crate::error::{DeployError, StepError};
+use crate::event::{ContainerProgress, ServiceProgress};
+use crate::operator::Operator;
+use crate::steps::execute;
+use crate::steps::{container_files, remove_resource};
+use hoist_engine::error::unless_missing;
+use hoist_engine::observe_reachable;
+use hoist_plan::resources::anonymous_volumes;
+use hoist_plan::{self as plan, Action};
+
+/// Options of `rm`.
+#[derive(Debug, Clone, Default)]
+pub struct RemoveOptions {
+    /// Also remove the anonymous volumes of the containers.
+    pub volumes: bool,
+    /// Treat running replicas as stopped, because a dry run of `--stop` has left them running.
+    pub assume_stopped: bool,
+    pub dry_run: bool,
+}
+
+/// Returns the names of the containers and Swarm services that [`remove`] can remove.
+///
+/// # Errors
+///
+/// The pool does not answer, or only a host that does not answer may have such containers.
+pub async fn removable(
+    selection: &Selection,
+    operator: &Operator,
+    options: &RemoveOptions,
+) -> Result<Vec<String>, DeployError> {
+    let targets = Targets::read(selection, operator, false).await?;
+    targets.leave_out_swarm_services(&mut targets.selected(), |_| true)?;
+    let (replicas, services) = stopped(&targets, options).await?;
+    let mut names: Vec<String> = replicas.iter().map(|replica| replica.container.name.clone()).collect();
+    names.extend(services.iter().map(|service| targets.swarm[service].name.clone()));
+    if names.is_empty() {
+        targets.finish(Vec::new())?;
+    }
+    Ok(names)
+}
+
+/// Removes those of the `confirmed` containers and Swarm services that are still stopped.
+///
+/// # Errors
+///
+/// Names the hosts and containers that failed. All others are removed.
+pub async fn remove(
+    selection: &Selection,
+    operator: &Operator,
+    confirmed: &[String],
+    options: &RemoveOptions,
+) -> Result<(), DeployError> {
+    let command = if options.volumes { "rm --volumes" } else { "rm" };
+    Targets::change(command, selection, operator, options.dry_run, async |targets| {
+        let (mut replicas, mut services) = stopped(&targets, options).await?;
+        replicas.retain(|replica| confirmed.contains(&replica.container.name));
+        services.retain(|service| confirmed.contains(&targets.swarm[service].name));
+        let states = (Some(ContainerProgress::Removing), ContainerProgress::Removed);
+        let remove = |replica| targets.act(replica, states, remove_container(&targets, replica, options));
+        targets.record(
+            "a container".to_owned(),
+            targets.each(replicas.into_iter(), remove).await,
+        );
+        remove_services(&targets, services).await?;
+        targets.finish(Vec::new())
+    })
+    .await
+}
+
+async fn stopped<'a>(
+    targets: &'a Targets,
+    options: &RemoveOptions,
+) -> Result<(Vec<&'a Replica>, Vec<String>), DeployError> {
+    let mut services = Vec::new();
+    for (service, found) in &targets.swarm {
+        if targets.selection.has_service(service) && !targets.is_partial() {
+            let ended = swarm::has_ended(targets, found).await;
+            if options.assume_stopped || ended.map_err(|error| error.of_service(service))? {
+                services.push(service.clone());
+            }
+        }
+    }
+    let replicas = (targets.replicas.iter())
+        .filter(|replica| targets.selection.has(&replica.container) && !replica.container.is_task())
+        .filter(|replica| options.assume_stopped || containers::is_stopped(replica));
+    Ok((replicas.collect(), services))
+}
+
+async fn remove_container(targets: &Targets, replica: &Replica, options: &RemoveOptions) -> Result<(), StepError> {
+    let (deployment, Replica { container, engine }) = (&targets.deployment, replica);
+    unless_missing(container_files::remove_with_secrets(deployment, engine, &container.id).await)?;
+    for removal in anonymous_volumes::removals(&targets.defined, options.volumes.then_some(container)) {
+        if let Action::RemoveAnonymousVolume { mount, name, host } = removal {
+            remove_resource::anonymous_volume(deployment, &host, &name, &mount).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Removes Swarm services with their ingress routes, and keeps all resources that they use.
+async fn remove_services(targets: &Targets, services: Vec<String>) -> Result<(), DeployError> {
+    let deployment = &targets.deployment;
+    if targets.dry_run || services.is_empty() {
+        for service in &services {
+            deployment.report_progress(service, ServiceProgress::Removed);
+        }
+        return Ok(());
+    }
+    let (mut observed, _) = observe_reachable(&deployment.engines, &deployment.project.name).await?;
+    observed.containers.clear();
+    observed.set_aside.clear();
+    let options = plan::DownPlanOptions {
+        services,
+        whole: true,
+        keep_resources: true,
+        ..plan::DownPlanOptions::default()
+    };
+    execute::execute(&plan::down(&targets.defined, &observed, &options), deployment)
+        .await
+        .map(drop)
+}

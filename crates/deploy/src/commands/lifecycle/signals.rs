@@ -1,0 +1,75 @@
+//! Runs `kill`, `pause` and `unpause`. They act on containers, also on those of Swarm services.
+
+use super::targets::{self, Targets};
+use crate::commands::selection::{Replica, Selection};
+use crate::error::{DeployError, StepError};
+use crate::event::ContainerProgress::{Killed, Killing, Paused, Unpaused};
+use crate::operator::Operator;
+use crate::state::audit;
+
+/// Sends a signal to the running containers, and returns their number.
+///
+/// Takes no lock, so that it can end a container for which another command waits.
+///
+/// # Errors
+///
+/// Names the hosts and containers that failed. All others get the signal.
+pub async fn kill(
+    selection: &Selection,
+    operator: &Operator,
+    signal: &str,
+    dry_run: bool,
+) -> Result<usize, DeployError> {
+    let work = async {
+        let targets = Targets::read(selection, operator, dry_run).await?;
+        let kill = |replica| targets.act(replica, (Some(Killing), Killed), send(replica, signal));
+        targets.record("a container".to_owned(), targets.each(targets.running(), kill).await);
+        targets.finish(Vec::new())?;
+        Ok(targets.running().count())
+    };
+    if dry_run {
+        return work.await;
+    }
+    let words = targets::words(&format!("kill --signal {signal}"), selection);
+    audit::recorded(&selection.project.name, operator, &words, work).await
+}
+
+async fn send(replica: &Replica, signal: &str) -> Result<(), StepError> {
+    match replica.engine.kill_container(&replica.container.id, signal).await {
+        // The container has ended in the meantime.
+        Err(error) if error.is_not_found() || error.is_conflict() => Ok(()),
+        other => Ok(other?),
+    }
+}
+
+/// Freezes the processes of the running containers, or lets them continue.
+///
+/// # Errors
+///
+/// Names the hosts that failed, and the containers that were in this state already.
+pub async fn set_paused(
+    selection: &Selection,
+    operator: &Operator,
+    paused: bool,
+    dry_run: bool,
+) -> Result<(), DeployError> {
+    let (command, state) = if paused {
+        ("pause", Paused)
+    } else {
+        ("unpause", Unpaused)
+    };
+    Targets::change(command, selection, operator, dry_run, async |targets| {
+        let change = |replica| targets.act(replica, (None, state), freeze(replica, paused));
+        targets.record("a container".to_owned(), targets.each(targets.running(), change).await);
+        targets.finish(Vec::new())
+    })
+    .await
+}
+
+async fn freeze(Replica { container, engine }: &Replica, paused: bool) -> Result<(), StepError> {
+    match paused {
+        true => engine.pause_container(&container.name).await?,
+        false => engine.unpause_container(&container.name).await?,
+    }
+    Ok(())
+}

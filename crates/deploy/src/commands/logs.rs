@@ -1,0 +1,481 @@
+//! Reads the logs of a project's replicas and merges them in chronological order.
+//!
+//! Each log comes from the engine that runs the container, even for Swarm tasks. The service logs
+//! of a manager lose lines when a replica is replaced, and never end.
+//!
+//! With `--follow`, the containers are listed regularly, and more often after a log has ended.
+//! New containers are added. Other logs continue where they stopped, after a restart or a lost
+//! connection. Following ends when nothing runs any more, as with `docker compose logs -f`.
+
+mod merge;
+mod replicas;
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, pending};
+use futures_util::stream::{BoxStream, SelectAll, once};
+use futures_util::{FutureExt, StreamExt};
+use tokio::time::Instant;
+
+use self::merge::{AdmittedLine, Merge};
+use self::replicas::{Activity, FoundReplicas, LoggedReplica, Run, endpoints, has_no_hosts};
+use super::events::has_passed;
+use crate::commands::selection::{Selection, unless_failed};
+use crate::error::DeployError;
+use crate::event::Event;
+use crate::hosts::pool::{self, Pool};
+use crate::operator::Operator;
+use hoist_engine::error::cause_chain;
+use hoist_engine::log_cursor::LogCursor;
+use hoist_engine::logs::{LogLine, LogOptions, log_name};
+use hoist_engine::observation::ObservedContainer;
+use hoist_engine::{EngineError, labels};
+
+/// Interval at which the containers are listed. A line also waits this long for older lines.
+const INTERVAL: Duration = Duration::from_secs(1);
+const INTERVAL_ON_ONE_ENGINE: Duration = Duration::from_millis(200);
+/// Interval between two checks whether a line has waited long enough.
+const TICK: Duration = Duration::from_millis(20);
+/// The shorter interval that applies briefly after a log has ended. A restarting container may be
+/// replaced soon, and its log is deleted with it.
+const SHORT_INTERVAL: Duration = Duration::from_millis(150);
+const RESTARTING: Duration = Duration::from_secs(3);
+/// How long to wait if nothing runs: a single replica may be restarting.
+const RESTART: Duration = Duration::from_secs(3);
+/// How long to wait if a container was created but not started yet, such as a replacement.
+const REPLACEMENT: Duration = Duration::from_secs(30);
+/// Following fails if no engine answers for this time.
+const OUTAGE: Duration = Duration::from_secs(120);
+/// Interval between two searches for new hosts and changed addresses.
+const REDISCOVERY: Duration = Duration::from_secs(10);
+
+/// The merged log lines of a project's services.
+pub struct Logs<'a> {
+    selection: &'a Selection,
+    operator: &'a Operator,
+    interval: Duration,
+    merge: Merge,
+    /// Why lines are missing. Reported after the last line.
+    failures: Vec<EngineError>,
+    options: LogOptions,
+    pool: Arc<Pool>,
+    /// The logs by container id.
+    sources: HashMap<String, LogSource>,
+    streams: SelectAll<BoxStream<'static, (String, LogEvent)>>,
+    /// The next list of the containers, when following.
+    next_listing: BoxFuture<'a, (FoundReplicas, Option<Pool>)>,
+    /// When the project became idle. `None` while something runs.
+    idle_since: Option<Instant>,
+    /// How long to wait for something to run again.
+    idle_limit: Duration,
+    /// When the last engine stopped answering.
+    silent_since: Option<Instant>,
+    silent: BTreeSet<String>,
+    rediscovered: Instant,
+    /// Time when the last log ended.
+    ended: Option<Instant>,
+    warnings: BTreeSet<String>,
+}
+
+/// The log of one container.
+struct LogSource {
+    name: String,
+    container: ObservedContainer,
+    cursor: LogCursor,
+    /// The latest run of the container whose log was read or is being read.
+    run: Run,
+    is_open: bool,
+    /// The log driver keeps no readable log, or the container no longer exists.
+    is_closed: bool,
+}
+
+enum LogEvent {
+    /// The last line from before `--follow` started.
+    Earlier(Option<LogLine>),
+    Line(AdmittedLine),
+    Failed(EngineError),
+    Ended,
+}
+
+impl<'a> Logs<'a> {
+    /// Starts to read the selected logs. A log driver that keeps no log is only a warning.
+    ///
+    /// # Errors
+    ///
+    /// [`DeployError::NoSuchService`], or no engine answers.
+    pub async fn open(
+        selection: &'a Selection,
+        operator: &'a Operator,
+        options: &LogOptions,
+    ) -> Result<Logs<'a>, DeployError> {
+        let pool = selection.connect(operator).await?;
+        if selection
+            .services
+            .iter()
+            .any(|name| !selection.project.services.contains_key(name))
+        {
+            // Only labels can name this service.
+            selection.find(&pool).await?;
+        }
+        let options = LogOptions {
+            follow: options.follow && !has_passed(options.until),
+            ..options.clone()
+        };
+        let interval = if pool.hosts.is_empty() {
+            INTERVAL_ON_ONE_ENGINE
+        } else {
+            INTERVAL
+        };
+        let mut found = replicas::find(&pool.engines, selection).await;
+        if found.silent.len() == found.asked
+            && let Some((_, error)) = found.silent.pop()
+        {
+            return Err(error.into());
+        }
+        let now = Instant::now();
+        let mut logs = Logs {
+            selection,
+            operator,
+            interval,
+            merge: Merge::new(options.follow.then_some(interval)),
+            failures: Vec::new(),
+            options: options.clone(),
+            pool: Arc::new(pool),
+            sources: HashMap::new(),
+            streams: SelectAll::new(),
+            next_listing: pending().boxed(),
+            idle_since: (found.activity != Activity::Running).then_some(now),
+            idle_limit: match found.activity {
+                Activity::Starting => REPLACEMENT,
+                _ => Duration::ZERO,
+            },
+            silent_since: None,
+            silent: BTreeSet::new(),
+            rediscovered: now,
+            ended: None,
+            warnings: BTreeSet::new(),
+        };
+        logs.warn_of_silent(&mut found);
+        for replica in found.replicas {
+            logs.begin(replica, true);
+        }
+        if options.follow {
+            logs.list_again(false);
+        }
+        Ok(logs)
+    }
+
+    /// Returns the names of the replicas that are known so far, in order.
+    pub fn names(&self) -> BTreeSet<String> {
+        let sources = self.sources.values();
+        sources.map(|source| source.name.clone()).collect()
+    }
+
+    /// Returns the next line, or `None` after the last one.
+    ///
+    /// # Errors
+    ///
+    /// After the last line: a host has failed or, when following, no engine has answered for two
+    /// minutes.
+    pub async fn next(&mut self) -> Option<Result<LogLine, DeployError>> {
+        loop {
+            if let Some(line) = self.merge.pop() {
+                return Some(Ok(self.as_requested(line)));
+            }
+            let is_over = self.idle_since.is_some_and(|since| since.elapsed() >= self.idle_limit);
+            if self.streams.is_empty() && (is_over || !self.options.follow) {
+                let last = self.next_received().map(Ok);
+                return last.or_else(|| unless_failed(std::mem::take(&mut self.failures)).err().map(Err));
+            }
+            let (began, holds_lines) = (Instant::now(), !self.merge.is_empty());
+            let (event, listed) = tokio::select! {
+                biased;
+                listed = &mut self.next_listing => (None, Some(listed)),
+                event = self.streams.next(), if !self.streams.is_empty() => (event, None),
+                () = tokio::time::sleep(TICK), if holds_lines => (None, None),
+            };
+            // Limit the counted time: a much longer tick means that this process was suspended.
+            let longest = if holds_lines { 2 * TICK } else { Duration::MAX };
+            self.merge.waited(began.elapsed().min(longest));
+            if let Some((id, event)) = event {
+                self.handle_event(&id, event);
+            }
+            if let Some((found, pool)) = listed {
+                self.update(found, pool);
+            }
+        }
+    }
+
+    /// Returns a line that still waits for older ones. A caller that stops early prints these
+    /// lines.
+    pub fn next_received(&mut self) -> Option<LogLine> {
+        self.merge.pop_oldest().map(|line| self.as_requested(line))
+    }
+
+    fn as_requested(&self, mut line: LogLine) -> LogLine {
+        line.timestamp = line.timestamp.filter(|_| self.options.timestamps);
+        line
+    }
+
+    /// Closes all logs. If they are opened again, they are read only to their current end.
+    fn stop_following(&mut self) {
+        self.options.follow = false;
+        self.streams.clear();
+        for (id, source) in self.sources.iter_mut().filter(|(_, source)| source.is_open) {
+            (source.is_open, source.run) = (false, Run::Running);
+            self.merge.close(id);
+        }
+    }
+
+    /// Processes a new list of the containers and schedules the next one.
+    fn update(&mut self, mut found: FoundReplicas, pool: Option<Pool>) {
+        if let Some(pool) = pool {
+            // Logs that lose their connection with the old pool are reopened through the new one.
+            self.pool = Arc::new(pool);
+        }
+        let is_silent = found.silent.len() == found.asked;
+        self.silent_since = is_silent.then(|| self.silent_since.unwrap_or(found.began));
+        if has_passed(self.options.until) || self.silent_since.is_some_and(|since| since.elapsed() >= OUTAGE) {
+            self.stop_following();
+        }
+        self.warn_of_silent(&mut found);
+        self.merge.listed(found.began);
+        // Forget tasks that their host no longer lists: they never run again.
+        let listed: BTreeSet<&String> = found.replicas.iter().map(|replica| &replica.container.id).collect();
+        self.sources.retain(|id, source| {
+            let host = &source.container.host;
+            let has_answered = self.pool.engines.hosts.contains_key(host) && !self.silent.contains(host);
+            source.is_open || listed.contains(id) || !source.container.is_task() || !has_answered
+        });
+        match found.activity {
+            Activity::Running => self.idle_since = None,
+            Activity::Starting => self.wait_idle(REPLACEMENT),
+            Activity::None => self.wait_idle(RESTART),
+            // Connections to removed hosts take half a minute to fail.
+            Activity::NoHosts => self.stop_following(),
+        }
+        for replica in found.replicas {
+            if self.continue_reading(replica) {
+                self.idle_since = self.idle_since.map(|_| Instant::now());
+            }
+        }
+        match self.options.follow {
+            true => self.list_again(found.unreached || !self.silent.is_empty()),
+            false => self.next_listing = pending().boxed(),
+        }
+    }
+
+    fn wait_idle(&mut self, idle_limit: Duration) {
+        self.idle_since.get_or_insert_with(Instant::now);
+        self.idle_limit = idle_limit;
+    }
+
+    /// Schedules the next list of the containers. With `lacks_hosts`, some hosts of the cluster are
+    /// unknown or do not answer at their last address.
+    fn list_again(&mut self, lacks_hosts: bool) {
+        let (selection, operator) = (self.selection, self.operator);
+        let project = &*selection.project;
+        let pool = Arc::clone(&self.pool);
+        let rediscover = lacks_hosts && !project.hosts.is_empty() && self.rediscovered.elapsed() >= REDISCOVERY;
+        if rediscover {
+            self.rediscovered = Instant::now();
+        }
+        let interval = if self.may_restart() {
+            SHORT_INTERVAL
+        } else {
+            self.interval
+        };
+        let next_listing = async move {
+            tokio::time::sleep(interval).await;
+            let other = match rediscover {
+                true if has_no_hosts(project, operator).await => return (FoundReplicas::without_hosts(), None),
+                true => pool::reached(project, operator).await.ok(),
+                false => None,
+            };
+            let other = other.filter(|other| endpoints(other) != endpoints(&pool));
+            let engines = other.as_ref().map_or(&pool.engines, |other| &other.engines);
+            let found = replicas::find(engines, selection).await;
+            (found, other)
+        };
+        self.next_listing = next_listing.boxed();
+    }
+
+    /// Returns whether a container whose log has ended may soon run again.
+    fn may_restart(&self) -> bool {
+        self.ended.is_some_and(|ended| ended.elapsed() < RESTARTING)
+    }
+
+    /// Starts or continues to read the log of a replica. Returns whether the replica has run since
+    /// the last list, even if it has stopped by now.
+    fn continue_reading(&mut self, replica: LoggedReplica) -> bool {
+        let id = replica.container.id.clone();
+        let Some(source) = self.sources.get_mut(&id) else {
+            self.begin(replica, false);
+            return true;
+        };
+        let has_run = source.run != replica.run;
+        if source.is_open || (!has_run && replica.run != Run::Running) {
+            return false;
+        }
+        source.run = replica.run;
+        if !source.is_closed {
+            let options = LogOptions {
+                since: source.cursor.resume().max(self.options.since),
+                tail: None,
+                ..self.options.clone()
+            };
+            self.read(&id, options, false);
+        }
+        has_run
+    }
+
+    fn begin(&mut self, replica: LoggedReplica, is_initial: bool) {
+        let id = replica.container.id.clone();
+        let source = LogSource {
+            name: log_name(&replica.container),
+            container: replica.container,
+            cursor: LogCursor::default(),
+            run: replica.run,
+            is_open: false,
+            is_closed: false,
+        };
+        self.sources.insert(id.clone(), source);
+        let options = LogOptions {
+            tail: self.options.tail.filter(|_| is_initial),
+            ..self.options.clone()
+        };
+        self.read(&id, options, is_initial && self.options.follow);
+    }
+
+    fn read(&mut self, id: &str, options: LogOptions, has_backlog: bool) {
+        let Some(source) = self.sources.get_mut(id) else {
+            return;
+        };
+        let Some(engine) = self.pool.engines.hosts.get(&source.container.host) else {
+            return;
+        };
+        source.is_open = true;
+        let options = LogOptions {
+            // The cursor needs the timestamps, even if they are not shown.
+            timestamps: true,
+            ..options
+        };
+        let space = self.merge.open(id);
+        let to_event = move |line: Result<LogLine, EngineError>| {
+            let space = space.clone();
+            async move {
+                match line {
+                    Ok(line) => LogEvent::Line(space.admit(line).await),
+                    Err(error) => LogEvent::Failed(error),
+                }
+            }
+        };
+        let mut events = engine
+            .container_logs(&source.container, &options)
+            .then(to_event)
+            .boxed();
+        if has_backlog {
+            let last = LogOptions {
+                follow: false,
+                tail: Some(1),
+                ..options
+            };
+            let earlier = engine.container_logs(&source.container, &last);
+            // Ignore errors here, because the next request reports them.
+            let earlier = earlier.fold(None, |last: Option<LogLine>, line| async move { line.ok().or(last) });
+            events = once(earlier.map(LogEvent::Earlier)).chain(events).boxed();
+            self.merge.expect_backlog(id, Some(jiff::Timestamp::MAX));
+        }
+        let id = id.to_owned();
+        let with_id = events
+            .chain(once(async { LogEvent::Ended }))
+            .map(move |event| (id.clone(), event));
+        self.streams.push(with_id.boxed());
+    }
+
+    /// Processes an event of a log.
+    fn handle_event(&mut self, id: &str, event: LogEvent) {
+        let Some(source) = self.sources.get_mut(id) else { return };
+        match event {
+            // Even if no earlier lines are shown, the last one is needed to continue after a
+            // restart.
+            LogEvent::Earlier(Some(line)) if self.options.tail == Some(0) => {
+                source.cursor.pass(&line);
+                self.merge.expect_backlog(id, None);
+            }
+            LogEvent::Earlier(line) => self.merge.expect_backlog(id, line.and_then(|line| line.timestamp)),
+            LogEvent::Line(mut admitted) => {
+                admitted.line.source.clone_from(&source.name);
+                if source.cursor.pass(&admitted.line) {
+                    self.merge.push(id, admitted);
+                }
+            }
+            LogEvent::Ended => {
+                self.merge.close(id);
+                source.is_open = false;
+                let is_awaited = self.may_restart();
+                self.ended = Some(Instant::now());
+                // Do this only for the first of several logs that end, because each call restarts
+                // the interval.
+                if self.options.follow && !is_awaited {
+                    self.list_again(!self.silent.is_empty());
+                }
+            }
+            LogEvent::Failed(error) => {
+                let gone = error.is_not_found() || error.is_conflict();
+                let unreadable = error.is_not_implemented();
+                source.is_closed = source.is_closed || gone || unreadable;
+                // When following, the log continues once the engine answers again. `warn_of_silent`
+                // reports the unreachable host.
+                let continues = self.options.follow && error.is_unreachable();
+                if continues {
+                    source.run = Run::Running;
+                } else if error.is_unreachable() {
+                    self.failures.push(error);
+                } else if !gone {
+                    let container = &source.container;
+                    let service = container.labels.get(labels::SERVICE).unwrap_or(&container.name).clone();
+                    self.warn_of_log(&service, &error, unreadable);
+                }
+            }
+        }
+    }
+
+    /// Warns about an unreadable log, once for all replicas of a service.
+    fn warn_of_log(&mut self, service: &str, error: &EngineError, unreadable: bool) {
+        let reason = match error {
+            EngineError::Call { message, .. } => message.clone(),
+            other => cause_chain(other),
+        };
+        let message = format!("the log of service `{service}` cannot be read: {reason}");
+        if self.warnings.insert(message.clone()) {
+            let hint = "check `logging.driver` of the service: it sets where its logs go";
+            self.operator.events.emit(Event::Warning {
+                message,
+                hint: unreadable.then(|| hint.to_owned()),
+            });
+        }
+    }
+
+    /// Warns about unreachable hosts, once per outage. Without `--follow`, there is no retry, so
+    /// they are errors.
+    fn warn_of_silent(&mut self, found: &mut FoundReplicas) {
+        if !self.options.follow {
+            self.failures.extend(found.silent.drain(..).map(|(_, error)| error));
+        }
+        for (host, error) in &found.silent {
+            if !self.silent.contains(host) {
+                self.operator.events.emit(Event::Warning {
+                    message: format!(
+                        "host `{host}` does not answer, so its logs are missing: {}",
+                        cause_chain(error)
+                    ),
+                    hint: None,
+                });
+            }
+        }
+        self.silent = found.silent.iter().map(|(host, _)| host.clone()).collect();
+    }
+}

@@ -1,0 +1,381 @@
+//! Runs `volumes move`:
+//!
+//! 1. Stop the services that use the volume.
+//! 2. Copy its content and compare both sides.
+//! 3. Store a marker in the cluster: the copy is complete.
+//! 4. Start the services on the new host.
+//! 5. Remove the old copy.
+//!
+//! After an interruption, the same command continues. Without the marker, the old copy is valid and
+//! the new one is created again. With it, the new copy is valid. If a step before the marker fails,
+//! the services start on the old host again.
+
+mod copying;
+mod starting;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::deployment::Deployment;
+use crate::error::{DeployError, StepError};
+use crate::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::hosts::pool::{self, Pool};
+use crate::operator::Operator;
+use crate::session::DeploymentSession;
+use crate::state::lock;
+use crate::steps::container_files;
+use crate::steps::{hooks, remove_resource};
+use crate::wait::condition::at_most;
+use hoist_compose::Project;
+use hoist_engine::error::unless_missing;
+use hoist_engine::observation::{ObservedObject, ObservedService};
+use hoist_engine::{Engine, Observation, labels};
+use hoist_plan::digest;
+use hoist_plan::operations::volume_move::{self, MovingVolume, Stage, VolumeMove, VolumeMoveError};
+use hoist_plan::swarm::replicas::Replicas;
+
+/// Moves a volume to a host, together with other volumes that its services use.
+///
+/// # Errors
+///
+/// - [`DeployError::VolumeMove`] if the move is impossible or the copy differs from the source.
+/// - An engine refuses a call. If the copy is not complete yet, the data stays on the old host.
+pub async fn move_volume(
+    project: Arc<Project>,
+    operator: &Operator,
+    volume: &str,
+    to: &str,
+) -> Result<(), DeployError> {
+    let started = Instant::now();
+    check(&project)?;
+    let words = format!("volumes move {volume} {to}");
+    let changes = lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+        let pool = lock.reach(&project, operator).await?;
+        change(&project, operator, &pool, volume, to).await
+    });
+    let changes = changes.await?;
+    operator.events.emit(Event::Finished {
+        command: "volumes move",
+        project: project.name.clone(),
+        changes,
+        took: started.elapsed(),
+    });
+    Ok(())
+}
+
+/// Plans [`move_volume`] without changing anything.
+///
+/// # Errors
+///
+/// The same as [`move_volume`], as far as they occur while querying engines.
+pub async fn planned(
+    project: &Arc<Project>,
+    operator: &Operator,
+    volume: &str,
+    to: &str,
+) -> Result<VolumeMove, DeployError> {
+    check(project)?;
+    let pool = pool::reached(project, operator).await?;
+    let session = DeploymentSession::without_builder(project, operator, &pool)?;
+    let (observed, marks) = observe(&session).await?;
+    let planned = plan(project, &observed, &marks, volume, to)?;
+    check_no_other_user(&session.deployment(), &planned).await?;
+    Ok(planned)
+}
+
+fn check(project: &Project) -> Result<(), DeployError> {
+    match project.hosts.is_empty() {
+        true => Err(DeployError::VolumeMove(VolumeMoveError::OneEngine {
+            project: project.name.clone(),
+        })),
+        false => Ok(()),
+    }
+}
+
+async fn observe(session: &DeploymentSession<'_>) -> Result<(Observation, Vec<ObservedObject>), DeployError> {
+    let observed = session.observe().await?;
+    let marks = match &session.pool.engines.manager {
+        Some(manager) => manager.configs(&[labels::MOVED_VOLUME]).await?,
+        None => Vec::new(),
+    };
+    Ok((observed, marks))
+}
+
+fn plan(
+    project: &Project,
+    observed: &Observation,
+    marks: &[ObservedObject],
+    volume: &str,
+    to: &str,
+) -> Result<VolumeMove, DeployError> {
+    volume_move::volume_move(project, observed, marks, volume, to).map_err(DeployError::VolumeMove)
+}
+
+async fn change(
+    project: &Arc<Project>,
+    operator: &Operator,
+    pool: &Pool,
+    volume: &str,
+    to: &str,
+) -> Result<usize, DeployError> {
+    let session = DeploymentSession::without_builder(project, operator, pool)?;
+    let deployment = session.deployment();
+    let (observed, marks) = observe(&session).await?;
+    let planned = plan(project, &observed, &marks, volume, to)?;
+    check_no_other_user(&deployment, &planned).await?;
+    for mark in &planned.stale_marks {
+        unless_missing(deployment.manager()?.remove_config(mark).await)?;
+    }
+    let running = RunningMove {
+        session: &session,
+        deployment: &deployment,
+        planned: &planned,
+    };
+    if planned.is_complete() && running.runs_on_target(&observed) {
+        return Ok(0);
+    }
+    let from = planned
+        .volumes
+        .iter()
+        .find_map(|moving_volume| from(&moving_volume.stage));
+    if let Err(error) = running.stop_and_copy(&observed).await {
+        // Start the stopped services again on the host that has their data.
+        if let Some(from) = from.filter(|_| !planned.volumes.iter().any(is_copied)) {
+            running.start(from).await?;
+        }
+        return Err(error);
+    }
+    // Once the first copy is marked as complete, the move cannot be rolled back.
+    running.mark_all().await?;
+    running.start(&planned.to).await?;
+    running.clean_up().await?;
+    Ok(planned
+        .volumes
+        .iter()
+        .filter(|moving_volume| moving_volume.stage != Stage::OnTarget)
+        .count()
+        .max(1))
+}
+
+fn from(stage: &Stage) -> Option<&str> {
+    match stage {
+        Stage::Copy { from, .. } | Stage::Copied { from } => Some(from),
+        Stage::Return { .. } | Stage::OnTarget => None,
+    }
+}
+
+fn is_copied(moving_volume: &MovingVolume) -> bool {
+    matches!(moving_volume.stage, Stage::Copied { .. })
+}
+
+/// Fails if a container outside the project mounts one of the volumes, whether it runs or not.
+async fn check_no_other_user(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
+    for moving_volume in &planned.volumes {
+        let hosts = from(&moving_volume.stage).into_iter().chain([planned.to.as_str()]);
+        for host in hosts {
+            let found = deployment
+                .engine(host)?
+                .containers_with_volume(&moving_volume.name)
+                .await?;
+            let other = found.iter().find(|found| {
+                let own = found.labels.get(labels::PROJECT) == Some(&deployment.project.name);
+                !own && !found.labels.contains_key(labels::HOLDS_VOLUME)
+            });
+            if let Some(other) = other {
+                return Err(DeployError::VolumeMove(VolumeMoveError::InUse {
+                    volume: moving_volume.key.clone(),
+                    host: host.to_owned(),
+                    user: format!("container `{}`", other.name),
+                }));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the name of the config that marks a copy as complete.
+fn mark(volume: &str) -> String {
+    format!("hoist-moved-{}", &digest::of(&volume)[..16])
+}
+
+/// A volume move in progress.
+struct RunningMove<'a> {
+    session: &'a DeploymentSession<'a>,
+    deployment: &'a Deployment,
+    planned: &'a VolumeMove,
+}
+
+impl RunningMove<'_> {
+    /// Returns whether all services already run on the new host and none is stopped for the move.
+    fn runs_on_target(&self, observed: &Observation) -> bool {
+        let services = self.services(observed).all(|service| {
+            let pinned = service.labels.get(labels::PINNED_TO) == Some(&self.planned.to);
+            has_ended(service, observed) || (pinned && !service.labels.contains_key(labels::REPLICAS_MOVING))
+        });
+        let own = |name: Option<&String>| name.is_some_and(|name| self.planned.services.contains(name));
+        let mut containers = observed
+            .replica_containers()
+            .filter(|found| own(found.labels.get(labels::SERVICE)));
+        services && containers.all(|found| found.host == self.planned.to && found.state == "running")
+    }
+
+    fn services<'b>(&'b self, observed: &'b Observation) -> impl DoubleEndedIterator<Item = &'b ObservedService> {
+        let names = self.planned.services.iter();
+        names.filter_map(|name| {
+            let mut services = observed.services.iter();
+            services.find(|service| service.labels.get(labels::SERVICE) == Some(name))
+        })
+    }
+
+    /// Stops the services and copies all volumes that are not copied yet.
+    async fn stop_and_copy(&self, observed: &Observation) -> Result<(), DeployError> {
+        if self
+            .planned
+            .volumes
+            .iter()
+            .any(|moving_volume| matches!(moving_volume.stage, Stage::Copy { .. }))
+        {
+            // A credential helper may take long, so ask it while the services still run.
+            for service in self.services(observed) {
+                let _asked_only_once = self.deployment.credentials.for_service(&service.spec).await;
+            }
+            self.stop(observed).await?;
+        }
+        for moving_volume in &self.planned.volumes {
+            match &moving_volume.stage {
+                Stage::Copy { from, discard } => self.copy(moving_volume, from, *discard).await?,
+                Stage::Return { unfinished } => self.discard(moving_volume, unfinished).await?,
+                Stage::Copied { .. } | Stage::OnTarget => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Marks all copies as complete. Volumes that services use together are only valid together.
+    async fn mark_all(&self) -> Result<(), DeployError> {
+        for moving_volume in &self.planned.volumes {
+            if let Stage::Copy { from, .. } = &moving_volume.stage {
+                self.mark(moving_volume, from).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Stops the services that mount the volumes, dependents first.
+    async fn stop(&self, observed: &Observation) -> Result<(), DeployError> {
+        let manager = self.deployment.manager()?;
+        for service in self.services(observed).rev() {
+            let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
+            if has_ended(service, observed) || service.spec.mode.as_ref().is_some_and(|mode| mode.replicated.is_none())
+            {
+                continue;
+            }
+            self.deployment.report_progress(name, ServiceProgress::Updating);
+            manager.modify_service(&service.id, volume_move::stopped).await?;
+            let stopped = self.deployment.wait_for_tasks(name, at_most(&service.id, 0)).await;
+            stopped.map_err(|error| self.failure(name, error))?;
+        }
+        for name in self.planned.services.iter().rev() {
+            let own = observed
+                .containers
+                .iter()
+                .filter(|found| found.labels.get(labels::SERVICE) == Some(name));
+            for found in own.filter(|found| found.state != "exited" && found.state != "created") {
+                let engine = self.deployment.engine(&found.host)?;
+                let before = hooks::pre_stop(self.deployment, engine, &found.id).await;
+                before.map_err(|error| self.failure(name, error))?;
+                unless_missing(engine.stop_container(&found.id, None).await)?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn mark(&self, moving_volume: &MovingVolume, from: &str) -> Result<(), DeployError> {
+        let all = [
+            (labels::MOVED_VOLUME, moving_volume.name.as_str()),
+            (labels::MOVED_FROM, from),
+            (labels::MOVED_TO, self.planned.to.as_str()),
+        ];
+        let all = all.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
+        let created = self
+            .deployment
+            .manager()?
+            .create_config(&mark(&moving_volume.name), &all, b"complete")
+            .await;
+        match created {
+            Err(error) if !error.is_conflict() => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    async fn discard(&self, moving_volume: &MovingVolume, host: &str) -> Result<(), DeployError> {
+        self.remove(self.deployment.engine(host)?, moving_volume).await
+    }
+
+    /// Removes each old copy and then its marker, which has no meaning without both copies.
+    async fn clean_up(&self) -> Result<(), DeployError> {
+        for moving_volume in &self.planned.volumes {
+            let Some(from) = from(&moving_volume.stage) else {
+                continue;
+            };
+            self.report_progress(moving_volume, ResourceProgress::Removing);
+            self.remove(self.deployment.engine(from)?, moving_volume).await?;
+            unless_missing(
+                self.deployment
+                    .manager()?
+                    .remove_config(&mark(&moving_volume.name))
+                    .await,
+            )?;
+            self.report_progress(moving_volume, ResourceProgress::Removed);
+        }
+        Ok(())
+    }
+
+    /// Removes a copy and the stopped containers that use it.
+    async fn remove(&self, engine: &Engine, moving_volume: &MovingVolume) -> Result<(), DeployError> {
+        engine.release_volume(&moving_volume.name).await?;
+        for found in engine.containers_with_volume(&moving_volume.name).await? {
+            if found.state != "running" {
+                unless_missing(container_files::remove_with_secrets(self.deployment, engine, &found.id).await)?;
+            }
+        }
+        let removed =
+            remove_resource::remove_when_unused(self.deployment, || engine.remove_volume(&moving_volume.name, false))
+                .await;
+        removed.map_err(|error| self.failure(&moving_volume.name, error))
+    }
+
+    fn report_progress(&self, moving_volume: &MovingVolume, progress: ResourceProgress) {
+        self.deployment.events.emit(Event::Resource {
+            kind: ResourceKind::Volume,
+            name: moving_volume.name.clone(),
+            progress,
+        });
+    }
+
+    fn interrupted(&self) -> DeployError {
+        let volumes = self
+            .planned
+            .volumes
+            .iter()
+            .map(|moving_volume| format!("volume `{}`", moving_volume.key));
+        DeployError::Interrupted {
+            unfinished: volumes.collect(),
+        }
+    }
+
+    fn failure(&self, name: &str, error: StepError) -> DeployError {
+        match error.of_service(name) {
+            DeployError::Interrupted { .. } => self.interrupted(),
+            failed => failed,
+        }
+    }
+}
+
+/// Returns whether all replicas of a service have ended by themselves. A move neither stops nor
+/// starts such services, because jobs would run again.
+fn has_ended(service: &ObservedService, observed: &Observation) -> bool {
+    let stopped_here = service.labels.contains_key(labels::REPLICAS_MOVING);
+    let own = observed.tasks.iter().filter(|task| task.service_id == service.id);
+    !stopped_here && Replicas::of(&service.spec, own).have_ended()
+}

@@ -1,0 +1,86 @@
+//! Copies the content of a volume from one engine to another and compares both sides.
+
+use super::RunningMove;
+use crate::error::DeployError;
+use crate::event::{Event, ResourceProgress};
+use hoist_engine::observation::ObservedVolume;
+use hoist_engine::{Engine, labels, models, volume_copy};
+use hoist_plan::operations::volume_move::{MovingVolume, VolumeMoveError};
+
+/// Number of bytes between two progress reports.
+const TELL_EACH: u64 = 8 << 20;
+
+impl RunningMove<'_> {
+    /// Creates the volume on the new host and fills it. With `discard`, first removes the volume
+    /// that an earlier attempt left there.
+    pub(super) async fn copy(
+        &self,
+        moving_volume: &MovingVolume,
+        from: &str,
+        discard: bool,
+    ) -> Result<(), DeployError> {
+        let (source, target) = (self.deployment.engine(from)?, self.deployment.engine(&self.planned.to)?);
+        if discard {
+            self.remove(target, moving_volume).await?;
+        }
+        self.report_progress(moving_volume, ResourceProgress::Creating);
+        let found = source.volume(&moving_volume.name).await?;
+        target.create_volume(copy_of(moving_volume, from, found)).await?;
+        let copied = tokio::select! {
+            () = self.deployment.interrupt.cancelled() => Err(self.interrupted()),
+            copied = self.copied(moving_volume, source, target) => copied,
+        };
+        source.release_volume(&moving_volume.name).await?;
+        target.release_volume(&moving_volume.name).await?;
+        if copied.is_err() {
+            self.remove(target, moving_volume).await?;
+        }
+        copied
+    }
+
+    /// Sends the content and compares the digest of the sent data with that of the new volume.
+    async fn copied(&self, moving_volume: &MovingVolume, source: &Engine, target: &Engine) -> Result<(), DeployError> {
+        let (holder, new_holder) = (
+            source.hold_volume(&moving_volume.name).await?,
+            target.hold_volume(&moving_volume.name).await?,
+        );
+        let told = std::cell::Cell::new(0);
+        let progress = |bytes: u64| {
+            if bytes - told.get() >= TELL_EACH {
+                told.set(bytes);
+                self.report_progress(moving_volume, ResourceProgress::Copying { bytes });
+            }
+        };
+        let sent = volume_copy::copy((source, &holder), (target, &new_holder), progress).await?;
+        let arrived = target.digest_of_volume(&new_holder).await?;
+        if sent != arrived {
+            return Err(DeployError::VolumeMove(VolumeMoveError::Differs {
+                volume: moving_volume.key.clone(),
+                host: target.name.clone(),
+                from: source.name.clone(),
+            }));
+        }
+        self.report_progress(moving_volume, ResourceProgress::Created);
+        self.session.operator.events.emit(Event::Note {
+            message: format!(
+                "the copy of volume `{}` on {} matches the data on {}: {} files and folders, {} bytes, compared by SHA-256",
+                moving_volume.name, target.name, source.name, sent.entries, sent.bytes
+            ),
+            place: None,
+        });
+        Ok(())
+    }
+}
+
+/// Returns the request for the new volume: the labels of the old one, and labels with its origin.
+fn copy_of(moving_volume: &MovingVolume, from: &str, found: Option<ObservedVolume>) -> models::VolumeCreateRequest {
+    let (mut all, created) = found.map(|found| (found.labels, found.created)).unwrap_or_default();
+    all.insert(labels::COPIED_FROM.to_owned(), from.to_owned());
+    all.insert(labels::COPIED_FROM_CREATED.to_owned(), created);
+    models::VolumeCreateRequest {
+        name: Some(moving_volume.name.clone()),
+        driver: Some("local".to_owned()),
+        labels: Some(all.into_iter().collect()),
+        ..Default::default()
+    }
+}

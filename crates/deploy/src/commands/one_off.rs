@@ -1,0 +1,90 @@
+//! Starts the container of `hoist run` or `hoist debug`.
+
+use std::sync::Arc;
+
+use super::attach::{AttachedProcess, is_removed_at_exit};
+use crate::deployment::Deployment;
+use crate::error::{DeployError, StepError};
+use crate::event::Event;
+use crate::steps::{container_files, hooks, networks};
+use hoist_bootstrap::Tunnel;
+use hoist_engine::{Engine, models};
+use hoist_plan::digest;
+
+/// A created container that is not a replica.
+pub struct OneOffContainer {
+    pub(super) deployment: Deployment,
+    pub(super) engine: Engine,
+    pub(super) details: models::ContainerInspectResponse,
+    pub(super) service: String,
+    /// Whether it runs the `post_start` hooks of the service.
+    pub(super) has_hooks: bool,
+    /// Connections to the engines, kept open while the container is followed.
+    pub(super) _tunnels: Vec<Arc<Tunnel>>,
+}
+
+/// Returns hexadecimal digits that no other one-off container has.
+pub fn slug() -> String {
+    digest::of(&(std::process::id(), jiff::Timestamp::now().to_string()))
+}
+
+impl OneOffContainer {
+    pub fn id(&self) -> &str {
+        self.details.id.as_deref().unwrap_or_default()
+    }
+
+    /// Attaches before the start, so that neither output nor the exit code is lost.
+    pub async fn start_attached(&self) -> Result<AttachedProcess, DeployError> {
+        let started = async {
+            let attached = AttachedProcess::open(&self.engine, &self.details, true, None).await?;
+            self.start().await.map(|()| attached)
+        };
+        self.undo_if_failed(started.await).await
+    }
+
+    /// Starts the container and leaves it running.
+    pub async fn start_detached(&self) -> Result<(), DeployError> {
+        self.undo_if_failed(self.start().await).await?;
+        self.release_secrets().await;
+        Ok(())
+    }
+
+    /// Deletes the secrets of a container that is removed automatically at its exit, because no
+    /// later command would find them. A running container keeps the files that it has mounted.
+    pub async fn release_secrets(&self) {
+        let mounts = self
+            .details
+            .host_config
+            .as_ref()
+            .and_then(|host| host.mounts.as_deref());
+        if let Some(mounts) = mounts.filter(|_| is_removed_at_exit(&self.details))
+            && let Err(error) = container_files::delete_unused_secrets(&self.engine, mounts, Some(self.id())).await
+        {
+            self.deployment.events.emit(Event::Warning {
+                message: format!("the secrets of the container stay in the memory of its host: {error}"),
+                hint: None,
+            });
+        }
+    }
+
+    async fn start(&self) -> Result<(), StepError> {
+        self.deployment.check_interrupt()?;
+        networks::start_container(&self.deployment, &self.engine, self.id()).await?;
+        if self.has_hooks {
+            hooks::post_start_one_off(&self.deployment, &self.engine, &self.service, self.id()).await?;
+        }
+        self.deployment.check_interrupt()
+    }
+
+    async fn undo_if_failed<T>(&self, outcome: Result<T, StepError>) -> Result<T, DeployError> {
+        if outcome.is_err() {
+            // The failure of the start is the one to report.
+            let _ended = match is_removed_at_exit(&self.details) {
+                true => self.engine.remove_container(self.id(), true, true).await,
+                false => self.engine.stop_container(self.id(), None).await,
+            };
+            self.release_secrets().await;
+        }
+        outcome.map_err(|error| error.of_service(&self.service))
+    }
+}

@@ -1,0 +1,308 @@
+//! Spreads the replicas of a project over its hosts again. `plan::operations::rebalance` chooses
+//! the moves.
+//!
+//! Moves one replica at a time. The new one is up before the old one stops. Hoist replaces
+//! containers itself. For a Swarm service, it excludes the old host with a temporary constraint. A
+//! label on the service stores the original settings. After an interruption, the same command or
+//! `up` restores them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::up;
+use crate::deployment::Deployment;
+use crate::error::{DeployError, StepError};
+use crate::event::{Event, ServiceProgress};
+use crate::hosts::drain_host;
+use crate::hosts::pool::{self, Pool};
+use crate::operator::Operator;
+use crate::session::DeploymentSession;
+use crate::state::lock;
+use crate::steps::images::from_hosts;
+use crate::wait::condition::{all_run_once, is_alive};
+use hoist_compose::Project;
+use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::transfer::transfer;
+use hoist_engine::{Engine, EngineError, Engines, Observation, Progress, labels};
+use hoist_plan::Intent;
+use hoist_plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
+use hoist_plan::resources::images;
+
+/// Time after which a replica that Swarm has not scheduled counts as unschedulable.
+const PENDING_LIMIT: Duration = Duration::from_secs(10);
+/// Number of new replicas that may fail before the move gives up.
+const FAILURES: usize = 3;
+
+/// Spreads the replicas of these services, or of all if none is named.
+///
+/// # Errors
+///
+/// [`DeployError::NoGroups`], or a replica does not come up on its new host. It keeps running on
+/// the old one.
+pub async fn rebalance(project: Arc<Project>, operator: &Operator, services: &[String]) -> Result<(), DeployError> {
+    check(&project, services)?;
+    lock::while_holding(&project.name, operator, "rebalance", async |lock, operator| {
+        let pool = lock.reach(&project, operator).await?;
+        spread(&project, operator, &pool, services).await
+    })
+    .await
+}
+
+async fn spread(
+    project: &Arc<Project>,
+    operator: &Operator,
+    pool: &Pool,
+    services: &[String],
+) -> Result<(), DeployError> {
+    let started = Instant::now();
+    let session = DeploymentSession::without_builder(project, operator, pool)?;
+    let deployment = session.deployment();
+    let manager = deployment.manager()?;
+    let mut observed = session.observe().await?;
+    let interrupted = repair(&deployment, &observed).await?;
+    if interrupted {
+        observed = session.observe().await?;
+    }
+    let (running, moves) = plan_moves(project, &observed, manager, services).await?;
+    let runs_as: BTreeMap<&str, &RunsAs> = running
+        .iter()
+        .map(|running| (running.service.as_str(), &running.runs_as))
+        .collect();
+    let mut placed = BTreeMap::new();
+    for one in &moves {
+        let ReplicaMove {
+            service,
+            number,
+            from,
+            to,
+        } = one;
+        operator.events.emit(Event::Note {
+            message: format!("`{service}.{number}` moves from {from} to {to}"),
+            place: None,
+        });
+        match runs_as.get(service.as_str()) {
+            Some(RunsAs::Service(id)) => {
+                let at = ClusterService {
+                    id,
+                    cluster: observed.cluster.as_ref(),
+                    engines: &pool.engines,
+                };
+                let left = leave(&deployment, &at, one).await;
+                left.map_err(|error| error.of_service(service))?;
+            }
+            _ => drop(placed.insert((service.clone(), *number), to.clone())),
+        }
+    }
+    if !placed.is_empty() {
+        let moved = Intent::Move {
+            containers: placed,
+            volumes: BTreeMap::new(),
+        };
+        session.apply(&session.observe().await?, &moved).await?;
+    }
+    let observed = match moves.is_empty() {
+        true => observed,
+        false => session.observe().await?,
+    };
+    session.report_addresses(&observed).await;
+    operator.events.emit(Event::Finished {
+        command: "rebalance",
+        project: project.name.clone(),
+        changes: moves.len(),
+        took: started.elapsed(),
+    });
+    Ok(())
+}
+
+/// Returns the moves that [`rebalance()`] would make, without changing anything.
+///
+/// # Errors
+///
+/// The errors of [`rebalance()`] that occur while it queries the engines.
+pub async fn moves(
+    project: &Arc<Project>,
+    operator: &Operator,
+    services: &[String],
+) -> Result<Vec<ReplicaMove>, DeployError> {
+    check(project, services)?;
+    let pool = pool::reached(project, operator).await?;
+    let session = DeploymentSession::without_builder(project, operator, &pool)?;
+    let observed = session.observe().await?;
+    let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
+    Ok(moves)
+}
+
+fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {
+    up::check_named(project, services)?;
+    match project.hosts.is_empty() {
+        true => Err(DeployError::NoGroups {
+            project: project.name.clone(),
+        }),
+        false => Ok(()),
+    }
+}
+
+/// Restores services that an interrupted run left with a temporary constraint, and waits until all
+/// their replicas run. Returns whether there were any.
+async fn repair(deployment: &Deployment, observed: &Observation) -> Result<bool, DeployError> {
+    let manager = deployment.manager()?;
+    let mut found = observed
+        .services
+        .iter()
+        .filter(|service| rebalance::excludes_node(&service.spec))
+        .peekable();
+    let any = found.peek().is_some();
+    for service in found {
+        restore_previous(manager, &service.id).await?;
+        let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
+        let whole = all_run_once(&service.id, service.replicas.unwrap_or_default());
+        let waited = deployment.wait_for_tasks(name, whole).await;
+        waited.map_err(|error| error.of_service(name))?;
+    }
+    Ok(any)
+}
+
+/// Removes the temporary constraint of a service, if it has one.
+async fn restore_previous(manager: &Engine, service: &str) -> Result<(), EngineError> {
+    let back = |found: &ObservedService| rebalance::without_exclusion(&found.spec);
+    manager.modify_service(service, back).await.map(drop)
+}
+
+async fn plan_moves(
+    project: &Project,
+    observed: &Observation,
+    manager: &Engine,
+    services: &[String],
+) -> Result<(Vec<MovableService>, Vec<ReplicaMove>), DeployError> {
+    let Some(cluster) = &observed.cluster else {
+        return Ok(Default::default());
+    };
+    let (all_services, all_tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
+    let all = rebalance::running(project, observed, cluster, &[]);
+    let mut placer = rebalance::everything(cluster, &all_services, &all_tasks, &all);
+    let chosen = rebalance::running(project, observed, cluster, services);
+    let moves = rebalance::moves(&mut placer, &chosen);
+    Ok((chosen, moves))
+}
+
+/// A Swarm service and the cluster that it runs in.
+struct ClusterService<'a> {
+    id: &'a str,
+    cluster: Option<&'a Cluster>,
+    engines: &'a Engines,
+}
+
+impl ClusterService<'_> {
+    fn node(&self, host: &str) -> Option<&str> {
+        ObservedNode::of_host(&self.cluster?.nodes, host).map(|node| node.id.as_str())
+    }
+}
+
+/// Moves one replica of a Swarm service off its host. Waits until it is up elsewhere and stopped
+/// here.
+async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMove) -> Result<(), StepError> {
+    let manager = deployment.manager()?;
+    let (Some(node), Some(found)) = (at.node(&one.from), manager.service(at.id).await?) else {
+        return Ok(());
+    };
+    deployment.report_progress(&one.service, ServiceProgress::Updating);
+    copy_image_to_target(at.engines, one, &found).await?;
+    // When a node reports to a new leader, Swarm stops all its replicas that break a constraint.
+    drain_host::reported_nodes(&one.from, at.engines, manager).await?;
+    let before = manager.tasks_of(&[at.id]).await?;
+    let off = |found: &ObservedService| Some(rebalance::off(&found.spec, ExcludedNode(node)));
+    manager.modify_service(at.id, off).await?;
+    let left = until_left(deployment, at.id, node, one, &before).await;
+    // Remove the temporary constraint in any case.
+    restore_previous(manager, at.id).await?;
+    left?;
+    let replicas = found.replicas.unwrap_or_default();
+    let ran = before
+        .iter()
+        .filter(|task| task.state == TaskState::Running && is_alive(task));
+    if ran.count() as u64 == replicas {
+        // A new leader ignores the pause, and may have begun to move a second replica.
+        let whole = all_run_once(at.id, replicas);
+        deployment.wait_for_tasks(&one.service, whole).await?;
+    }
+    let healthy = before.iter().any(|task| task.health_checked);
+    deployment.report_progress(&one.service, ServiceProgress::Running { replicas, healthy });
+    let delay = found.spec.update_config.and_then(|update| update.delay);
+    let delay = delay
+        .and_then(|delay| u64::try_from(delay).ok())
+        .map(Duration::from_nanos);
+    deployment.pause(delay.unwrap_or_default()).await
+}
+
+/// Copies the image from the old host to the new one. A new host lacks images that were sent from
+/// the operator's machine.
+async fn copy_image_to_target(engines: &Engines, one: &ReplicaMove, found: &ObservedService) -> Result<(), StepError> {
+    let image = images::image_of(found).filter(images::is_in_no_registry);
+    if let Some(image) = image.as_ref().filter(|image| !image.is_id()) {
+        return Ok(from_hosts::copy_among_hosts(engines, image, std::slice::from_ref(&one.to)).await?);
+    }
+    let (Some(image), Some(from), Some(to)) = (image, engines.hosts.get(&one.from), engines.hosts.get(&one.to)) else {
+        return Ok(());
+    };
+    for arrived in transfer(from, std::slice::from_ref(to), &image, |_, _| ())
+        .await?
+        .into_values()
+    {
+        arrived?;
+    }
+    Ok(())
+}
+
+async fn until_left(
+    deployment: &Deployment,
+    id: &str,
+    node: &str,
+    one: &ReplicaMove,
+    before: &[ObservedTask],
+) -> Result<(), StepError> {
+    let on_node = |task: &&ObservedTask| task.node_id.as_deref() == Some(node);
+    let here_before = before.iter().filter(|task| is_alive(task)).filter(on_node).count();
+    let wanted = before
+        .iter()
+        .filter(|task| task.state == TaskState::Running && is_alive(task))
+        .count();
+    let started = Instant::now();
+    deployment
+        .wait_for(&one.service, || async {
+            let all = deployment.tasks.since(Instant::now()).await?;
+            let tasks: Vec<&ObservedTask> = all.iter().filter(|task| task.service_id == id).collect();
+            let alive = || tasks.iter().copied().filter(|task| is_alive(task));
+            let up = alive().filter(|task| task.state == TaskState::Running).count();
+            let left = alive().filter(on_node).count() < here_before;
+            if left && up == wanted && alive().count() == wanted {
+                return Ok(Progress::Ready(()));
+            }
+            let is_new = |task: &&&ObservedTask| !before.iter().any(|old| old.id == task.id);
+            let fails = |task: &&&ObservedTask| matches!(task.state, TaskState::Failed | TaskState::Rejected);
+            let failed: Vec<_> = tasks.iter().filter(is_new).filter(fails).collect();
+            if let Some(last) = failed.first().filter(|_| failed.len() >= FAILURES) {
+                return Err(StepError::ServiceFailed {
+                    service: one.service.clone(),
+                    reason: format!(
+                        "a replica from {} does not start on another host: {}",
+                        one.from,
+                        last.error.as_deref().unwrap_or("it exits immediately")
+                    ),
+                    log: Vec::new(),
+                });
+            }
+            let pending = alive().find(|task| task.state == TaskState::Pending && task.error.is_some());
+            if let Some(reason) = pending.and_then(|task| task.error.clone())
+                && started.elapsed() > PENDING_LIMIT
+            {
+                let service = one.service.clone();
+                return Err(StepError::NoHost { service, reason });
+            }
+            let missing = "its replica does not start on another host";
+            Ok(Progress::Pending(missing.to_owned()))
+        })
+        .await
+}

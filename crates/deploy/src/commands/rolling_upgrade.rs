@@ -1,0 +1,413 @@
+//! Runs `upgrade OLD NEW`: scales the new service up in healthy batches and the old one down. The
+//! old service stays without replicas for a rollback.
+//!
+//! `plan::operations::rolling` computes the steps. After an interruption, the labels of the
+//! services contain the state of the upgrade.
+
+use std::collections::BTreeMap;
+use std::num::NonZeroU64;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::needed_builds;
+use super::up;
+use crate::error::{DeployError, StepError};
+use crate::event::Event;
+use crate::hosts::pool;
+use crate::operator::Operator;
+use crate::session::DeploymentSession;
+use crate::state::brought_images::ImagesBefore;
+use crate::state::contents::Contents;
+use crate::state::lock::{self, Lock};
+use crate::steps::images::pruning;
+use crate::steps::{ingress, scale_running};
+use hoist_compose::{Project, Service};
+use hoist_engine::{Observation, labels};
+use hoist_plan::operations::rolling::{self, Rolling, Scales, UpgradeRequest};
+use hoist_plan::replacement::Replacement;
+use hoist_plan::{self as plan, Intent, UpOptions, order};
+
+/// Options of a rolling upgrade.
+#[derive(Debug, Clone)]
+pub struct RollingUpgrade {
+    pub upgrade: UpgradeRequest,
+    /// Delay between a batch that is up and the next step.
+    pub interval: Duration,
+    /// Query the registry again for the image of the new service.
+    pub pull: bool,
+    /// Remove the old service after a successful upgrade.
+    pub cleanup: bool,
+}
+
+/// The action if a batch does not come up (`deploy.update_config.failure_action` of the new
+/// service).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnBatchFailure {
+    /// Undo the batch and stop the upgrade.
+    Pause,
+    /// Restore all replicas of the old service and stop the new one.
+    RollBack,
+    /// Continue with the next step.
+    Continue,
+}
+
+/// Upgrades one service to another.
+///
+/// # Errors
+///
+/// - [`DeployError::Upgrade`] if the upgrade is impossible. Nothing is changed then.
+/// - [`DeployError::UpgradeStopped`] if a batch does not come up, with the current replicas.
+/// - [`DeployError::Interrupted`] if the operator interrupts.
+pub async fn rolling_upgrade(
+    project: Arc<Project>,
+    operator: &Operator,
+    request: &RollingUpgrade,
+) -> Result<(), DeployError> {
+    let UpgradeRequest { old, new, scale, .. } = &request.upgrade;
+    let scale = scale.map_or_else(String::new, |scale| format!(" --scale {scale}"));
+    let cleanup = if request.cleanup { " --cleanup" } else { "" };
+    let words = format!("upgrade {old} {new}{scale}{cleanup}");
+    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+        change(&project, operator, request, lock, &words).await
+    })
+    .await
+}
+
+async fn change(
+    project: &Arc<Project>,
+    operator: &Operator,
+    request: &RollingUpgrade,
+    lock: &Lock,
+    words: &str,
+) -> Result<(), DeployError> {
+    let started = Instant::now();
+    up::check_named(project, [&request.upgrade.new])?;
+    let contents = Contents::read(project)?.with_sources(project, true)?;
+    let pool = lock.reach(project, operator).await?;
+    let builder = operator.builder().await;
+    let new = Intent::Apply(UpOptions {
+        services: vec![request.upgrade.new.clone()],
+        no_deps: true,
+        ..UpOptions::default()
+    });
+    let built = up::build(project, operator, builder.as_ref(), &new).await?;
+    let images_before = ImagesBefore::list(project, &pool.engines).await;
+    let (builders, built) = needed_builds::on_builders(project, operator, &pool.engines, &new, built).await?;
+    let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?.with_builders(builders);
+    let mut observed = session.observe().await?;
+    let begun = begin(&session, &observed, &request.upgrade)?;
+    for message in &begun.notes {
+        operator.events.emit(Event::Note {
+            message: message.clone(),
+            place: None,
+        });
+    }
+    let upgrade = Upgrade {
+        session: &session,
+        request,
+    };
+    let upgraded = upgrade.run(&observed, &begun).await;
+    if let Err(DeployError::UpgradeStopped { .. }) = upgraded {
+        session.report_remaining_addresses().await;
+    }
+    images_before.mark_new(project, operator, &pool.engines).await;
+    let changes = built.len() + upgraded?;
+    let taken = |service: &Service| service.name == request.upgrade.new;
+    if changes > 0 {
+        observed = session.observe().await?;
+        session.keep_revision(words, &observed, &taken).await;
+        pruning::after_deployment(project, operator, &pool.engines).await;
+    } else {
+        // This run has applied nothing from the file, but it completes the run that has.
+        session.keep_missed_revision(words, &observed, &taken).await;
+    }
+    session.report_addresses(&observed).await;
+    operator.events.emit(Event::Finished {
+        command: "upgrade",
+        project: project.name.clone(),
+        changes,
+        took: started.elapsed(),
+    });
+    Ok(())
+}
+
+/// Returns the remaining steps of an upgrade, without changing anything.
+///
+/// # Errors
+///
+/// [`DeployError::Upgrade`], or no engine answers.
+pub async fn steps(
+    project: &Arc<Project>,
+    operator: &Operator,
+    upgrade: &UpgradeRequest,
+) -> Result<Vec<Scales>, DeployError> {
+    up::check_named(project, [&upgrade.new])?;
+    let pool = pool::reached(project, operator).await?;
+    let session = DeploymentSession::without_builder(project, operator, &pool)?;
+    let begun = begin(&session, &session.observe().await?, upgrade)?;
+    Ok(begun.now.steps(begun.last, upgrade.batch).collect())
+}
+
+fn begin(
+    session: &DeploymentSession<'_>,
+    observed: &Observation,
+    upgrade: &UpgradeRequest,
+) -> Result<Rolling, DeployError> {
+    let service = &session.project.services[upgrade.new.as_str()];
+    rolling::begin(session.project, service, observed, upgrade).map_err(DeployError::Upgrade)
+}
+
+struct Upgrade<'a> {
+    session: &'a DeploymentSession<'a>,
+    request: &'a RollingUpgrade,
+}
+
+impl Upgrade<'_> {
+    /// Executes all steps and returns the number of changes.
+    async fn run(&self, observed: &Observation, begun: &Rolling) -> Result<usize, DeployError> {
+        let (upgrade, replacement) = (&self.request.upgrade, &begun.replacement);
+        let mut now = begun.now;
+        let mut changes = 0;
+        if now.next(begun.last, upgrade.batch).is_some() {
+            // Check that all replicas fit on the hosts before anything changes.
+            let all = self.replace(replacement, begun.last, Vec::new());
+            self.session.checked_plan(observed, &all).await?;
+            self.report_progress(now);
+        }
+        if !begun.new_exists {
+            let first = self.replace(replacement, 0, self.missing_dependencies(observed));
+            changes += self.session.apply(observed, &first).await?;
+        }
+        while let Some(next) = now.next(begun.last, upgrade.batch) {
+            self.not_interrupted()?;
+            let outcome = match next.new > now.new {
+                true => self.grow(replacement, next.new).await,
+                false => self.shrink(now, next).await,
+            };
+            match outcome {
+                Ok(()) => {}
+                Err(interrupted @ DeployError::Interrupted { .. }) => return Err(interrupted),
+                Err(cause) => self.failed(begun, now, next, cause).await?,
+            }
+            now = next;
+            changes += 1;
+            self.report_progress(now);
+            if now.next(begun.last, upgrade.batch).is_some() {
+                self.rest().await?;
+            }
+        }
+        if self.request.cleanup {
+            changes += self.clean_up(begun.old_exists).await?;
+        } else if begun.old_exists {
+            let (old, new) = (&upgrade.old, &upgrade.new);
+            self.note(format!(
+                "`{old}` is kept without replicas, so that `hoist upgrade {new} {old}` can revert the upgrade; use `--cleanup` to remove it"
+            ));
+        }
+        Ok(changes)
+    }
+
+    /// Scales the new service to this number of replicas and waits until they are up.
+    async fn grow(&self, replacement: &Replacement, replicas: u64) -> Result<(), DeployError> {
+        let observed = self.session.observe().await?;
+        let more = self.replace(replacement, replicas, Vec::new());
+        self.session.apply(&observed, &more).await.map(drop)
+    }
+
+    async fn shrink(&self, now: Scales, next: Scales) -> Result<(), DeployError> {
+        let upgrade = &self.request.upgrade;
+        let (service, replicas) = match next.old < now.old {
+            true => (&upgrade.old, next.old),
+            false => (&upgrade.new, next.new),
+        };
+        self.scale_down(service, replicas).await
+    }
+
+    async fn scale_down(&self, service: &str, replicas: u64) -> Result<(), DeployError> {
+        let observed = self.session.observe().await?;
+        // Only the labels of the new service say how many replicas the old one had at first.
+        let still_replaces = service == self.request.upgrade.new && replicas > 0;
+        let deployment = self.session.deployment();
+        let done = scale_running::down(&deployment, &observed, service, replicas, still_replaces).await;
+        done.map_err(|error| self.failure(service, error))
+    }
+
+    /// Applies the `failure_action` of the new service.
+    async fn failed(&self, begun: &Rolling, now: Scales, next: Scales, cause: DeployError) -> Result<(), DeployError> {
+        let upgrade = &self.request.upgrade;
+        let action = self.on_failure();
+        let stands = match action {
+            OnBatchFailure::Continue => {
+                let detail = hoist_engine::error::cause_chain(&cause);
+                self.session.operator.events.emit(Event::Warning {
+                    message: format!("a batch of `{}` failed: {detail}", upgrade.new),
+                    hint: Some("the upgrade continues, because `failure_action` is `continue`".to_owned()),
+                });
+                return Ok(());
+            }
+            // Remove a batch that is only partially up, because it does not serve reliably.
+            OnBatchFailure::Pause if next.new > now.new => {
+                self.scale_down(&upgrade.new, now.new).await?;
+                now
+            }
+            OnBatchFailure::Pause => now,
+            OnBatchFailure::RollBack => {
+                self.restore_old_service(begun).await?;
+                Scales {
+                    old: begun.replacement.first,
+                    new: 0,
+                }
+            }
+        };
+        Err(DeployError::UpgradeStopped {
+            old: upgrade.old.clone(),
+            new: upgrade.new.clone(),
+            stands,
+            rolled_back: action == OnBatchFailure::RollBack,
+            cause: Box::new(cause),
+        })
+    }
+
+    /// Restores the old service and then scales the new one down to zero.
+    async fn restore_old_service(&self, begun: &Rolling) -> Result<(), DeployError> {
+        let upgrade = &self.request.upgrade;
+        let first = begun.replacement.first;
+        let observed = self.session.observe().await?;
+        let done = scale_running::up(&self.session.deployment(), &observed, &upgrade.old, first).await;
+        done.map_err(|error| self.failure(&upgrade.old, error))?;
+        if observed.cluster.is_none() && self.session.project.services.contains_key(&upgrade.old) {
+            let old = Intent::Apply(UpOptions {
+                services: vec![upgrade.old.clone()],
+                no_deps: true,
+                scale: [(upgrade.old.clone(), first)].into(),
+                ..UpOptions::default()
+            });
+            self.session.apply(&observed, &old).await?;
+        }
+        self.scale_down(&upgrade.new, 0).await
+    }
+
+    async fn clean_up(&self, old_exists: bool) -> Result<usize, DeployError> {
+        let old = &self.request.upgrade.old;
+        let observed = self.session.observe().await?;
+        let deployment = self.session.deployment();
+        scale_running::remove(&deployment, &observed, old)
+            .await
+            .map_err(|error| self.failure(old, error))?;
+        let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(old);
+        let has_own_route = |labels: &BTreeMap<String, String>| own(labels) && labels.contains_key(labels::INGRESS);
+        if observed.services.iter().any(|found| has_own_route(&found.labels)) || plan::ingress::is_outdated(&observed) {
+            // Remove the routes to the old service, also if an interrupted run has removed that.
+            let settled = ingress::settle(&deployment).await;
+            settled.map_err(|error| self.failure(old, error))?;
+        }
+        if self.session.project.services.contains_key(old) {
+            self.note(format!("`{old}` was removed: remove it from the file, too"));
+        }
+        Ok(usize::from(old_exists))
+    }
+
+    /// Returns the intent to run this many replicas of the new service, after these dependencies.
+    fn replace(&self, replacement: &Replacement, replicas: u64, dependencies: Vec<String>) -> Intent {
+        Intent::Replace {
+            replacement: replacement.clone(),
+            replicas,
+            dependencies,
+            pull: self.request.pull && replicas == 0,
+        }
+    }
+
+    /// Returns the dependencies of the new service that do not run. They are started with it, and
+    /// running ones stay unchanged.
+    fn missing_dependencies(&self, observed: &Observation) -> Vec<String> {
+        let runs = |name: &str| {
+            let named = |found: Option<&String>| found.is_some_and(|found| found == name);
+            let services = observed
+                .services
+                .iter()
+                .any(|found| named(found.labels.get(labels::SERVICE)));
+            services
+                || observed
+                    .replica_containers()
+                    .any(|found| named(found.labels.get(labels::SERVICE)))
+        };
+        let mut wanted = vec![self.request.upgrade.new.as_str()];
+        let mut next = 0;
+        while let Some(service) = wanted
+            .get(next)
+            .and_then(|name| self.session.project.services.get(*name))
+        {
+            for dependency in order::dependencies(service) {
+                if !wanted.contains(&dependency) && !runs(dependency) {
+                    wanted.push(dependency);
+                }
+            }
+            next += 1;
+        }
+        wanted[1..].iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    fn on_failure(&self) -> OnBatchFailure {
+        let service = &self.session.project.services[self.request.upgrade.new.as_str()];
+        let action = service
+            .deploy
+            .update
+            .as_ref()
+            .and_then(|update| update.failure_action.as_deref());
+        match action {
+            Some("rollback") => OnBatchFailure::RollBack,
+            Some("continue") => OnBatchFailure::Continue,
+            _ => OnBatchFailure::Pause,
+        }
+    }
+
+    async fn rest(&self) -> Result<(), DeployError> {
+        let interrupt = &self.session.operator.interrupt;
+        tokio::select! {
+            () = interrupt.cancelled() => self.not_interrupted(),
+            () = tokio::time::sleep(self.request.interval) => Ok(()),
+        }
+    }
+
+    fn not_interrupted(&self) -> Result<(), DeployError> {
+        match self.session.operator.interrupt.is_cancelled() {
+            false => Ok(()),
+            true => Err(self.interrupted()),
+        }
+    }
+
+    fn interrupted(&self) -> DeployError {
+        let upgrade = &self.request.upgrade;
+        DeployError::Interrupted {
+            unfinished: vec![format!("the upgrade from `{}` to `{}`", upgrade.old, upgrade.new)],
+        }
+    }
+
+    fn failure(&self, service: &str, error: StepError) -> DeployError {
+        match error.of_service(service) {
+            DeployError::Interrupted { .. } => self.interrupted(),
+            failed => failed,
+        }
+    }
+
+    fn report_progress(&self, scales: Scales) {
+        let upgrade = &self.request.upgrade;
+        self.session.operator.events.emit(Event::Rolling {
+            old: upgrade.old.clone(),
+            new: upgrade.new.clone(),
+            scales,
+        });
+    }
+
+    fn note(&self, message: String) {
+        self.session.operator.events.emit(Event::Note { message, place: None });
+    }
+}
+
+/// Default number of replicas per batch, as in *rancher-compose upgrade*.
+pub const BATCH: NonZeroU64 = match NonZeroU64::new(2) {
+    Some(batch) => batch,
+    None => NonZeroU64::MIN,
+};

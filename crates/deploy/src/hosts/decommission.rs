@@ -1,0 +1,216 @@
+//! Decommissions hosts one after another: drains each host, takes it out of the cluster and removes
+//! it at its provider.
+//!
+//! The callers decide which hosts may go. Resources that other hosts share stay.
+
+use std::time::Duration;
+
+use super::drain_host::{Purpose, activate, close, drain};
+use super::trust;
+use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::event::HostProgress;
+use crate::operator::Operator;
+use hoist_bootstrap::{self as bootstrap, BootstrapError};
+use hoist_engine::error::cause_chain;
+use hoist_engine::nodes::NodeChange;
+use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Engine, Engines, labels};
+use hoist_hosts::providers::Providers;
+use hoist_hosts::{Host, ProviderKind};
+
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// What the provider removes.
+#[derive(Debug, Clone, Copy)]
+pub enum ProviderRemoval {
+    /// The machine and all its resources.
+    Host,
+    /// Remove only the machine, because a new one replaces it under the same host name.
+    Machine,
+}
+
+/// Decommissions hosts, one after another. Returns the failures; the next run continues there.
+///
+/// Removes the decommissioned hosts from `engines` and keeps its manager on a remaining host.
+///
+/// # Errors
+///
+/// A call to a manager failed, or the operator interrupted.
+pub async fn decommission(
+    operator: &Operator,
+    providers: &Providers,
+    hosts: &[&Host],
+    engines: &mut Engines,
+    removal: ProviderRemoval,
+) -> Result<Vec<HostFailure>, DeployError> {
+    let mut failed = Vec::new();
+    let nodes = match &engines.manager {
+        Some(manager) => manager.nodes().await?,
+        None => Vec::new(),
+    };
+    let leaving = hosts
+        .iter()
+        .filter_map(|host| ObservedNode::of_host(&nodes, &host.name));
+    let closed = match &engines.manager {
+        Some(manager) if hosts.len() > 1 => close(manager, leaving).await?,
+        _ => Vec::new(),
+    };
+    for (turn, host) in hosts.iter().enumerate() {
+        let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
+        let taken = one(operator, providers, host, &nodes, engines, removal).await;
+        if taken.is_err() && was_open {
+            reopen(&host.name, engines).await;
+        }
+        match taken {
+            Ok(()) => {}
+            Err(failure) if matches!(failure.error, HostFailureCause::Interrupted) => {
+                let later = |node: &&&ObservedNode| {
+                    let name = node.host_name();
+                    hosts[turn + 1..].iter().any(|host| host.name == name)
+                };
+                if let Some(manager) = &engines.manager {
+                    for node in closed.iter().filter(later) {
+                        activate(manager, &node.id).await?;
+                    }
+                }
+                return Err(DeployError::Interrupted {
+                    unfinished: vec!["the hosts".into()],
+                });
+            }
+            Err(failure) => failed.push(failure),
+        }
+    }
+    Ok(failed)
+}
+
+async fn one(
+    operator: &Operator,
+    providers: &Providers,
+    host: &Host,
+    nodes: &[ObservedNode],
+    engines: &mut Engines,
+    removal: ProviderRemoval,
+) -> Result<(), HostFailure> {
+    let report_progress = |progress| operator.report_host(&host.name, progress);
+    let steps = async {
+        // If the manager does not answer, the drain reports it.
+        if let Some(manager) = engines.manager.as_ref().filter(|_| host.running)
+            && let Ok(ports) = super::serving::mesh_ports(manager).await
+        {
+            super::serving::announce_ports(&host.name, &ports, operator);
+        }
+        drain(&host.name, engines, operator, Purpose::Leave).await?;
+        report_progress(HostProgress::Removing);
+        let remaining = remaining_engine(host, engines).await;
+        if let Some(node) = ObservedNode::of_host(nodes, &host.name).filter(|_| host.provider == ProviderKind::Ssh) {
+            release_machine(host, node, remaining.is_some(), engines, operator).await?;
+        }
+        let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
+        if let Some(engine) = remaining {
+            // The node of a demoted manager may be removed while its engine reconnects.
+            bootstrap::leave(host, engine, &operator.runtime).await?;
+            super::firewall::release(host, nodes, operator).await?;
+        }
+        let provider = providers.of_host(host)?;
+        match removal {
+            ProviderRemoval::Host => provider.remove(host).await?,
+            ProviderRemoval::Machine => provider.remove_machine(host).await?,
+        }
+        Ok::<_, HostFailureCause>(manager)
+    };
+    match steps.await {
+        Ok(manager) => {
+            engines.manager = manager;
+            engines.hosts.shift_remove(&host.name);
+            report_progress(HostProgress::Removed);
+            Ok(())
+        }
+        Err(error) => {
+            report_progress(HostProgress::Failed {
+                reason: cause_chain(&error),
+            });
+            Err(HostFailure {
+                host: host.name.clone(),
+                error,
+            })
+        }
+    }
+}
+
+/// Deletes the pool key on a machine that outlives its removal. This comes before the node is
+/// removed, because only the node leads the next run to a machine that the file no longer lists.
+async fn release_machine(
+    host: &Host,
+    node: &ObservedNode,
+    answers: bool,
+    engines: &Engines,
+    operator: &Operator,
+) -> Result<(), BootstrapError> {
+    match engines.manager.as_ref().filter(|_| answers) {
+        Some(manager) => {
+            let change = NodeChange {
+                set_labels: [(labels::LEAVING.to_owned(), "true".to_owned())].into(),
+                ..NodeChange::default()
+            };
+            let marked = manager.change_node(&node.id, &change).await;
+            marked.map_err(|source| BootstrapError::Engine {
+                host: host.name.clone(),
+                action: "labelling its node".to_owned(),
+                source: Box::new(source),
+            })?;
+            trust::delete_pool_key(host, operator).await;
+        }
+        // After an interrupted removal, the engine may have left. It does so without the key.
+        None if node.labels.contains_key(labels::LEAVING) => {}
+        None => trust::warn_of_pool_key(
+            operator,
+            format!(
+                "host `{}` does not answer, so its machine keeps the pool key",
+                host.name
+            ),
+        ),
+    }
+    Ok(())
+}
+
+/// Returns the engine of a machine that outlives its removal, if it answers and is a node of this
+/// cluster.
+async fn remaining_engine<'a>(host: &Host, engines: &'a Engines) -> Option<&'a Engine> {
+    let engine = engines
+        .hosts
+        .get(&host.name)
+        .filter(|_| host.provider == ProviderKind::Ssh)?;
+    let state = engine.with_timeout(ANSWER_LIMIT).swarm_state().await.ok()?;
+    let nodes = engines.manager.as_ref()?.nodes().await.ok()?;
+    (ObservedNode::of_host(&nodes, &host.name)?.id == state.node_id()?).then_some(engine)
+}
+
+/// Reactivates a host whose removal failed, if it is still in the cluster. It takes replicas again.
+/// Ignores errors, because the failed removal is already reported.
+async fn reopen(host: &str, engines: &Engines) {
+    let Some(manager) = engines.find_manager().await else {
+        return;
+    };
+    if let Some(node) = manager
+        .nodes()
+        .await
+        .ok()
+        .as_deref()
+        .and_then(|nodes| ObservedNode::of_host(nodes, host))
+        // Its engine may have left. The next run trusts the check of its data only while it is drained.
+        .filter(|node| !node.labels.contains_key(labels::LEAVING))
+    {
+        let _ = activate(&manager, &node.id).await;
+    }
+}
+
+/// Changes the number of managers of the pool's cluster to `count`.
+///
+/// # Errors
+///
+/// A call to a manager failed, or a host does not change its role.
+pub async fn settle_managers(pool: &str, engines: &mut Engines, count: usize) -> Result<(), DeployError> {
+    let settled = bootstrap::settle_managers(pool, engines, count).await;
+    engines.manager = settled.map_err(DeployError::Cluster)?;
+    Ok(())
+}

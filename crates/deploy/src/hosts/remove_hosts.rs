@@ -1,0 +1,195 @@
+//! Removes all hosts of a project, with their shared resources and keys.
+//!
+//! Includes partially created hosts. Machines that continue to exist leave the cluster first.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::decommission::{ProviderRemoval, decommission};
+use super::pool::{PoolSurvey, machines, survey_unchecked};
+use super::{host_data, resources};
+use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::event::{Event, HostProgress};
+use crate::operator::Operator;
+use crate::state::{audit, lock};
+use hoist_bootstrap::known_cluster;
+use hoist_bootstrap::pki::HostLogin;
+use hoist_compose::Project;
+use hoist_engine::error::cause_chain;
+use hoist_engine::{Engines, labels};
+use hoist_hosts::{Host, HostError, ProviderKind};
+use hoist_plan::resources::host_data::HostData;
+
+const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+
+/// Removes all hosts of the project's groups and their shared resources. Returns the number of
+/// hosts and resources.
+///
+/// With `force`, removes them even if projects run on the pool. `but_for` is a project to ignore in
+/// this check, because it is removed too.
+///
+/// # Errors
+///
+/// [`DeployError::PoolInUse`] without `force`, or the failures of single hosts.
+pub async fn remove_hosts(
+    project: &Project,
+    operator: &Operator,
+    force: bool,
+    but_for: Option<&str>,
+) -> Result<usize, DeployError> {
+    let survey = survey_unchecked(project, operator).await?;
+    if !force {
+        survey.check_access(operator)?;
+        check_unused(project, &survey.engines, but_for).await?;
+    }
+    let existing = survey.existing.clone();
+    let (own, others): (Vec<Host>, Vec<Host>) = existing
+        .into_iter()
+        .partition(|host| project.hosts.contains_key(&host.group));
+    warn_of_data_loss(&own, &survey, operator).await;
+    let total = own.len();
+    let failed: Vec<HostFailure> = if others.is_empty() {
+        audit::end_with_cluster(operator).await;
+        let outcomes = join_all(own.iter().map(|host| remove_with_all(host, &survey, operator))).await;
+        outcomes.into_iter().filter_map(Result::err).collect()
+    } else {
+        // The other hosts keep the cluster, so it needs a manager among them, and replicas must
+        // move first.
+        let own: Vec<&Host> = own.iter().collect();
+        let removal = lock::while_holding_pool(operator, async |lock, operator| {
+            let mut engines = survey.engines.clone();
+            // Without access, which only `--force` allows, this machine cannot sign a lock.
+            let take = async |engines: &Engines| match survey.access {
+                Ok(()) => lock.take_if_led(engines, &survey.tunnels).await.map(drop),
+                Err(_) => Ok(()),
+            };
+            take(&engines).await?;
+            let failed = decommission(operator, &survey.providers, &own, &mut engines, ProviderRemoval::Host).await;
+            take(&engines).await.and(failed)
+        });
+        removal.await?
+    };
+    if !failed.is_empty() {
+        return Err(DeployError::Hosts {
+            failed,
+            total,
+            then: None,
+        });
+    }
+    if !others.is_empty() {
+        // The other hosts belong to groups of other projects, which still need the network and the
+        // keys.
+        return Ok(total);
+    }
+    let total = total + resources::remove(project, operator, &survey.providers).await?;
+    machines::remember(project, operator, &[]);
+    let stays = project
+        .hosts
+        .values()
+        .any(|group| ProviderKind::of(&group.provider) == ProviderKind::Ssh);
+    let folder = survey.certificate_store.folder();
+    let unwritable = |source| {
+        DeployError::Provider(HostError::State {
+            action: "removing",
+            path: folder.to_owned(),
+            source,
+        })
+    };
+    known_cluster::forget_cluster(folder).map_err(unwritable)?;
+    if !stays {
+        // Without their machines, the keys are useless.
+        match std::fs::remove_dir_all(folder) {
+            Err(source) if source.kind() != std::io::ErrorKind::NotFound => return Err(unwritable(source)),
+            _ => {}
+        }
+    }
+    Ok(total)
+}
+
+/// Fails if a project other than `but_for` runs on the pool.
+///
+/// # Errors
+///
+/// [`DeployError::PoolInUse`] with the names of the projects.
+pub async fn check_unused(project: &Project, engines: &Engines, but_for: Option<&str>) -> Result<(), DeployError> {
+    let mut users = users(engines).await?;
+    users.retain(|name| Some(name.as_str()) != but_for);
+    if users.is_empty() {
+        return Ok(());
+    }
+    Err(DeployError::PoolInUse {
+        pool: project.pool.name.clone(),
+        projects: users.into_iter().collect(),
+    })
+}
+
+/// Returns the projects that run on the pool, according to the engines that answer.
+async fn users(engines: &Engines) -> Result<BTreeSet<String>, DeployError> {
+    let name = |labels: &BTreeMap<String, String>| labels.get(labels::PROJECT).cloned();
+    let mut users = BTreeSet::new();
+    if let Some(manager) = &engines.manager {
+        let services = manager.services(&[labels::PROJECT]).await?;
+        users.extend(services.iter().filter_map(|service| name(&service.labels)));
+    }
+    let asked = engines.hosts.values().map(|engine| async {
+        let engine = engine.with_timeout(ANSWER_LIMIT);
+        // Partially created hosts do not answer, and nothing runs on them.
+        engine.containers(&[labels::PROJECT]).await.unwrap_or_default()
+    });
+    for containers in join_all(asked).await {
+        let placed = containers
+            .iter()
+            .filter(|container| !container.labels.contains_key(labels::TASK));
+        users.extend(placed.filter_map(|container| name(&container.labels)));
+    }
+    Ok(users)
+}
+
+/// Warns about volumes that are lost with the hosts.
+async fn warn_of_data_loss(hosts: &[Host], survey: &PoolSurvey, operator: &Operator) {
+    let hosts: Vec<&Host> = hosts.iter().collect();
+    let data = host_data::of(&hosts, &survey.engines, &survey.nodes).await;
+    for host in hosts {
+        let volumes = data.get(&host.name).filter(|data| matches!(data, HostData::Volumes(_)));
+        if let Some(blocker) = volumes.and_then(|data| data.blocker(host.provider)) {
+            operator.events.emit(Event::Warning {
+                message: format!("host `{}`: {blocker}", host.name),
+                hint: None,
+            });
+        }
+    }
+}
+
+/// Removes one host of a cluster that is removed completely.
+async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) -> Result<(), HostFailure> {
+    let report_progress = |progress| operator.report_host(&host.name, progress);
+    report_progress(HostProgress::Removing);
+    let removed = async {
+        // The machine of an SSH host continues to exist, so it must leave the cluster.
+        if let (ProviderKind::Ssh, Some(engine)) = (host.provider, survey.engines.hosts.get(&host.name)) {
+            let login = HostLogin::open(host, &operator.runtime, operator.ssh_timeout).await?;
+            let owned = login.report.check_owner(&survey.certificate_store, operator.adopt);
+            owned.map_err(|error| error.of_pool(&host.pool))?;
+            super::trust::leave_pool(host, engine, operator).await?;
+            super::firewall::release(host, &survey.nodes, operator).await?;
+        }
+        Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
+    };
+    match removed.await {
+        Ok(()) => {
+            report_progress(HostProgress::Removed);
+            Ok(())
+        }
+        Err(error) => {
+            report_progress(HostProgress::Failed {
+                reason: cause_chain(&error),
+            });
+            Err(HostFailure {
+                host: host.name.clone(),
+                error,
+            })
+        }
+    }
+}

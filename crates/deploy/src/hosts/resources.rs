@@ -1,0 +1,66 @@
+//! Updates and removes the resources that providers manage in addition to hosts, and reports each
+//! change.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crate::error::DeployError;
+use crate::event::Event;
+use crate::operator::Operator;
+use hoist_compose::Project;
+use hoist_hosts::{HostChanges, Providers, ResourceAction, ResourceChange};
+
+/// The numbers of changed resources.
+pub(super) struct Updated {
+    /// Counted as in the plan, including changes that are applied together with their hosts.
+    pub planned: usize,
+    pub done: usize,
+}
+
+/// Checks the changes of all providers, and applies those that do not depend on a host.
+pub(super) async fn update(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+    hosts: &HostChanges,
+) -> Result<Updated, DeployError> {
+    let (mut planned, done) = (0, AtomicUsize::new(0));
+    let report = |change| report(operator, &done, change);
+    for provider in providers.all() {
+        let changes = provider.update_resources(&project.pool.name, hosts, &report);
+        planned += changes.await.map_err(DeployError::Provider)?.len();
+    }
+    Ok(Updated {
+        planned,
+        done: done.into_inner(),
+    })
+}
+
+/// Removes the resources of a pool without hosts. Returns their number.
+pub(super) async fn remove(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+) -> Result<usize, DeployError> {
+    let done = AtomicUsize::new(0);
+    let report = |change| report(operator, &done, change);
+    for provider in providers.all() {
+        provider
+            .remove_shared(&project.pool.name, &report)
+            .await
+            .map_err(DeployError::Provider)?;
+    }
+    Ok(done.into_inner())
+}
+
+fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
+    count.fetch_add(1, Ordering::Relaxed);
+    let what = match done.change {
+        ResourceAction::Create => "created",
+        ResourceAction::Change => "changed",
+        ResourceAction::Remove => "removed",
+    };
+    operator.events.emit(Event::Note {
+        message: format!("{} `{}` {what}: {}", done.kind, done.name, done.why.in_full()),
+        place: None,
+    });
+}

@@ -1,0 +1,195 @@
+//! Determines what a host serves: global services and the ports that answer there.
+//!
+//! Used before a host is drained and after it is back.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::error::DeployError;
+use crate::event::{Event, HostProgress};
+use crate::operator::Operator;
+use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum as PublishMode};
+use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::transfer::transfer;
+use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
+use hoist_engine::{Engine, EngineError, Engines, ImageName, in_memory, labels};
+use hoist_plan::placement;
+use hoist_plan::resources::images;
+use hoist_plan::swarm::replicas;
+
+/// How long to wait for the global services of an activated host.
+const SERVES_AGAIN: Duration = Duration::from_secs(60);
+/// A port that accepts no connection within this time does not answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Returns the TCP ports of a host that its replicas publish with `mode: host`. This includes the
+/// ports of the ingress.
+///
+/// # Errors
+///
+/// A call to the manager failed.
+pub(crate) async fn ports(manager: &Engine, node: &str) -> Result<BTreeSet<u16>, EngineError> {
+    let (services, tasks) = tokio::try_join!(manager.services(&[]), manager.tasks_on(node))?;
+    Ok(ports_of(&services, &tasks, PublishMode::HOST))
+}
+
+/// Returns the TCP ports of the routing mesh. They answer on every host, also on a drained one,
+/// until its engine stops or leaves the cluster.
+///
+/// # Errors
+///
+/// A call to the manager failed.
+pub(crate) async fn mesh_ports(manager: &Engine) -> Result<BTreeSet<u16>, EngineError> {
+    let (services, tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
+    Ok(ports_of(&services, &tasks, PublishMode::INGRESS))
+}
+
+/// Warns that ports of the host stop answering, so that operators can redirect clients first.
+pub(crate) fn announce_ports(host: &str, ports: &BTreeSet<u16>, operator: &Operator) {
+    let numbers: Vec<String> = ports.iter().map(u16::to_string).collect();
+    let message = match &numbers[..] {
+        [] => return,
+        [port] => format!("port {port} of `{host}` stops answering"),
+        ports => format!("ports {} of `{host}` stop answering", ports.join(", ")),
+    };
+    operator.events.emit(Event::Warning { message, hint: None });
+}
+
+/// Reads the ports from the services, because the port list of a task is lost when the cluster
+/// changes its leader.
+fn ports_of(services: &[ObservedService], tasks: &[ObservedTask], mode: PublishMode) -> BTreeSet<u16> {
+    let runs = |service: &&ObservedService| {
+        let mut own = tasks.iter().filter(|task| task.service_id == service.id);
+        own.any(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
+    };
+    let endpoints = services
+        .iter()
+        .filter(runs)
+        .filter_map(|service| service.spec.endpoint_spec.as_ref());
+    let ports = endpoints.flat_map(|endpoint| endpoint.ports.iter().flatten());
+    let of_mode = ports.filter(|port| {
+        port.publish_mode.unwrap_or(PublishMode::INGRESS) == mode
+            && port.protocol != Some(EndpointPortConfigProtocolEnum::UDP)
+    });
+    of_mode
+        .filter_map(|port| u16::try_from(port.published_port?).ok())
+        .collect()
+}
+
+/// Returns the ports that accept a connection from this machine.
+pub(crate) async fn answering(address: &str, ports: &BTreeSet<u16>) -> BTreeSet<u16> {
+    let asked = ports.iter().map(|port| async {
+        let connecting = tokio::time::timeout(ANSWER_LIMIT, in_memory::connect_tcp(address, *port));
+        matches!(connecting.await, Ok(Ok(_))).then_some(*port)
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Returns the global services that should run on this host and do not. Ignores services that run
+/// nowhere, unless this is the only host.
+///
+/// # Errors
+///
+/// A call to the manager failed.
+pub(crate) async fn missing(manager: &Engine, node: &str) -> Result<Vec<String>, EngineError> {
+    let (nodes, services, tasks) = tokio::try_join!(manager.nodes(), manager.services(&[]), manager.tasks(&[]))?;
+    let Some(node) = nodes.iter().find(|found| found.id == node) else {
+        return Ok(Vec::new());
+    };
+    let alone = nodes.len() == 1;
+    let lacks = |service: &&ObservedService| {
+        let own = tasks
+            .iter()
+            .filter(|task| task.service_id == service.id && task.state == TaskState::Running);
+        let (here, elsewhere): (Vec<_>, Vec<_>) = own.partition(|task| task.node_id.as_ref() == Some(&node.id));
+        is_for(service, node) && here.is_empty() && (alone || !elsewhere.is_empty())
+    };
+    Ok(services
+        .iter()
+        .filter(lacks)
+        .map(|service| service.name.clone())
+        .collect())
+}
+
+/// Waits until all global services run on an activated host. The ingress is one of them, so its
+/// ports answer then.
+///
+/// # Errors
+///
+/// A call to the manager failed, or the operator interrupted.
+pub(crate) async fn wait(host: &str, node: &str, manager: &Engine, operator: &Operator) -> Result<(), DeployError> {
+    let waited = wait_until(SERVES_AGAIN, Duration::from_millis(300), || async {
+        let missing = missing(manager, node).await?;
+        Ok(match missing.is_empty() {
+            true => Waiting::Ready(()),
+            false => Waiting::Pending(format!("{} does not run there yet", missing.join(", "))),
+        })
+    });
+    let waited = tokio::select! {
+        () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the hosts".into()] }),
+        waited = waited => waited,
+    };
+    match waited {
+        Ok(()) => Ok(()),
+        Err(WaitError::Failed(error)) => Err(DeployError::Engine(error)),
+        Err(WaitError::TimedOut { last, .. }) => {
+            operator.events.emit(Event::Warning {
+                message: format!("host `{host}` is active, but {last}"),
+                hint: Some("run `hoist ps` to see the reason".to_owned()),
+            });
+            Ok(())
+        }
+    }
+}
+
+/// Restores the global services on the new machine of a host. Copies images without a registry from
+/// the other hosts, for the services of all projects. Otherwise they would be lost with the last
+/// replaced host.
+///
+/// # Errors
+///
+/// The same as [`wait`], or an image cannot be copied.
+pub(crate) async fn restore(node: &ObservedNode, engines: &Engines, operator: &Operator) -> Result<(), DeployError> {
+    let (Some(manager), Some(new)) = (&engines.manager, engines.hosts.get(node.host_name())) else {
+        return Ok(());
+    };
+    for service in manager.services(&[]).await? {
+        let Some(id) = images::image_of(&service).filter(|image| image.is_id() && may_run_on(&service, node)) else {
+            continue;
+        };
+        // An image that is copied by id loses its name, so try to copy it by name first.
+        let name = service
+            .labels
+            .get(labels::STACK_IMAGE)
+            .map(|name| ImageName::parse(name));
+        let names: Vec<ImageName> = name.into_iter().chain([id.clone()]).collect();
+        for other in engines.hosts.values().filter(|other| other.name != new.name) {
+            let found = other.images(&names).await?;
+            if let Some(name) = names
+                .iter()
+                .find(|name| found.get(*name).is_some_and(|image| image.id == id.as_str()))
+            {
+                let copied = transfer(other, std::slice::from_ref(new), name, |_, _| ()).await?;
+                copied.into_values().try_for_each(|arrived| arrived.map(drop))?;
+                break;
+            }
+        }
+    }
+    wait(node.host_name(), &node.id, manager, operator).await?;
+    operator.report_host(node.host_name(), HostProgress::Activated);
+    Ok(())
+}
+
+/// Returns whether the service is global and its constraints allow this node.
+fn is_for(service: &ObservedService, node: &ObservedNode) -> bool {
+    service.replicas.is_none() && !replicas::is_job(&service.spec) && may_run_on(service, node)
+}
+
+fn may_run_on(service: &ObservedService, node: &ObservedNode) -> bool {
+    let template = service.spec.task_template.as_ref();
+    let placement = template.and_then(|template| template.placement.as_ref());
+    let constraints = placement.and_then(|placement| placement.constraints.as_deref());
+    placement::broken(constraints.unwrap_or_default(), node).is_none()
+}

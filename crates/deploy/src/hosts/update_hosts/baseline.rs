@@ -1,0 +1,178 @@
+//! Records the state of the cluster before a turn of updates and compares it afterwards: nodes,
+//! leader, replicas and ports.
+
+use std::collections::BTreeSet;
+
+use super::INTERVAL;
+use crate::error::HostFailureCause;
+use crate::hosts::pool::Pool;
+use crate::hosts::serving;
+use crate::operator::Operator;
+use hoist_engine::observation::{ObservedNode, TaskState};
+use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
+use hoist_engine::{Engine, EngineError, labels};
+use hoist_hosts::Host;
+use hoist_plan::swarm::replicas::{Replicas, is_job};
+
+/// The nodes, services and ports that worked before a turn.
+pub(super) struct Baseline {
+    /// Ids of the nodes that were ready.
+    nodes: BTreeSet<String>,
+    /// Id, name and number of running replicas of each service.
+    services: Vec<(String, String, u64)>,
+    /// The nodes of the turn, each with the global services that did not run there before. For a
+    /// drained node, the list is empty: all of them must run afterwards.
+    missing_globals: Vec<(String, Vec<String>)>,
+    /// Node id, address and ports of each host of the turn. Contains only ports that answered this
+    /// machine.
+    ports: Vec<(String, String, BTreeSet<u16>)>,
+}
+
+impl Baseline {
+    pub(super) async fn observe(
+        manager: &Engine,
+        hosts: &[&Host],
+        nodes: &[ObservedNode],
+    ) -> Result<Baseline, EngineError> {
+        let (services, tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
+        let lasting = services.iter().filter(|service| !is_job(&service.spec));
+        let services = lasting.map(|service| {
+            let own = tasks.iter().filter(|task| task.service_id == service.id);
+            let running = Replicas::of(&service.spec, own).running;
+            (service.id.clone(), service.name.clone(), running)
+        });
+        let (mut ports, mut missing_globals) = (Vec::new(), Vec::new());
+        for host in hosts {
+            let Some(node) = ObservedNode::of_host(nodes, &host.name) else {
+                continue;
+            };
+            let published = all_ports(manager, &node.id).await?;
+            let lacks = match node.active {
+                true => serving::missing(manager, &node.id).await?,
+                false => Vec::new(),
+            };
+            missing_globals.push((node.id.clone(), lacks));
+            let address = &host.login.address;
+            ports.push((
+                node.id.clone(),
+                address.clone(),
+                serving::answering(address, &published).await,
+            ));
+        }
+        Ok(Baseline {
+            nodes: (nodes.iter().filter(|node| node.ready))
+                .map(|node| node.id.clone())
+                .collect(),
+            services: services.collect(),
+            missing_globals,
+            ports,
+        })
+    }
+
+    /// Waits until the cluster has a leader and all its nodes are ready. Each service must have as
+    /// many replicas as before, and each port must answer.
+    pub(super) async fn wait_until_back(
+        &self,
+        hosts: &[&Host],
+        pool: &Pool,
+        operator: &Operator,
+    ) -> Result<(), HostFailureCause> {
+        let waited = wait_until(operator.service_timeout, INTERVAL, || async {
+            let missing = match self.missing(pool).await {
+                Ok(missing) => missing,
+                Err(error) => Some(error.to_string()),
+            };
+            Ok::<_, EngineError>(missing.map_or(Waiting::Ready(()), Waiting::Pending))
+        });
+        let waited = tokio::select! {
+            () = operator.interrupt.cancelled() => return Err(HostFailureCause::Interrupted),
+            waited = waited => waited,
+        };
+        waited.map_err(|error| {
+            let reason = match error {
+                WaitError::TimedOut { waited, last } => format!("{last} (after {} s)", waited.as_secs()),
+                failed @ WaitError::Failed(_) => failed.to_string(),
+            };
+            HostFailureCause::NotRecovered {
+                hosts: hosts.iter().map(|host| host.name.clone()).collect(),
+                reason,
+            }
+        })
+    }
+
+    /// Returns the first difference to the state before, or `None`.
+    async fn missing(&self, pool: &Pool) -> Result<Option<String>, EngineError> {
+        let Some(manager) = &pool.engines.manager else {
+            return Ok(Some("no manager answers".to_owned()));
+        };
+        let (nodes, services, tasks) = tokio::try_join!(manager.nodes(), manager.services(&[]), manager.tasks(&[]))?;
+        if !nodes.iter().any(|node| node.leader) {
+            return Ok(Some("the cluster has no leader".to_owned()));
+        }
+        if let Some(node) = nodes.iter().find(|node| !node.ready && self.nodes.contains(&node.id)) {
+            return Ok(Some(format!("host `{}` does not answer the cluster", node.host_name())));
+        }
+        for node in nodes.iter().filter(|node| node.manager && node.ready) {
+            // Only a manager that has caught up with the leader answers this call.
+            if let Some(engine) = pool.engines.hosts.get(node.host_name()) {
+                engine.cluster_id().await?;
+            }
+        }
+        for (id, name, before) in &self.services {
+            let Some(service) = services.iter().find(|service| service.id == *id) else {
+                continue;
+            };
+            let own = tasks.iter().filter(|task| task.service_id == *id);
+            let now = Replicas::of(&service.spec, own);
+            let wanted = service.replicas.map_or(*before, |replicas| replicas.min(*before));
+            if now.running + now.completed < wanted {
+                return Ok(Some(format!(
+                    "service {name} has {} of {wanted} replicas running",
+                    now.running
+                )));
+            }
+        }
+        for (id, before) in &self.missing_globals {
+            let Some(node) = nodes.iter().find(|node| node.id == *id && node.active) else {
+                continue;
+            };
+            // For a moment after the restart of an engine, the cluster still reports its tasks as
+            // running.
+            if let Some(engine) = pool.engines.hosts.get(node.host_name())
+                && let Ok(containers) = engine.containers(&[labels::TASK]).await
+            {
+                let ended = containers.iter().filter(|container| !container.is_running());
+                let ended: Vec<&String> = ended
+                    .filter_map(|container| container.labels.get(labels::TASK))
+                    .collect();
+                if tasks.iter().any(|task| {
+                    task.state == TaskState::Running
+                        && task.desired_state == TaskState::Running
+                        && ended.contains(&&task.id)
+                }) {
+                    return Ok(Some(format!("replicas on `{}` have ended", node.host_name())));
+                }
+            }
+            let missing = serving::missing(manager, id).await?;
+            if let Some(service) = missing.iter().find(|service| !before.contains(service)) {
+                let host = node.host_name();
+                return Ok(Some(format!("service {service} does not run on `{host}`")));
+            }
+        }
+        for (node, address, before) in &self.ports {
+            // Ignore ports of replicas that now run on other hosts.
+            let published = all_ports(manager, node).await?;
+            let ports: BTreeSet<u16> = before.intersection(&published).copied().collect();
+            let answering = serving::answering(address, &ports).await;
+            if let Some(port) = ports.difference(&answering).next() {
+                return Ok(Some(format!("port {port} of {address} does not answer")));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns the ports that should answer on a host: its own, and those of the routing mesh.
+async fn all_ports(manager: &Engine, node: &str) -> Result<BTreeSet<u16>, EngineError> {
+    Ok(&serving::ports(manager, node).await? | &serving::mesh_ports(manager).await?)
+}

@@ -1,0 +1,141 @@
+//! Reads the files of the project that services mount, as names and digests.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::error::DeployError;
+use hoist_compose::Project;
+use hoist_engine::Ignore;
+use hoist_engine::local_files::{self, FileKind, FileState, below};
+use hoist_plan::digest;
+use hoist_plan::resources::project_files;
+
+/// One version of a file, folder or symbolic link.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FileEntry {
+    pub state: FileState,
+    /// The digest of a file, or the target of a link.
+    pub content: String,
+}
+
+impl FileEntry {
+    /// Returns the properties that must be equal for a copy to be current. Excludes times, which
+    /// differ between checkouts.
+    pub fn version(&self) -> (FileKind, u32, &str) {
+        (self.state.kind, self.state.mode, &self.content)
+    }
+}
+
+/// The source of a bind mount on this machine.
+#[derive(Default)]
+pub(crate) struct BindSource {
+    /// Absolute, without symbolic links.
+    pub path: PathBuf,
+    /// By their path in the project folder. Empty if the source is missing or ignored.
+    pub entries: BTreeMap<PathBuf, FileEntry>,
+    pub ignore: Ignore,
+    /// Whether a container can write to it.
+    pub writable: bool,
+    /// Keyed digest of [`Self::description`].
+    pub digest: Option<String>,
+}
+
+impl BindSource {
+    /// Returns a text that changes with the content; `None` if there is none.
+    pub(super) fn description(&self) -> Option<String> {
+        let versions: Vec<_> = self
+            .entries
+            .iter()
+            .map(|(name, entry)| (name, entry.version()))
+            .collect();
+        (!versions.is_empty()).then(|| digest::canonical(&versions))
+    }
+}
+
+pub(super) fn of(project: &Project, read: bool) -> Result<BTreeMap<PathBuf, BindSource>, DeployError> {
+    let mut all = BTreeMap::new();
+    for (name, writable) in project_files::sources(project) {
+        let found = if read {
+            source(&project.directory, &name)
+        } else {
+            Ok(BindSource::default())
+        };
+        let found = found.map_err(|error| DeployError::Content {
+            kind: "bind mount",
+            key: project_files::shown(&name),
+            reason: format!("{error}; list the path in `.hoistignore` if the hosts do not need it"),
+        })?;
+        all.insert(name, BindSource { writable, ..found });
+    }
+    Ok(all)
+}
+
+/// Returns the patterns of a file like `.dockerignore` after `defaults`. The file may be missing.
+pub(crate) fn read_patterns(path: &Path, defaults: &str) -> io::Result<Ignore> {
+    let text = match fs::read_to_string(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+        other => other.map_err(|error| unreadable(path, error))?,
+    };
+    let parse = |text: &str| Ignore::parse(text).map_err(|reason| unreadable(path, reason));
+    // The first error has the line numbers of the file.
+    parse(&text).and_then(|_| parse(&format!("{defaults}\n{}", text.trim_start_matches('\u{feff}'))))
+}
+
+/// Returns the patterns of the files that the hosts do not get.
+pub(crate) fn ignored(folder: &Path) -> io::Result<Ignore> {
+    read_patterns(&folder.join(".hoistignore"), "**/.git")
+}
+
+fn unreadable(path: &Path, reason: impl std::fmt::Display) -> io::Error {
+    io::Error::other(format!("cannot read {}: {reason}", path.display()))
+}
+
+fn source(folder: &Path, name: &Path) -> io::Result<BindSource> {
+    let ignore = ignored(folder)?;
+    let path = match below(folder, name).canonicalize() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BindSource::default()),
+        other => other?,
+    };
+    if !path.starts_with(folder.canonicalize()?) {
+        return match ignore.excludes(&name.to_string_lossy()) {
+            true => Ok(BindSource::default()),
+            false => Err(io::Error::other(format!(
+                "a symbolic link leads out of the project, to {}",
+                path.display()
+            ))),
+        };
+    }
+    let lists = [(PathBuf::new(), ignore)];
+    let mut entries = BTreeMap::new();
+    for (inner, state) in local_files::scan(&path, name, &lists)? {
+        let file = below(&path, inner.strip_prefix(name).unwrap_or(&inner));
+        if inner.to_str().is_none() {
+            return Err(unreadable(&file, "its name is not UTF-8"));
+        }
+        let content = content(&file, state.kind).map_err(|error| unreadable(&file, error))?;
+        entries.insert(inner, FileEntry { state, content });
+    }
+    let [(_, ignore)] = lists;
+    Ok(BindSource {
+        path,
+        entries,
+        ignore,
+        ..BindSource::default()
+    })
+}
+
+fn content(path: &Path, kind: FileKind) -> io::Result<String> {
+    Ok(match kind {
+        FileKind::Folder => String::new(),
+        FileKind::Link => fs::read_link(path)?.display().to_string(),
+        FileKind::File => {
+            let mut hash = Sha256::new();
+            io::copy(&mut fs::File::open(path)?, &mut hash)?;
+            digest::hexadecimal(&hash.finalize())
+        }
+    })
+}

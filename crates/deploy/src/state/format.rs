@@ -1,0 +1,42 @@
+//! Refuses to change what a newer version of Hoist has stored in a format that this one does not know.
+//!
+//! Format 1 has no marker. Before a later version stores anything that earlier ones would misread or
+//! remove, it must write its number: in a cluster as the label [`labels::FORMAT`] of a signed config,
+//! and in the state directory as the file `format`. See docs/releases.md.
+
+use std::path::Path;
+
+use crate::error::DeployError;
+use hoist_engine::{Engines, labels};
+
+/// The newest format that this version reads and writes.
+const KNOWN: u32 = 1;
+
+/// Checks the markers of the state directory and of the cluster.
+///
+/// # Errors
+///
+/// [`DeployError::NewerFormat`], or the cluster does not answer.
+pub(crate) async fn check(state: &Path, engines: &Engines) -> Result<(), DeployError> {
+    if let Ok(format) = std::fs::read_to_string(state.join("format")) {
+        check_marker(format.trim(), "the state directory")?;
+    }
+    if let Some(manager) = &engines.manager {
+        for config in manager.configs(&[labels::FORMAT]).await? {
+            if let Some(format) = config.labels.get(labels::FORMAT) {
+                check_marker(format, "the pool")?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_marker(format: &str, place: &'static str) -> Result<(), DeployError> {
+    match format.parse::<u32>() {
+        Ok(..=KNOWN) => Ok(()),
+        _ => Err(DeployError::NewerFormat {
+            place,
+            format: format.to_owned(),
+        }),
+    }
+}

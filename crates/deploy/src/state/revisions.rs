@@ -1,0 +1,379 @@
+//! Stores the revisions of a project: in a cluster as compressed configs, on a single engine as
+//! private files in the state directory.
+//!
+//! Keeps the last 10 revisions and removes contents that only older ones use.
+
+mod failed;
+mod load;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{Read, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use flate2::Compression;
+use flate2::read::GzDecoder;
+use flate2::write::GzEncoder;
+
+pub(crate) use failed::result_of;
+pub(crate) use load::{check_files, load};
+
+use crate::error::DeployError;
+use crate::operator::Operator;
+use hoist_engine::error::unless_missing;
+use hoist_engine::objects::object_name;
+use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
+use hoist_plan::operations::revision::{Applied, AppliedService, Obsolete, Revision};
+
+/// Number of revisions that are kept per project.
+pub(crate) const KEPT: usize = 10;
+/// Largest size of a stored revision in bytes. No cluster accepts a larger config.
+const LARGEST_COMPRESSED: usize = 1 << 20;
+/// Largest size of a revision after decompression, in bytes.
+const LARGEST: usize = 16 << 20;
+
+/// The revisions of one project.
+pub(crate) struct Revisions {
+    project: String,
+    storage: Storage,
+}
+
+enum Storage {
+    Cluster(Box<Engine>),
+    Folder(PathBuf),
+}
+
+impl Revisions {
+    /// Returns the revisions of a project that runs on these engines.
+    pub(crate) fn of(project: &str, operator: &Operator, engines: &Engines) -> Revisions {
+        let storage = match &engines.manager {
+            Some(manager) => Storage::Cluster(Box::new(manager.clone())),
+            None => Storage::Folder(
+                operator
+                    .state
+                    .join("revisions")
+                    .join(operator.project_on_engine(project)),
+            ),
+        };
+        Revisions {
+            project: project.to_owned(),
+            storage,
+        }
+    }
+
+    /// Returns all stored revisions, the oldest first.
+    ///
+    /// # Errors
+    ///
+    /// The cluster does not answer, or a revision cannot be read.
+    pub(crate) async fn all(&self) -> Result<Vec<Revision>, DeployError> {
+        let mut found = Vec::new();
+        match &self.storage {
+            Storage::Cluster(manager) => {
+                let label = format!("{}={}", labels::REVISION, self.project);
+                for config in manager.versioned_configs(&[&label]).await? {
+                    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
+                    found.push(self.read(number, &config.content())?);
+                }
+            }
+            Storage::Folder(folder) => {
+                for path in files(folder).map_err(|error| self.unreadable(folder.display(), &error))? {
+                    let content = std::fs::read(&path).map_err(|error| self.unreadable(path.display(), &error))?;
+                    found.push(self.read(&path.display().to_string(), &content)?);
+                }
+            }
+        }
+        found.sort_by_key(|revision| revision.number);
+        Ok(found)
+    }
+
+    /// Returns the services of the last revision. The observation of a cluster contains it.
+    pub(crate) async fn last_services(
+        &self,
+        observed: &Observation,
+    ) -> Result<Option<BTreeMap<String, AppliedService>>, DeployError> {
+        let last = match &self.storage {
+            Storage::Cluster(_) => match &observed.last_revision {
+                Some(config) => {
+                    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
+                    Some(self.read(number, &config.content())?)
+                }
+                None => None,
+            },
+            Storage::Folder(_) => self.all().await?.pop(),
+        };
+        Ok(last.map(|revision| revision.applied.services))
+    }
+
+    /// Stores a revision.
+    pub(crate) async fn add(&self, revision: &Revision) -> Result<(), DeployError> {
+        let content = compressed(revision).map_err(|error| self.unreadable(revision.number, &error))?;
+        match &self.storage {
+            Storage::Cluster(manager) => {
+                let names: Vec<&str> = objects(&revision.applied).collect();
+                let labels = BTreeMap::from([
+                    (labels::REVISION.to_owned(), self.project.clone()),
+                    (labels::REVISION_NUMBER.to_owned(), revision.number.to_string()),
+                    (labels::REVISION_OBJECTS.to_owned(), names.join(",")),
+                ]);
+                let name = object_name(&format!("hoist-revision-{}-{}", self.project, revision.number));
+                manager.ensure_config(&name, &labels, &content).await?;
+            }
+            Storage::Folder(folder) => {
+                let path = folder.join(format!("{}.json.gz", revision.number));
+                write_private(folder, &path, &content).map_err(|error| self.unreadable(path.display(), &error))?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn remove(&self, which: impl Fn(u64) -> bool) -> Result<(), DeployError> {
+        match &self.storage {
+            Storage::Cluster(manager) => {
+                let label = format!("{}={}", labels::REVISION, self.project);
+                for config in manager.configs(&[&label]).await? {
+                    let number = config.labels.get(labels::REVISION_NUMBER);
+                    if number.and_then(|number| number.parse().ok()).is_none_or(&which) {
+                        unless_missing(manager.remove_config(&config.id).await)?;
+                    }
+                }
+            }
+            Storage::Folder(folder) => {
+                for path in files(folder).map_err(|error| self.unreadable(folder.display(), &error))? {
+                    let number = path
+                        .file_name()
+                        .and_then(|name| name.to_str()?.split('.').next()?.parse().ok());
+                    if number.is_none_or(&which) {
+                        std::fs::remove_file(&path).map_err(|error| self.unreadable(path.display(), &error))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes old revisions of `all`, and the configs and secrets that only those use.
+    pub(crate) async fn drop_old(&self, mut all: Vec<Revision>) -> Result<(), DeployError> {
+        if all.len() <= KEPT {
+            return Ok(());
+        }
+        let kept = all.split_off(all.len() - KEPT);
+        let first = kept.first().map_or(0, |revision| revision.number);
+        // Only the old revisions tell the next run what an interrupted one had to remove.
+        if let Storage::Cluster(manager) = &self.storage {
+            remove_contents(manager, &self.project, &all, &kept).await?;
+        }
+        self.remove(|number| number < first).await
+    }
+
+    /// Removes obsolete revisions, configs and secrets, and all failed changes. Returns what it has
+    /// removed, which excludes objects that a service of another project uses.
+    pub(crate) async fn prune(&self, mut obsolete: Obsolete) -> Result<Obsolete, DeployError> {
+        self.remove(|number| obsolete.revisions.contains(&number)).await?;
+        self.keep_failed(0).await?;
+        if let Storage::Cluster(manager) = &self.storage {
+            for config in std::mem::take(&mut obsolete.configs) {
+                if unless_in_use(manager.remove_config(&config.id).await)? {
+                    obsolete.configs.push(config);
+                }
+            }
+            for secret in std::mem::take(&mut obsolete.secrets) {
+                if unless_in_use(manager.remove_secret(&secret.id).await)? {
+                    obsolete.secrets.push(secret);
+                }
+            }
+        }
+        Ok(obsolete)
+    }
+
+    /// Removes all revisions. Used by `down`, which also removes the configs and secrets that they
+    /// refer to.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Revisions::all`].
+    pub(crate) async fn forget(&self) -> Result<(), DeployError> {
+        self.remove(|_| true).await?;
+        self.keep_failed(0).await?;
+        if let Storage::Folder(folder) = &self.storage {
+            // Fails if the folder contains other files, which must stay.
+            let _ = std::fs::remove_dir(folder);
+        }
+        Ok(())
+    }
+
+    fn read(&self, name: &str, content: &[u8]) -> Result<Revision, DeployError> {
+        let text = decompressed(content).map_err(|error| self.unreadable(name, &error))?;
+        serde_json::from_slice(&text).map_err(|error| self.unreadable(name, &error))
+    }
+
+    fn unreadable(&self, what: impl std::fmt::Display, error: &dyn std::error::Error) -> DeployError {
+        DeployError::Content {
+            kind: "revision",
+            key: what.to_string(),
+            reason: error.to_string(),
+        }
+    }
+}
+
+/// Removes configs and secrets that only deleted revisions used.
+async fn remove_contents(
+    manager: &Engine,
+    project: &str,
+    dropped: &[Revision],
+    kept: &[Revision],
+) -> Result<(), EngineError> {
+    let named = |revisions: &[Revision]| -> BTreeSet<String> {
+        let names = revisions.iter().flat_map(|revision| objects(&revision.applied));
+        names.map(str::to_owned).collect()
+    };
+    let stale: BTreeSet<String> = named(dropped).difference(&named(kept)).cloned().collect();
+    if stale.is_empty() {
+        return Ok(());
+    }
+    let label = format!("{}={project}", labels::PROJECT);
+    for config in manager.configs(&[&label]).await? {
+        if stale.contains(&config.name) {
+            unless_in_use(manager.remove_config(&config.id).await)?;
+        }
+    }
+    for secret in manager.secrets(&[&label]).await? {
+        if stale.contains(&secret.name) {
+            unless_in_use(manager.remove_secret(&secret.id).await)?;
+        }
+    }
+    Ok(())
+}
+
+fn objects(applied: &Applied) -> impl Iterator<Item = &str> {
+    let all = applied.configs.values().chain(applied.secrets.values());
+    all.map(String::as_str)
+}
+
+/// Returns whether an object is gone after its removal. One that is in use stays.
+fn unless_in_use(outcome: Result<(), EngineError>) -> Result<bool, EngineError> {
+    match outcome {
+        Err(error) if error.is_in_use() => Ok(false),
+        other => unless_missing(other).map(|()| true),
+    }
+}
+
+fn compressed(revision: &Revision) -> std::io::Result<Vec<u8>> {
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
+    let text = serde_json::to_vec(revision)?;
+    check_size(&text, LARGEST)?;
+    encoder.write_all(&text)?;
+    let content = encoder.finish()?;
+    check_size(&content, LARGEST_COMPRESSED)?;
+    Ok(content)
+}
+
+fn decompressed(content: &[u8]) -> std::io::Result<Vec<u8>> {
+    check_size(content, LARGEST_COMPRESSED)?;
+    let mut text = Vec::new();
+    GzDecoder::new(content)
+        .take(LARGEST as u64 + 1)
+        .read_to_end(&mut text)?;
+    check_size(&text, LARGEST)?;
+    Ok(text)
+}
+
+fn check_size(content: &[u8], limit: usize) -> std::io::Result<()> {
+    match content.len() > limit {
+        true => Err(std::io::Error::other(format!("it is larger than {} MiB", limit >> 20))),
+        false => Ok(()),
+    }
+}
+
+/// Returns the revision files in a folder, or none if the folder does not exist.
+fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
+    match std::fs::read_dir(folder) {
+        Ok(entries) => entries.map(|entry| Ok(entry?.path())).filter(is_revision).collect(),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
+}
+
+fn is_revision(path: &std::io::Result<PathBuf>) -> bool {
+    path.as_ref()
+        .map_or(true, |path| path.to_string_lossy().ends_with(".json.gz"))
+}
+
+/// Writes a file that only this user can read. An interruption leaves no partial file at `path`.
+fn write_private(folder: &Path, path: &Path, content: &[u8]) -> std::io::Result<()> {
+    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+    let interim = path.with_extension("new");
+    let mut file = std::fs::OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(0o600)
+        .open(&interim)?;
+    file.write_all(content)?;
+    std::fs::rename(&interim, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+    use hoist_plan::operations::revision::{FailedChange, FailedResult};
+
+    fn revision(number: u64) -> Revision {
+        Revision {
+            number,
+            at: "2026-05-04T10:11:12Z".to_owned(),
+            user: "ann".to_owned(),
+            machine: "laptop".to_owned(),
+            command: "up".to_owned(),
+            files: vec!["compose.yaml".to_owned()],
+            directory: "/shop".to_owned(),
+            changed: vec!["web".to_owned()],
+            applied: Applied {
+                project: "name: shop\n".to_owned(),
+                ..Applied::default()
+            },
+        }
+    }
+
+    #[tokio::test]
+    async fn single_engine_revisions_are_stored_in_private_files() {
+        let state = tempfile::tempdir().unwrap();
+        let revisions = Revisions {
+            project: "shop".to_owned(),
+            storage: Storage::Folder(state.path().join("revisions/shop-engine")),
+        };
+        assert_eq!(revisions.all().await.unwrap(), []);
+        for number in [9, 10, 11] {
+            revisions.add(&revision(number)).await.unwrap();
+        }
+        assert_eq!(
+            revisions.all().await.unwrap(),
+            [revision(9), revision(10), revision(11)]
+        );
+        let file = state.path().join("revisions/shop-engine/10.json.gz");
+        assert_eq!(std::fs::metadata(file).unwrap().permissions().mode() & 0o777, 0o600);
+        revisions.remove(|number| number < 10).await.unwrap();
+        assert_eq!(revisions.all().await.unwrap(), [revision(10), revision(11)]);
+        let failed = |number: u64| FailedChange {
+            at: format!("2026-05-04T10:11:{number:02}Z"),
+            user: "ann".to_owned(),
+            machine: "laptop".to_owned(),
+            command: "up --upgrade web".to_owned(),
+            result: FailedResult::Failed,
+            reason: "service `web` is not healthy".to_owned(),
+        };
+        assert_eq!(revisions.failed().await.unwrap(), []);
+        for number in 0..12 {
+            revisions.add_failed(&failed(number)).await.unwrap();
+            // The file names are timestamps in milliseconds.
+            tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+        }
+        let kept: Vec<FailedChange> = (2..12).map(failed).collect();
+        assert_eq!(revisions.failed().await.unwrap(), kept);
+        assert_eq!(revisions.all().await.unwrap(), [revision(10), revision(11)]);
+        revisions.forget().await.unwrap();
+        assert!(!state.path().join("revisions/shop-engine").exists());
+    }
+}

@@ -1,0 +1,489 @@
+//! Executes the steps of a plan. Each step starts as soon as its dependencies are done.
+//!
+//! If a step fails, only the steps that depend on it are skipped. After an interruption, running
+//! steps may finish and no new ones start. The limit of `--parallel` does not count steps that only
+//! wait for a healthcheck or for replicas to stop.
+
+use std::collections::BTreeSet;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
+
+use super::mirror;
+use super::remove_resource::{self, remove_when_unused};
+use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services};
+use crate::deployment::Deployment;
+use crate::error::{DeployError, StepError, StepFailure};
+use crate::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
+use hoist_plan::resources::project_files;
+use hoist_plan::{Action, ObjectKind, Plan};
+
+/// Reports the notes of the plan and executes its steps. Returns the number of changes.
+///
+/// # Errors
+///
+/// - [`DeployError::Plan`] if a path is missing on a host. Nothing is changed then.
+/// - [`DeployError::Steps`] with each failure and the steps that were skipped because of it.
+/// - [`DeployError::Interrupted`] if the operator interrupts.
+pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, DeployError> {
+    for note in &plan.notes {
+        deployment.events.emit(Event::Note {
+            message: note.message.clone(),
+            place: note.place.clone(),
+        });
+    }
+    for step in plan.steps.iter().filter(|step| !step.reason.differences.is_empty()) {
+        deployment.events.emit(Event::Differences {
+            subject: subject(&step.action),
+            differences: step.reason.differences.clone(),
+        });
+    }
+    host_paths::prepare(plan, deployment).await?;
+    for service in &plan.unchanged {
+        deployment.report_progress(service, ServiceProgress::UpToDate);
+    }
+    for (name, host) in &plan.running {
+        deployment.events.container(name, host, ContainerProgress::Running);
+    }
+    let is_optional = |index: usize, before: usize| {
+        optional_dependency(deployment, &plan.steps[index].action, &plan.steps[before].action).is_some()
+    };
+    let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
+    let mut done: BTreeSet<usize> = BTreeSet::new();
+    let mut failed: Vec<StepFailure> = Vec::new();
+    let mut lost: BTreeSet<usize> = BTreeSet::new();
+    let mut skipped: Vec<String> = Vec::new();
+    // Services with at least one started step. Those steps report the result, so the service is
+    // never reported as skipped.
+    let mut begun: BTreeSet<String> = BTreeSet::new();
+    let mut running = FuturesUnordered::new();
+    // One entry for each step that counts towards the limit.
+    let mut working = FuturesUnordered::new();
+    report_waiting_services(plan, deployment);
+    loop {
+        let unreachable: Vec<usize> = waiting
+            .iter()
+            .copied()
+            .filter(|index| {
+                plan.steps[*index]
+                    .after
+                    .iter()
+                    .any(|before| lost.contains(before) && !is_optional(*index, *before))
+            })
+            .collect();
+        for index in &unreachable {
+            waiting.remove(index);
+            lost.insert(*index);
+            let action = &plan.steps[*index].action;
+            skipped.push(subject(action));
+            if let Some(service) = service_of(action)
+                && !begun.contains(service)
+            {
+                deployment.report_progress(service, ServiceProgress::Skipped);
+            }
+        }
+        if !unreachable.is_empty() {
+            continue;
+        }
+        let ready: Vec<usize> = waiting
+            .iter()
+            .copied()
+            .filter(|index| {
+                plan.steps[*index]
+                    .after
+                    .iter()
+                    .all(|before| done.contains(before) || lost.contains(before))
+            })
+            .take(deployment.parallel.saturating_sub(working.len()))
+            .collect();
+        if !deployment.interrupt.is_cancelled() {
+            for index in ready {
+                waiting.remove(&index);
+                begun.extend(service_of(&plan.steps[index].action).map(str::to_owned));
+                let (action, mut deployment) = (plan.steps[index].action.clone(), deployment.clone());
+                deployment.working = CancellationToken::new();
+                working.push(deployment.working.clone().cancelled_owned());
+                let until_the_end = deployment.working.clone().drop_guard();
+                let name = subject(&action);
+                let step = async move { deployment.events.step(&name, carry_out(action, &deployment)).await };
+                let step = tokio::spawn(step.in_current_span());
+                running.push(async move {
+                    let _until_the_end = until_the_end;
+                    (index, step.await)
+                });
+            }
+        }
+        let (index, outcome) = tokio::select! {
+            biased;
+            Some(()) = working.next() => continue,
+            Some(ended) = running.next() => ended,
+            else => break,
+        };
+        let action = &plan.steps[index].action;
+        match outcome {
+            Ok(Ok(())) => {
+                done.insert(index);
+            }
+            Ok(Err(StepError::Interrupted)) => {
+                waiting.insert(index);
+            }
+            Ok(Err(error)) => {
+                lost.insert(index);
+                report_failure(action, &error, deployment);
+                let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
+                if let Some(service) = later.find_map(|step| optional_dependency(deployment, &step.action, action)) {
+                    dependencies::warn_of_optional(deployment, service, &error.reason());
+                }
+                failed.push(StepFailure {
+                    subject: subject(action),
+                    error,
+                });
+            }
+            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
+        }
+    }
+    if !failed.is_empty() {
+        return Err(DeployError::Steps { failed, skipped });
+    }
+    if deployment.interrupt.is_cancelled() && !waiting.is_empty() {
+        let mut unfinished: Vec<String> = waiting
+            .iter()
+            .map(|index| subject(&plan.steps[*index].action))
+            .collect();
+        unfinished.dedup();
+        return Err(DeployError::Interrupted { unfinished });
+    }
+    Ok(plan.changes())
+}
+
+/// Returns the service of the step `before` if it is an optional dependency (`required: false`) of
+/// the service of `action`.
+fn optional_dependency<'a>(deployment: &Deployment, action: &Action, before: &'a Action) -> Option<&'a str> {
+    if is_removal(action) || is_removal(before) {
+        return None;
+    }
+    let (service, other) = (
+        deployment.project.services.get(service_of(action)?)?,
+        service_of(before)?,
+    );
+    (!service.depends_on.get(other)?.required).then_some(other)
+}
+
+fn is_removal(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::RemoveService { .. } | Action::RemoveContainer { .. } | Action::SetAsideContainer { .. }
+    )
+}
+
+/// Executes one step.
+async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepError> {
+    let resource = |kind, name: &str, progress| {
+        deployment.events.emit(Event::Resource {
+            kind,
+            name: name.to_owned(),
+            progress,
+        });
+    };
+    match action {
+        // `make_ready` changes the hosts before services are planned.
+        Action::CreateHost { .. }
+        | Action::StartHost { .. }
+        | Action::BootstrapHost { .. }
+        | Action::RemoveHost { .. }
+        | Action::ReplaceHost { .. }
+        | Action::ChangeManagers { .. }
+        | Action::ChangeResource { .. } => Ok(()),
+        Action::BuildImage { image, service } => images::build(deployment, &image, &service).await,
+        Action::ProvideImage { image, service, hosts } => {
+            super::images::from_hosts::provide(deployment, &image, &service, &hosts).await
+        }
+        Action::CreateNetwork { network } => {
+            resource(ResourceKind::Network, &network.name, ResourceProgress::Creating);
+            networks::create(deployment, &network).await?;
+            resource(ResourceKind::Network, &network.name, ResourceProgress::Created);
+            Ok(())
+        }
+        Action::CreateVolume { volume } => {
+            resource(ResourceKind::Volume, &volume.name, ResourceProgress::Creating);
+            deployment
+                .engine(&volume.host)?
+                .create_volume(volume.request.clone())
+                .await?;
+            resource(ResourceKind::Volume, &volume.name, ResourceProgress::Created);
+            Ok(())
+        }
+        Action::CopyFiles { source, hosts, is_new } => {
+            let name = project_files::shown(&source);
+            if is_new {
+                resource(ResourceKind::Path, &name, ResourceProgress::Creating);
+            }
+            mirror::update(deployment, &source, &hosts).await?;
+            resource(
+                ResourceKind::Path,
+                &name,
+                if is_new {
+                    ResourceProgress::Created
+                } else {
+                    ResourceProgress::Changed
+                },
+            );
+            Ok(())
+        }
+        Action::CreateObject { object } => {
+            let kind = resource_kind(object.kind);
+            resource(kind, &object.name, ResourceProgress::Creating);
+            let content = deployment.contents.get(object.kind, &object.key).unwrap_or_default();
+            let manager = deployment.manager()?;
+            let created = match object.kind {
+                ObjectKind::Config => manager.create_config(&object.name, &object.labels, content).await,
+                ObjectKind::Secret => manager.create_secret(&object.name, &object.labels, content).await,
+            };
+            match created {
+                // The name contains the digest of the content, so an existing object is the same.
+                Err(error) if error.is_conflict() => {}
+                other => drop(other?),
+            }
+            resource(kind, &object.name, ResourceProgress::Created);
+            Ok(())
+        }
+        Action::RelabelObject { object, id } => {
+            let kind = resource_kind(object.kind);
+            let manager = deployment.manager()?;
+            match object.kind {
+                ObjectKind::Config => {
+                    if let Some(found) = manager.versioned_config(&id).await? {
+                        manager.relabel_config(&found, &object.labels).await?;
+                    }
+                }
+                ObjectKind::Secret => manager.relabel_secret(&id, &object.labels).await?,
+            }
+            resource(kind, &object.name, ResourceProgress::Changed);
+            Ok(())
+        }
+        Action::CreateService { service } => services::create(deployment, &service).await,
+        Action::UpdateService { service, id, .. } => services::update(deployment, &service, &id).await,
+        Action::AwaitService { service, id } => services::wait_for(deployment, &service, &id).await,
+        Action::AwaitDependency { name, dependency, .. } => dependencies::wait(deployment, &name, dependency).await,
+        Action::CreateContainer { container } => containers::create(deployment, &container).await,
+        Action::ReplaceContainers {
+            service,
+            pace,
+            in_place,
+            replacements,
+        } => replace_containers::replace_containers(deployment, &service, &pace, in_place, &replacements).await,
+        Action::StartContainer {
+            service,
+            host,
+            id,
+            must_be,
+            name,
+            restart,
+        } => {
+            if restart {
+                let report_progress = |progress| deployment.events.container(&name, &host, progress);
+                containers::stop(deployment, deployment.engine(&host)?, &id, None, report_progress).await?;
+            }
+            containers::start(
+                deployment,
+                &containers::ExistingContainer {
+                    service,
+                    host,
+                    id,
+                    must_be,
+                },
+            )
+            .await
+        }
+        Action::RemoveContainer {
+            service,
+            host,
+            id,
+            grace,
+            ..
+        } => {
+            deployment.report_progress(&service, ServiceProgress::Removing);
+            containers::remove(deployment, deployment.engine(&host)?, &id, grace).await?;
+            deployment.report_progress(&service, ServiceProgress::Removed);
+            Ok(())
+        }
+        Action::SetAsideContainer {
+            service,
+            host,
+            name,
+            id,
+            grace,
+        } => {
+            deployment.report_progress(&service, ServiceProgress::Removing);
+            containers::set_aside(deployment, deployment.engine(&host)?, &id, &name, grace).await?;
+            deployment.report_progress(&service, ServiceProgress::Removed);
+            Ok(())
+        }
+        Action::RemoveService { service, id, .. } => services::remove(deployment, &service, &id).await,
+        Action::SettleRegistryMirror { upstream, .. } => super::registry_mirror::settle(deployment, &upstream).await,
+        Action::SettleIngress { ingress } => {
+            ingress::settle_as_planned(deployment, &ingress.leaving, ingress.refresh).await
+        }
+        Action::RemoveNetwork {
+            name,
+            host,
+            id,
+            disconnect,
+        } => {
+            for (host, container) in &disconnect {
+                networks::disconnect(deployment.engine(host)?, &id, container).await?;
+            }
+            remove_resource::network(deployment, host.as_deref(), &name, &id).await
+        }
+        Action::RemoveVolume { name, host } => remove_resource::volume(deployment, &host, &name).await,
+        Action::RemoveAnonymousVolume { mount, name, host } => {
+            remove_resource::anonymous_volume(deployment, &host, &name, &mount).await
+        }
+        Action::RemoveObject { kind, name, id } => {
+            resource(resource_kind(kind), &name, ResourceProgress::Removing);
+            let manager = deployment.manager()?;
+            match kind {
+                ObjectKind::Config => remove_when_unused(deployment, || manager.remove_config(&id)).await?,
+                ObjectKind::Secret => remove_when_unused(deployment, || manager.remove_secret(&id)).await?,
+            }
+            resource(resource_kind(kind), &name, ResourceProgress::Removed);
+            Ok(())
+        }
+    }
+}
+
+fn resource_kind(kind: ObjectKind) -> ResourceKind {
+    match kind {
+        ObjectKind::Config => ResourceKind::Config,
+        ObjectKind::Secret => ResourceKind::Secret,
+    }
+}
+
+/// Reports which services wait for others, before any step starts.
+fn report_waiting_services(plan: &Plan, deployment: &Deployment) {
+    for step in &plan.steps {
+        let Some(service) = service_of(&step.action) else {
+            continue;
+        };
+        let mut services: Vec<String> = step
+            .after
+            .iter()
+            .filter_map(|before| service_of(&plan.steps[*before].action))
+            .filter(|other| *other != service)
+            .map(str::to_owned)
+            .collect();
+        services.sort();
+        services.dedup();
+        if !services.is_empty() && !is_removal(&step.action) && !plan.unchanged.iter().any(|name| name == service) {
+            deployment.report_progress(service, ServiceProgress::Waiting { services });
+        }
+    }
+}
+
+fn service_of(action: &Action) -> Option<&str> {
+    match action {
+        Action::CreateService { service }
+        | Action::UpdateService { service, .. }
+        | Action::AwaitService { service, .. } => Some(&service.service),
+        Action::CreateContainer { container } => Some(&container.service),
+        Action::ReplaceContainers { service, .. }
+        | Action::StartContainer { service, .. }
+        | Action::AwaitDependency { service, .. }
+        | Action::RemoveContainer { service, .. }
+        | Action::SetAsideContainer { service, .. }
+        | Action::RemoveService { service, .. } => Some(service),
+        _ => None,
+    }
+}
+
+fn report_failure(action: &Action, error: &StepError, deployment: &Deployment) {
+    let reason = error.reason();
+    if let Some(service) = service_of(action) {
+        deployment.report_progress(
+            service,
+            ServiceProgress::Failed {
+                reason,
+                log: error.log().to_vec(),
+            },
+        );
+        return;
+    }
+    match action {
+        Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => {
+            let progress = crate::event::ImageProgress::Failed { reason };
+            deployment.events.emit(Event::Image {
+                image: image.to_string(),
+                progress,
+            });
+        }
+        Action::CreateNetwork { network } => fail_resource(deployment, ResourceKind::Network, &network.name, reason),
+        Action::RemoveNetwork { name, .. } => fail_resource(deployment, ResourceKind::Network, name, reason),
+        Action::CopyFiles { source, .. } => {
+            fail_resource(deployment, ResourceKind::Path, &project_files::shown(source), reason)
+        }
+        Action::CreateVolume { volume } => fail_resource(deployment, ResourceKind::Volume, &volume.name, reason),
+        Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
+            fail_resource(deployment, ResourceKind::Volume, name, reason);
+        }
+        Action::CreateObject { object } | Action::RelabelObject { object, .. } => {
+            fail_resource(deployment, resource_kind(object.kind), &object.name, reason)
+        }
+        Action::RemoveObject { kind, name, .. } => fail_resource(deployment, resource_kind(*kind), name, reason),
+        Action::SettleIngress { .. } => deployment.report_progress(
+            hoist_plan::ingress::NAME,
+            ServiceProgress::Failed {
+                reason,
+                log: error.log().to_vec(),
+            },
+        ),
+        _ => {}
+    }
+}
+
+fn fail_resource(deployment: &Deployment, kind: ResourceKind, name: &str, reason: String) {
+    deployment.events.emit(Event::Resource {
+        kind,
+        name: name.to_owned(),
+        progress: ResourceProgress::Failed { reason },
+    });
+}
+
+/// Returns the subject of a step for messages, such as "service `web`".
+pub(crate) fn subject(action: &Action) -> String {
+    if let Some(service) = service_of(action) {
+        return format!("service `{service}`");
+    }
+    match action {
+        Action::CreateHost { host, .. }
+        | Action::StartHost { host }
+        | Action::BootstrapHost { host }
+        | Action::RemoveHost { host }
+        | Action::ReplaceHost { host, .. } => {
+            format!("host `{host}`")
+        }
+        Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => format!("image `{image}`"),
+        Action::CreateNetwork { network } => format!("network `{}`", network.name),
+        Action::SettleRegistryMirror { .. } => "the registry mirror".to_owned(),
+        Action::SettleIngress { .. } => "the ingress".to_owned(),
+        Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
+        Action::CopyFiles { source, .. } => format!("path `{}`", project_files::shown(source)),
+        Action::CreateVolume { volume } => format!("volume `{}`", volume.name),
+        Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
+            format!("volume `{name}`")
+        }
+        Action::CreateObject { object } | Action::RelabelObject { object, .. } => {
+            format!("{} `{}`", object_word(object.kind), object.key)
+        }
+        Action::RemoveObject { kind, name, .. } => format!("{} `{name}`", object_word(*kind)),
+        _ => String::new(),
+    }
+}
+
+fn object_word(kind: ObjectKind) -> &'static str {
+    match kind {
+        ObjectKind::Config => "config",
+        ObjectKind::Secret => "secret",
+    }
+}

@@ -1,0 +1,201 @@
+//! Runs the `post_start` and `pre_stop` hooks of a service in its containers.
+//!
+//! If a `post_start` hook fails, the start of the service fails. A failing `pre_stop` hook does not
+//! prevent the stop.
+
+pub(crate) mod definitions;
+
+use std::sync::PoisonError;
+
+use crate::deployment::Deployment;
+use crate::error::{DeployError, StepError};
+use crate::event::Event;
+use hoist_compose::Service;
+use hoist_compose::model::Hook;
+use hoist_engine::{Engine, EngineError, labels, models};
+use hoist_plan::hook_command;
+
+/// Number of output lines to show for a failed hook.
+const LINES: usize = 10;
+
+/// The reason why a hook failed.
+enum HookFailure {
+    Engine(EngineError),
+    /// The hook exited with an error code or did not exit in time.
+    Ended {
+        reason: String,
+        output: Vec<String>,
+    },
+    Interrupted,
+}
+
+/// Runs the `post_start` hooks of a started container, one after another. Stops the container if
+/// one fails, so that the next run starts the container and runs its hooks again.
+///
+/// # Errors
+///
+/// The first failure, with the last lines of the hook's output.
+pub(crate) async fn post_start(
+    deployment: &Deployment,
+    engine: &Engine,
+    service: &str,
+    container: &models::ContainerInspectResponse,
+) -> Result<(), StepError> {
+    let id = container.id.as_deref().unwrap_or_default();
+    for command in commands(deployment, container, |service| &service.post_start).await {
+        let failure = match run(deployment, engine, id, &command).await {
+            Ok(()) => continue,
+            Err(failure) => failure,
+        };
+        // Report the failure of the hook, not that of the stop.
+        let _ = engine.stop_container(id, None).await;
+        return Err(match failure {
+            HookFailure::Interrupted => StepError::Interrupted,
+            HookFailure::Engine(error) if error.is_conflict() => StepError::ServiceFailed {
+                service: service.to_owned(),
+                reason: "its container exited before `post_start` could run".to_owned(),
+                log: crate::wait::failure_log::of_container(engine, id).await,
+            },
+            HookFailure::Engine(error) => StepError::Engine(error),
+            HookFailure::Ended { reason, output } => StepError::ServiceFailed {
+                service: service.to_owned(),
+                reason: format!("`post_start` failed: {service} {reason}"),
+                log: output,
+            },
+        });
+    }
+    Ok(())
+}
+
+/// Runs the `post_start` hooks of the current file in a one-off container. Its command may end
+/// first, which is no failure.
+pub(crate) async fn post_start_one_off(
+    deployment: &Deployment,
+    engine: &Engine,
+    service: &str,
+    id: &str,
+) -> Result<(), StepError> {
+    let defined = deployment.project.services.get(service);
+    for hook in defined.into_iter().flat_map(|service| &service.post_start) {
+        let Err(failure) = run(deployment, engine, id, &hook_command(hook)).await else {
+            continue;
+        };
+        // The engine reports a container's exit later than the exit of its hook, so wait briefly.
+        let ending = engine.wait_exit(id, hoist_engine::containers::ExitCondition::NotRunning);
+        let has_ended = tokio::time::timeout(std::time::Duration::from_secs(2), ending)
+            .await
+            .is_ok();
+        return match failure {
+            HookFailure::Interrupted => Err(StepError::Interrupted),
+            _ if has_ended => Ok(()),
+            HookFailure::Engine(error) => Err(error.into()),
+            HookFailure::Ended { reason, output } => Err(StepError::ServiceFailed {
+                service: service.to_owned(),
+                reason: format!("`post_start` failed: {service} {reason}"),
+                log: output,
+            }),
+        };
+    }
+    Ok(())
+}
+
+/// Runs the `pre_stop` hooks of a running container. A failing hook is only a warning. Otherwise, a
+/// broken hook would keep the container running forever.
+///
+/// # Errors
+///
+/// The operator interrupts, or the engine does not answer.
+pub(crate) async fn pre_stop(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), StepError> {
+    let container = match engine.inspect_container(id).await {
+        Err(error) if error.is_not_found() => return Ok(()),
+        other => other?,
+    };
+    if container.state.as_ref().and_then(|state| state.running) != Some(true) {
+        return Ok(());
+    }
+    for command in commands(deployment, &container, |service| &service.pre_stop).await {
+        match run(deployment, engine, id, &command).await {
+            Ok(()) => {}
+            Err(HookFailure::Interrupted) => return Err(StepError::Interrupted),
+            // The container has stopped in the meantime.
+            Err(HookFailure::Engine(error)) if error.is_not_found() || error.is_conflict() => return Ok(()),
+            Err(HookFailure::Engine(error)) => return Err(error.into()),
+            Err(HookFailure::Ended { reason, output }) => {
+                let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
+                let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
+                let mut failed = deployment.failed_hooks.lock().unwrap_or_else(PoisonError::into_inner);
+                failed.push(format!("{service} {reason}"));
+                let name = container.name.as_deref().unwrap_or(id).trim_start_matches('/');
+                deployment.events.emit(Event::Warning {
+                    message: format!("container `{name}` stops anyway: `pre_stop` {reason}"),
+                    hint: (!output.is_empty()).then(|| format!("its output is: {}", output.join(" / "))),
+                });
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a `pre_stop` hook has failed. Commands whose purpose is the stop call this at their
+/// end.
+pub(crate) fn check_pre_stop(deployment: &Deployment) -> Result<(), DeployError> {
+    let hooks = deployment
+        .failed_hooks
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone();
+    match hooks.is_empty() {
+        true => Ok(()),
+        false => Err(DeployError::PreStopFailed { hooks }),
+    }
+}
+
+async fn commands(
+    deployment: &Deployment,
+    container: &models::ContainerInspectResponse,
+    which: fn(&Service) -> &Vec<Hook>,
+) -> Vec<models::ExecConfig> {
+    let config = container.config.as_ref();
+    let Some(labels) = config.and_then(|config| config.labels.as_ref()) else {
+        return Vec::new();
+    };
+    let hooks = deployment.definitions.hooks(labels, which).await;
+    hooks.iter().map(hook_command).collect()
+}
+
+async fn run(
+    deployment: &Deployment,
+    engine: &Engine,
+    container: &str,
+    command: &models::ExecConfig,
+) -> Result<(), HookFailure> {
+    let shown = command.cmd.clone().unwrap_or_default().join(" ");
+    let mut output = Vec::new();
+    let running = engine.exec(container, command.clone(), |written| {
+        deployment.events.hook_output(container, &written.bytes);
+        output.extend_from_slice(&written.bytes)
+    });
+    let ended = tokio::select! {
+        () = deployment.interrupt.cancelled() => return Err(HookFailure::Interrupted),
+        ended = tokio::time::timeout(deployment.timeout, running) => ended,
+    };
+    let reason = match ended {
+        Ok(Ok(0)) => return Ok(()),
+        Ok(Ok(code)) => format!("hook exited with status {code}: `{shown}`"),
+        Ok(Err(error)) => return Err(HookFailure::Engine(error)),
+        Err(_) => format!(
+            "hook did not finish within {} s: `{shown}`",
+            deployment.timeout.as_secs()
+        ),
+    };
+    Err(HookFailure::Ended {
+        reason,
+        output: last_lines(&output),
+    })
+}
+
+fn last_lines(output: &[u8]) -> Vec<String> {
+    let text = String::from_utf8_lossy(output);
+    let lines: Vec<String> = text.lines().map(|line| line.trim_end().to_owned()).collect();
+    lines[lines.len().saturating_sub(LINES)..].to_vec()
+}

@@ -1,0 +1,301 @@
+//! Makes images available: builds them on the operator's engine, streams them to hosts or pulls
+//! them from registries.
+//!
+//! An image that exists only on this machine is streamed to the hosts, without a registry or a
+//! temporary file. Any other image comes from its registry and is pinned to its current digest.
+
+pub(crate) mod aliases;
+pub(crate) mod from_hosts;
+pub(crate) mod glance;
+pub(crate) mod origin;
+pub mod pruning;
+
+use futures_util::future::try_join_all;
+
+use super::builds::inputs;
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::{Event, ImageProgress};
+use hoist_compose::model::PullPolicy;
+use hoist_engine::error::cause_chain;
+use hoist_engine::transfer::transfer_with;
+use hoist_engine::{Engine, EngineError, ImageName, labels};
+use hoist_plan::resources::{images, own_names};
+use hoist_plan::swarm::runtime::{self, Runtime};
+
+/// Builds the image of a service on the operator's engine.
+pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &str) -> Result<(), StepError> {
+    let Some(service) = deployment.project.services.get(service) else {
+        return Ok(());
+    };
+    let Some(builder) = &deployment.builder else {
+        return Err(no_builder(image).into());
+    };
+    let report_progress = |progress| {
+        deployment.events.emit(Event::Image {
+            image: image.to_string(),
+            progress,
+        })
+    };
+    let project = &deployment.project;
+    let Some(mut build) = inputs::settings(project, service) else {
+        return Ok(());
+    };
+    if build.pull && !images::context_services(service).is_empty() {
+        build.pull = false;
+        let message =
+            format!("image `{image}`: `pull` has no effect: the builder would try to pull its `service:` contexts");
+        deployment.events.emit(Event::Warning { message, hint: None });
+    }
+    // The labels change the id of an image. On a pool, that would replace replicas whenever another
+    // project builds an image of the same name.
+    if project.hosts.is_empty() {
+        build.labels.insert(labels::PROJECT.to_owned(), project.name.clone());
+        build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
+    }
+    report_progress(ImageProgress::Building { line: String::new() });
+    let building = async {
+        let (logins, environment) = (&deployment.credentials, &deployment.operator.build_environment);
+        let inputs = inputs::read(project, image, &build, logins, environment).await?;
+        let report = inputs::reporter(&deployment.events, image);
+        builder
+            .build_service_image(image.as_str(), &build, &inputs, report)
+            .await
+    };
+    tokio::select! {
+        () = deployment.interrupt.cancelled() => return Err(StepError::Interrupted),
+        built = building => drop(built?),
+    }
+    report_progress(ImageProgress::Built);
+    Ok(())
+}
+
+fn no_builder(image: &ImageName) -> EngineError {
+    EngineError::Image {
+        engine: "this machine".to_owned(),
+        image: image.to_string(),
+        reason: "it must be built, but no Docker Engine answers on this machine".to_owned(),
+    }
+}
+
+/// Makes an image available. Sends a local image to these hosts, which otherwise pull it. For Swarm
+/// services, pins the image to its digest in the registry: their hosts pull it themselves.
+pub(crate) async fn provide(
+    deployment: &Deployment,
+    image: &ImageName,
+    service: &str,
+    hosts: &[String],
+) -> Result<(), StepError> {
+    if let Some(own) = glance::service_of(deployment, image) {
+        let mut engines: Vec<&Engine> = hosts.iter().filter_map(|host| deployment.engine(host).ok()).collect();
+        if runs_in_swarm_service(deployment, image) {
+            engines.extend(deployment.engines_for(own).await?);
+        }
+        let exact = glance::provide(deployment, own, &engines, false).await?;
+        remember(deployment, image, exact);
+        return Ok(());
+    }
+    let here = match &deployment.builder {
+        Some(builder) => builder.image(image.as_str()).await?,
+        None => None,
+    };
+    let own = deployment.project.services.get(service);
+    let built = own.is_some_and(|own| own.build.is_some());
+    let by_id = image.is_id();
+    if by_id && here.is_none() {
+        let reason = "it is in no registry, and this machine no longer has it".to_owned();
+        return Err(StepError::ImageMissing {
+            image: image.to_string(),
+            service: service.to_owned(),
+            reason,
+        });
+    }
+    let always = own.is_some_and(|own| own.pull_policy == Some(PullPolicy::Always));
+    if let (Some(builder), Some(found)) = (&deployment.builder, here)
+        && (built || by_id || (!always && origin::is_local(&deployment.operator, builder, image, &found).await))
+    {
+        return send(deployment, builder, image, &found.id, hosts).await;
+    }
+    let work = async {
+        let platform = own.and_then(|own| own.platform.as_deref());
+        let engines = hosts.iter().filter_map(|host| deployment.engine(host).ok());
+        let pulls: Vec<_> = engines
+            .map(|engine| pull(deployment, image, platform, engine))
+            .collect();
+        try_join_all(pulls)
+            .await
+            .map_err(|error| missing(image, service, &error))?;
+        match runs_in_swarm_service(deployment, image) {
+            true => pin(deployment, image, service).await,
+            false => Ok(()),
+        }
+    };
+    tokio::select! {
+        () = deployment.interrupt.cancelled() => Err(StepError::Interrupted),
+        outcome = work => outcome,
+    }
+}
+
+fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {
+    let project = &deployment.project;
+    let mut services = project.services.values();
+    deployment.engines.manager.is_some()
+        && services.any(|service| {
+            images::name(project, service) == *image && matches!(runtime::of(project, service), Ok(Runtime::Service))
+        })
+}
+
+/// Streams a local image to the hosts and pins it to its id. The caller must not cancel this: it ends
+/// by itself on an interrupt, after it has removed its relay.
+pub(crate) async fn send(
+    deployment: &Deployment,
+    builder: &Engine,
+    image: &ImageName,
+    id: &str,
+    hosts: &[String],
+) -> Result<(), StepError> {
+    let mut targets = Vec::new();
+    for host in hosts {
+        // A host that could not be prepared is reported elsewhere.
+        let Ok(engine) = deployment.engine(host) else {
+            continue;
+        };
+        // Without a pool, the only engine is the builder itself.
+        if engine.endpoint() != builder.endpoint() {
+            targets.push(engine.clone());
+        }
+    }
+    let report_progress = |host: &str, bytes| {
+        let progress = ImageProgress::Sending {
+            host: host.to_owned(),
+            bytes,
+        };
+        deployment.events.emit(Event::Image {
+            image: image.to_string(),
+            progress,
+        });
+    };
+    let arrived = transfer_with(
+        builder,
+        &targets,
+        image,
+        &deployment.transfer_options(),
+        report_progress,
+    )
+    .await?;
+    deployment.check_interrupt()?;
+    let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
+    let arrived = arrived.collect::<Result<_, EngineError>>()?;
+    let reference = aliases::reference(deployment, image, id, &arrived).await?;
+    for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
+        let progress = ImageProgress::Provided { host: host.clone() };
+        deployment.events.emit(Event::Image {
+            image: image.to_string(),
+            progress,
+        });
+    }
+    remember(deployment, image, reference);
+    Ok(())
+}
+
+/// Pins an image to its current digest, which a manager queries from the registry.
+async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Result<(), StepError> {
+    let manager = deployment.manager()?;
+    let credentials = deployment.credentials.for_image(image).await;
+    match manager.registry_digest(image, &credentials).await {
+        Ok(digest) => {
+            remember(deployment, image, image.with_digest(&digest));
+            let progress = ImageProgress::Provided {
+                host: "registry".to_owned(),
+            };
+            deployment.events.emit(Event::Image {
+                image: image.to_string(),
+                progress,
+            });
+            Ok(())
+        }
+        Err(error) => {
+            // If all hosts have the image already, the registry is not needed.
+            for engine in deployment.engines.hosts.values() {
+                if engine.image(image.as_str()).await?.is_none() {
+                    return Err(missing(image, service, &error));
+                }
+            }
+            if let EngineError::Image { reason, .. } = &error
+                && let Some(hint) = hoist_engine::rate_limit::hint(reason)
+            {
+                deployment.events.emit(Event::Warning {
+                    message: format!("`{image}` is not pinned to a digest; each host runs its own copy: {reason}"),
+                    hint: Some(hint),
+                });
+            }
+            Ok(())
+        }
+    }
+}
+
+/// Pulls an image on one engine.
+pub(crate) async fn pull(
+    deployment: &Deployment,
+    image: &ImageName,
+    platform: Option<&str>,
+    engine: &Engine,
+) -> Result<(), EngineError> {
+    let credentials = deployment.credentials.for_image(image).await;
+    let report_progress = |progress| {
+        deployment.events.emit(Event::Image {
+            image: image.to_string(),
+            progress,
+        })
+    };
+    let tell_status = |message: hoist_engine::images::PullProgress| {
+        report_progress(ImageProgress::Pulling {
+            host: engine.name.clone(),
+            status: message.status,
+        })
+    };
+    engine.pull(image, platform, &credentials, tell_status).await?;
+    let project = &deployment.project;
+    if project.services.values().any(|service| {
+        matches!(service.pull_policy, Some(PullPolicy::Refresh(_))) && images::name(project, service) == *image
+    }) {
+        engine.record_pull(image).await?;
+    }
+    report_progress(ImageProgress::Provided {
+        host: engine.name.clone(),
+    });
+    Ok(())
+}
+
+/// Returns the error of an image that cannot be pulled.
+pub(crate) fn missing(image: &ImageName, service: &str, error: &EngineError) -> StepError {
+    let reason = match error {
+        EngineError::Image { reason, .. } => reason.clone(),
+        other => cause_chain(other),
+    };
+    StepError::ImageMissing {
+        image: image.to_string(),
+        service: service.to_owned(),
+        reason,
+    }
+}
+
+fn remember(deployment: &Deployment, image: &ImageName, reference: ImageName) {
+    let mut references = deployment
+        .references
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    references.insert(image.clone(), reference);
+}
+
+/// Removes an image that has lost its last name. It stays if a running container uses it.
+pub(crate) async fn remove_if_unnamed(engine: &Engine, id: &str) {
+    if engine
+        .inspect_image(id)
+        .await
+        .is_ok_and(|image| (image.repo_tags.iter().flatten()).all(|tag| own_names::is_mark(tag, id)))
+    {
+        // Swarm keeps the containers of ended tasks, which would prevent the removal.
+        let _in_use = engine.remove_image(id, true).await;
+    }
+}

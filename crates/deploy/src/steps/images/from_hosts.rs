@@ -1,0 +1,118 @@
+//! Sends images that are not on the operator's engine: from the builders of `x-build`, or from
+//! hosts that have them.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::{join_all, try_join_all};
+
+use crate::builders::{self, PlatformBuild, PlatformBuilds};
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::{Event, ImageProgress};
+use crate::steps::images;
+use hoist_engine::{Engine, EngineError, Engines, ImageName, transfer};
+use hoist_plan::resources::own_names;
+
+/// Makes an image available on these hosts, wherever it comes from.
+pub(crate) async fn provide(
+    deployment: &Deployment,
+    image: &ImageName,
+    service: &str,
+    hosts: &[String],
+) -> Result<(), StepError> {
+    let on_pool = deployment.engines.manager.is_some();
+    if let Some(builds) = deployment.builders.of(image).filter(|_| on_pool)
+        && let Some(exact) = &builds.exact
+    {
+        Box::pin(send_builds(deployment, image, builds, exact, hosts)).await?;
+    } else if on_pool && is_only_on_hosts(deployment, image).await? {
+        let copying = Box::pin(copy_among_hosts(&deployment.engines, image, hosts));
+        let copied = deployment.interrupt.run_until_cancelled(copying).await;
+        let copied = copied.ok_or(StepError::Interrupted)?;
+        copied.map_err(|error| images::missing(image, service, &error))?;
+    } else {
+        return Box::pin(images::provide(deployment, image, service, hosts)).await;
+    }
+    for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
+        deployment.events.emit(Event::Image {
+            image: image.to_string(),
+            progress: ImageProgress::Provided { host: host.clone() },
+        });
+    }
+    Ok(())
+}
+
+/// Returns whether an image of a revision can come only from a host that still has it.
+async fn is_only_on_hosts(deployment: &Deployment, image: &ImageName) -> Result<bool, EngineError> {
+    Ok(match &deployment.builder {
+        Some(here) if image.is_id() => here.image(image.as_str()).await?.is_none(),
+        _ => image.is_id() || own_names::is_own(image.as_str()),
+    })
+}
+
+/// Sends each host the build for its platform.
+async fn send_builds(
+    deployment: &Deployment,
+    image: &ImageName,
+    builds: &PlatformBuilds,
+    exact: &ImageName,
+    hosts: &[String],
+) -> Result<(), StepError> {
+    // A host of another platform has passed the preflight checks, so it has an emulator.
+    let part_of = |host: &String| (builds.parts.iter().position(|part| part.hosts.contains(host))).unwrap_or(0);
+    let send = async |(index, part): (usize, &PlatformBuild)| {
+        let targets: Vec<String> = hosts.iter().filter(|host| part_of(host) == index).cloned().collect();
+        let (Ok(engine), Some(built), false) = (&part.engine, &part.built, targets.is_empty()) else {
+            return Ok::<_, StepError>(());
+        };
+        images::send(deployment, engine, &part.name, &built.id, &targets).await?;
+        if part.name != *image {
+            let engines = targets.iter().filter_map(|host| deployment.engine(host).ok());
+            let tags = engines.flat_map(|engine| [image, exact].map(|name| engine.tag(part.name.as_str(), name)));
+            try_join_all(tags).await?;
+        }
+        Ok(())
+    };
+    let outcomes = join_all(builds.parts.iter().enumerate().map(send)).await;
+    outcomes.into_iter().collect()
+}
+
+/// Copies an image to these hosts from others that have it. The name of builds for several
+/// platforms stands for another image on each platform, so the source must have the same one.
+pub(crate) async fn copy_among_hosts(
+    engines: &Engines,
+    image: &ImageName,
+    hosts: &[String],
+) -> Result<(), EngineError> {
+    let state = async |engine: &Engine| {
+        let platform = match image.is_id() {
+            true => None,
+            false => Some(builders::platform_of(engine).await?),
+        };
+        Ok::<_, EngineError>((platform, engine.image(image.as_str()).await?.is_some()))
+    };
+    let states = join_all(engines.hosts.values().map(state)).await;
+    let (mut sources, mut targets) = (BTreeMap::new(), BTreeMap::<_, Vec<Engine>>::new());
+    for ((host, engine), state) in engines.hosts.iter().zip(states) {
+        match state {
+            Ok((platform, true)) => drop(sources.insert(platform, engine)),
+            _ if !hosts.contains(host) => {}
+            Ok((platform, false)) => targets.entry(platform).or_default().push(engine.clone()),
+            Err(error) => return Err(error),
+        }
+    }
+    for (platform, targets) in targets {
+        let Some(source) = sources.get(&platform) else {
+            let of_platform = platform.map(|name| format!(" for {name}")).unwrap_or_default();
+            return Err(EngineError::Image {
+                engine: targets[0].name.clone(),
+                image: image.to_string(),
+                reason: format!("it is in no registry, and this machine and the hosts no longer have it{of_platform}"),
+            });
+        };
+        for arrived in transfer(source, &targets, image, |_, _| ()).await?.into_values() {
+            arrived?;
+        }
+    }
+    Ok(())
+}

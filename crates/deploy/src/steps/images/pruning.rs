@@ -1,0 +1,169 @@
+//! Removes images from hosts, and finds out which ones must stay.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use jiff::Timestamp;
+
+use crate::error::DeployError;
+use crate::event::Event;
+use crate::operator::Operator;
+use crate::state::revisions::Revisions;
+use crate::steps::previous_version;
+use hoist_compose::Project;
+use hoist_compose::model::ImagePruning;
+use hoist_engine::error::{cause_chain, unless_missing};
+use hoist_engine::image_list::ListedImage;
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{Engine, EngineError, Engines, ImageName, labels};
+use hoist_plan::resources::{images, old_images, own_names};
+
+/// The exact images of all services and revisions of a pool, of all projects.
+pub(crate) struct NeededImages(Vec<ImageName>);
+
+impl NeededImages {
+    /// Reads services and revisions. Fails if one is unreadable, because it may need any image.
+    pub(crate) async fn read(project: &Project, operator: &Operator, engines: &Engines) -> Result<Self, DeployError> {
+        let mut projects = BTreeSet::from([project.name.clone()]);
+        let mut needed = BTreeSet::new();
+        if let Some(manager) = &engines.manager {
+            let (services, revisions) = tokio::try_join!(manager.services(&[]), manager.configs(&[labels::REVISION]))?;
+            projects.extend((revisions.into_iter()).filter_map(|mut config| config.labels.remove(labels::REVISION)));
+            needed.extend(services.iter().filter_map(images::image_of));
+            for service in services.iter().filter(|one| one.labels.contains_key(labels::UPGRADED)) {
+                let before = previous_version::of_service(manager, &service.name, service).await;
+                let spec = before.map_err(|error| error.of_service(&service.name))?.spec;
+                needed.extend(images::image_of(&ObservedService {
+                    spec,
+                    ..ObservedService::default()
+                }));
+            }
+        }
+        let of_project = async |name: &String| Revisions::of(name, operator, engines).all().await;
+        for revision in try_join_all(projects.iter().map(of_project)).await?.concat() {
+            let services = revision.applied.services.into_values();
+            needed.extend(services.filter_map(|service| Some(ImageName::parse(&service.image?))));
+        }
+        Ok(NeededImages(needed.into_iter().collect()))
+    }
+
+    /// Returns their ids on a host, and those of the images of all its containers.
+    pub(crate) async fn ids_on(&self, engine: &Engine) -> Result<BTreeSet<String>, EngineError> {
+        let (named, containers) = tokio::try_join!(engine.images(&self.0), engine.containers(&[]))?;
+        let used = containers.into_iter().map(|container| container.image_id);
+        Ok(named.into_values().map(|image| image.id).chain(used).collect())
+    }
+}
+
+/// The result of pruning.
+#[derive(Debug, Default)]
+pub struct Pruned {
+    /// The removed images with their hosts.
+    pub removed: Vec<(String, ListedImage)>,
+    /// The errors of hosts. The other hosts are pruned nevertheless.
+    pub failures: Vec<EngineError>,
+}
+
+/// Removes the old images of the pool's projects from the hosts of `engines`.
+///
+/// # Errors
+///
+/// The needed images are unknown: the cluster does not answer, a revision is unreadable, or a
+/// command changes another project.
+pub async fn prune(
+    project: &Project,
+    operator: &Operator,
+    engines: &Engines,
+    rule: ImagePruning,
+    dry_run: bool,
+) -> Result<Pruned, DeployError> {
+    if let Some(manager) = &engines.manager {
+        // Its plan may rely on an image that no service and no revision names yet.
+        let locks = manager.configs(&[labels::LOCK]).await?.into_iter();
+        let mut locked = locks.filter_map(|mut lock| lock.labels.remove(labels::LOCK));
+        if let Some(other) = locked.find(|name| *name != project.name && name != labels::LOCK_OF_POOL && !dry_run) {
+            return Err(DeployError::OtherProjectLocked { project: other });
+        }
+    }
+    let needed = NeededImages::read(project, operator, engines).await?;
+    let on_host = async |engine: &Engine| {
+        let mut pruned = Pruned::default();
+        let outcome = prune_host(engine, &needed, rule, dry_run, &mut pruned.removed).await;
+        pruned.failures.extend(outcome.err());
+        pruned
+    };
+    let on_hosts = join_all(engines.hosts.values().map(on_host));
+    let mut all = Pruned::default();
+    for pruned in operator.unless_interrupted("old images", on_hosts).await? {
+        all.removed.extend(pruned.removed);
+        all.failures.extend(pruned.failures);
+    }
+    Ok(all)
+}
+
+async fn prune_host(
+    engine: &Engine,
+    needed: &NeededImages,
+    rule: ImagePruning,
+    dry_run: bool,
+    removed: &mut Vec<(String, ListedImage)>,
+) -> Result<(), EngineError> {
+    let (all, needed) = tokio::try_join!(engine.all_images(), needed.ids_on(engine))?;
+    let with_age = async |image: ListedImage| {
+        let tagged = engine.image_tagged_at(&image.id).await?;
+        let tagged: Option<Timestamp> = tagged.and_then(|time| time.parse().ok());
+        let age = tagged.and_then(|time| Duration::try_from(Timestamp::now().duration_since(time)).ok());
+        Ok::<_, EngineError>((image, age.unwrap_or_default()))
+    };
+    let brought = try_join_all(all.into_iter().filter(old_images::is_brought).map(with_age)).await?;
+    for image in old_images::select(&brought, &needed, rule) {
+        if dry_run || remove(engine, image).await? {
+            removed.push((engine.name.clone(), image.clone()));
+        }
+    }
+    Ok(())
+}
+
+/// Removes an image with all its names. Returns `false` if a container uses it by now.
+async fn remove(engine: &Engine, image: &ListedImage) -> Result<bool, EngineError> {
+    // Hoist's own names are the last, so that the next run completes an interrupted removal.
+    let mut names: Vec<&String> = image.tags.iter().chain(&image.digests).collect();
+    names.sort_by_key(|name| own_names::is_own(name));
+    for name in names {
+        // A command may have given the name to a newer image.
+        if engine.image(name).await?.is_none_or(|found| found.id != image.id) {
+            continue;
+        }
+        match unless_missing(engine.remove_image(name, false).await) {
+            Err(error) if error.is_conflict() => return Ok(false),
+            other => other?,
+        }
+    }
+    Ok(true)
+}
+
+/// Applies `x-pool.prune` after a successful deployment. A failure is only a warning.
+pub(crate) async fn after_deployment(project: &Project, operator: &Operator, engines: &Engines) {
+    let Some(rule) = project.pool.prune.filter(|_| engines.manager.is_some()) else {
+        return;
+    };
+    let reasons = match Box::pin(prune(project, operator, engines, rule, false)).await {
+        Ok(pruned) => {
+            for (host, image) in &pruned.removed {
+                operator.events.emit(Event::Note {
+                    message: format!("removed old image {} from {host}", images::short_id(&image.id)),
+                    place: None,
+                });
+            }
+            pruned.failures.iter().map(|error| cause_chain(error)).collect()
+        }
+        Err(error) => vec![cause_chain(&error)],
+    };
+    for reason in reasons {
+        operator.events.emit(Event::Warning {
+            message: format!("old images are not removed: {reason}"),
+            hint: Some("the next deployment or `hoist image prune` removes them".to_owned()),
+        });
+    }
+}

@@ -1,0 +1,217 @@
+//! Applies the ingress routes and ports that the services of all projects in the pool claim in
+//! their labels.
+//!
+//! The order of updates keeps connections open: first routers for the new routes, then listeners
+//! for new ports. Unused services are removed next, and their configs last: those tell the next run
+//! of an interruption. Several operators may do this at the same time. The last one applies the
+//! latest claims.
+
+pub(super) mod image;
+mod networks;
+
+use std::collections::BTreeSet;
+
+use futures_util::future::try_join_all;
+
+use super::{remove_resource, services};
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::Event;
+use crate::wait::converge;
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{Engine, ImageName, labels};
+use hoist_plan::ServicePlan;
+use hoist_plan::ingress::{self, Claim, ImageRefresh, IngressError, NAME, System, SystemConfig};
+use hoist_plan::resources::images::image_of;
+
+/// Maximum number of attempts if claims change in the meantime. After that, the runs that changed
+/// the claims apply them.
+const ROUNDS: usize = 5;
+
+/// Updates the ingress to the current claims. Removes it completely if there are none.
+///
+/// # Errors
+///
+/// Claims of services conflict, HAProxy's image is not available, or a router or listener does not
+/// become ready.
+pub(crate) async fn settle(deployment: &Deployment) -> Result<(), StepError> {
+    settle_as_planned(deployment, &BTreeSet::new(), ImageRefresh::None).await
+}
+
+/// Does the same as [`settle`] as a step of a plan. `leaving`: the services that are removed
+/// afterwards, by their names in the cluster.
+///
+/// # Errors
+///
+/// The same as [`settle`].
+pub(crate) async fn settle_as_planned(
+    deployment: &Deployment,
+    leaving: &BTreeSet<String>,
+    refresh: ImageRefresh,
+) -> Result<(), StepError> {
+    let deployment = deployment.for_system(&system_label());
+    let manager = deployment.manager()?;
+    let (mut claims, skipped) = claimed(manager, leaving).await?;
+    for error in skipped {
+        let (message, hint) = (error.skipped(), Some(error.hint()));
+        deployment.events.emit(Event::Warning { message, hint });
+    }
+    for _ in 0..ROUNDS {
+        let nodes = manager.nodes().await?.len();
+        let running = manager.services(&[&system_label()]).await?;
+        match ingress::system(&claims, nodes) {
+            // Another run added a conflicting claim in the meantime. Each error names both
+            // services.
+            Err(mut clashes) => return Err(StepError::Ingress(clashes.swap_remove(0))),
+            Ok(Some(system)) => bring_up(&deployment, &system, &running, refresh).await?,
+            Ok(None) => remove_all(&deployment, &running).await?,
+        }
+        let (now, _) = claimed(manager, leaving).await?;
+        if now == claims {
+            break;
+        }
+        claims = now;
+    }
+    Ok(())
+}
+
+fn system_label() -> String {
+    format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS)
+}
+
+/// Returns the valid claims, and an error for each other one.
+async fn claimed(manager: &Engine, leaving: &BTreeSet<String>) -> Result<(Vec<Claim>, Vec<IngressError>), StepError> {
+    let services = manager.services(&[labels::INGRESS]).await?;
+    let secrets = manager.secrets(&[labels::PROJECT]).await?;
+    let (mut claims, skipped) = ingress::valid_claims(&services, &secrets);
+    for claim in &mut claims {
+        claim.leaves = leaving.contains(&claim.name);
+    }
+    Ok((claims, skipped))
+}
+
+async fn bring_up(
+    deployment: &Deployment,
+    system: &System,
+    running: &[ObservedService],
+    refresh: ImageRefresh,
+) -> Result<(), StepError> {
+    let manager = deployment.manager()?;
+    let find = |planned: &ServicePlan| running.iter().find(|service| service.name == planned.service);
+    let current = find(&system.routers).and_then(image_of);
+    let image = image::provide(deployment, current, refresh != ImageRefresh::None).await?;
+    let subnet = networks::provide(deployment, system).await?;
+    for config in &system.configs {
+        create_config(manager, config).await?;
+    }
+    let connector = system.connector();
+    if let Some(routers) = find(&system.routers)
+        && networks::lacks_any(manager, routers, system).await?
+    {
+        bring_up_service(deployment, &connector, find(&connector), image.clone()).await?;
+    }
+    let routers = system.routers_behind(&subnet);
+    bring_up_service(deployment, &routers, find(&routers), image.clone()).await?;
+    if let Some(found) = manager.service(&connector.service).await? {
+        services::remove(deployment, &found.name, &found.id).await?;
+    }
+    let mut listeners = Vec::new();
+    for listener in system.listeners.values() {
+        // A listener closes its port when it is replaced, so it keeps its image unless it changes.
+        let kept = find(listener).filter(|found| refresh != ImageRefresh::All && is_up_to_date(found, listener));
+        let image = match kept.and_then(image_of).filter(|former| *former != image) {
+            Some(former) => {
+                if refresh == ImageRefresh::Routers {
+                    note_former_image(deployment, listener);
+                }
+                image::provide(deployment, Some(former), false).await?
+            }
+            None => image.clone(),
+        };
+        listeners.push(bring_up_service(deployment, listener, find(listener), image));
+    }
+    try_join_all(listeners).await?;
+    let wanted: BTreeSet<&str> = system.services().map(|planned| planned.service.as_str()).collect();
+    for service in running.iter().filter(|service| !wanted.contains(service.name.as_str())) {
+        services::remove(deployment, &service.name, &service.id).await?;
+    }
+    networks::remove_own_if_unused(deployment, system).await?;
+    for config in manager.configs(&[&system_label()]).await? {
+        if system.configs.iter().any(|wanted| wanted.name == config.name) {
+            continue;
+        }
+        match manager.remove_config(&config.id).await {
+            // Another run may have begun to use it.
+            Err(error) if error.is_in_use() || error.is_not_found() => {}
+            other => other?,
+        }
+    }
+    Ok(())
+}
+
+fn note_former_image(deployment: &Deployment, listener: &ServicePlan) {
+    let message = format!(
+        "`{}` keeps its image, because a replacement closes its port for a moment (`hoist up --pull --force-recreate` replaces it)",
+        listener.service
+    );
+    deployment.events.emit(Event::Note { message, place: None });
+}
+
+/// Creates a config. Its name is predictable, so an existing one must have the same content.
+async fn create_config(manager: &Engine, config: &SystemConfig) -> Result<(), StepError> {
+    let own = [(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())].into();
+    let (name, content) = (&config.name, config.content.as_bytes());
+    match manager.create_config(name, &own, content).await {
+        Err(error) if error.is_conflict() => {}
+        other => return Ok(other.map(drop)?),
+    }
+    if manager
+        .config_content(name)
+        .await?
+        .is_some_and(|found| found != content)
+    {
+        return Err(StepError::ServiceFailed {
+            service: NAME.to_owned(),
+            reason: format!("config `{name}` was not written by Hoist; remove it with `docker config rm`"),
+            log: Vec::new(),
+        });
+    }
+    Ok(())
+}
+
+/// Returns whether a service has the planned definition, apart from its image.
+fn is_up_to_date(running: &ObservedService, planned: &ServicePlan) -> bool {
+    let wanted = planned.spec.labels.as_ref();
+    running.labels.get(labels::CONFIG_HASH) == wanted.and_then(|own| own.get(labels::CONFIG_HASH))
+}
+
+/// Creates or updates a system service, and waits until it is up.
+pub(super) async fn bring_up_service(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    running: Option<&ObservedService>,
+    image: ImageName,
+) -> Result<(), StepError> {
+    let planned = ServicePlan {
+        exact_image: Some(image),
+        ..planned.clone()
+    };
+    match running {
+        None => services::create(deployment, &planned).await,
+        Some(service) if is_up_to_date(service, &planned) && image_of(service) == planned.exact_image => {
+            converge::converge(deployment, &planned, &service.id, &BTreeSet::new()).await
+        }
+        Some(service) => services::update(deployment, &planned, &service.id).await,
+    }
+}
+
+async fn remove_all(deployment: &Deployment, running: &[ObservedService]) -> Result<(), StepError> {
+    let manager = deployment.manager()?;
+    let removed = running.iter();
+    try_join_all(removed.map(|service| services::remove(deployment, &service.name, &service.id))).await?;
+    networks::remove(deployment, |_| true).await?;
+    for config in manager.configs(&[&system_label()]).await? {
+        remove_resource::remove_when_unused(deployment, || manager.remove_config(&config.id)).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,168 @@
+//! Provides HAProxy's image: the official one from its registry, or else one that is built on the
+//! operator's engine and streamed to the hosts.
+//!
+//! Keeps the image that the ingress already runs, unless the operator asks for the latest one.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::{Event, ImageProgress};
+use hoist_compose::model::Build;
+use hoist_engine::error::cause_chain;
+use hoist_engine::transfer::transfer_with;
+use hoist_engine::{Engine, ImageName};
+use hoist_plan::digest;
+use hoist_plan::ingress::NAME;
+
+/// A release line with long-term support.
+const OFFICIAL: &str = "haproxy:3.2";
+const DOCKERFILE: &str = include_str!("../../../../../provision/ingress/Dockerfile");
+/// Time limit for the registry's answer.
+const REGISTRY_LIMIT: Duration = Duration::from_secs(20);
+
+/// Returns the image reference for the services of the ingress. Makes sure that all answering hosts
+/// can run it.
+pub(in crate::steps) async fn provide(
+    deployment: &Deployment,
+    current: Option<ImageName>,
+    refresh: bool,
+) -> Result<ImageName, StepError> {
+    let work = async {
+        let reference = match current {
+            Some(reference) if !refresh => reference,
+            // Debian's package is older, so it never replaces the official image.
+            Some(reference) if !reference.is_id() => official(deployment).await?.map_err(|reason| missing(&reason))?,
+            _ => choose(deployment, refresh).await?,
+        };
+        // Hosts pull an image with a registry digest themselves.
+        if reference.is_id() {
+            send(deployment, reference.as_str()).await?;
+        }
+        Ok(reference)
+    };
+    tokio::select! {
+        () = deployment.interrupt.cancelled() => Err(StepError::Interrupted),
+        outcome = work => outcome,
+    }
+}
+
+/// Returns the name of the image that is built here.
+fn own_name() -> String {
+    let digest: String = digest::of(&DOCKERFILE).chars().take(12).collect();
+    format!("{NAME}:{digest}")
+}
+
+async fn choose(deployment: &Deployment, refresh: bool) -> Result<ImageName, StepError> {
+    let own = own_name();
+    if !refresh
+        && let Some(builder) = &deployment.builder
+        && let Some(built) = builder.image(&own).await?
+    {
+        return Ok(ImageName::parse(&built.id));
+    }
+    let reason = match official(deployment).await? {
+        Ok(official) => return Ok(official),
+        Err(reason) => reason,
+    };
+    let Some(builder) = &deployment.builder else {
+        return Err(missing(&format!(
+            "{reason}; and no Docker Engine answers on this machine to build it"
+        )));
+    };
+    let built = build(deployment, builder, &own, refresh).await?;
+    Ok(ImageName::parse(&built))
+}
+
+/// Returns the official image with its current digest, or the reason why it is not available.
+async fn official(deployment: &Deployment) -> Result<Result<ImageName, String>, StepError> {
+    let official = ImageName::parse(OFFICIAL);
+    let credentials = deployment.credentials.for_image(&official).await;
+    let digest = deployment.manager()?.registry_digest(&official, &credentials);
+    Ok(match tokio::time::timeout(REGISTRY_LIMIT, digest).await {
+        Ok(Ok(digest)) => Ok(official.with_digest(&digest)),
+        Ok(Err(error)) => Err(cause_chain(&error)),
+        Err(_) => Err(format!(
+            "its registry does not answer within {} s",
+            REGISTRY_LIMIT.as_secs()
+        )),
+    })
+}
+
+fn missing(reason: &str) -> StepError {
+    StepError::ImageMissing {
+        image: OFFICIAL.to_owned(),
+        service: NAME.to_owned(),
+        reason: reason.to_owned(),
+    }
+}
+
+async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: bool) -> Result<String, StepError> {
+    let report_progress = |progress| {
+        deployment.events.emit(Event::Image {
+            image: name.to_owned(),
+            progress,
+        });
+    };
+    let empty = tempfile::tempdir()
+        .map_err(|error| missing(&format!("cannot create a temporary folder to build it: {error}")))?;
+    let build = Build {
+        context: empty.path().to_owned(),
+        dockerfile_inline: Some(DOCKERFILE.to_owned()),
+        // A cached layer would keep the former package.
+        no_cache: refresh,
+        ..Build::default()
+    };
+    let line = |line: &str| report_progress(ImageProgress::Building { line: line.to_owned() });
+    line("");
+    let credentials = deployment.credentials.for_build().await;
+    let id = builder.build(name, &build, &credentials, line).await?;
+    report_progress(ImageProgress::Built);
+    Ok(builder.image(name).await?.map_or(id, |built| built.id))
+}
+
+/// Streams an image that no registry has to the hosts that lack it. The source is the operator's
+/// engine or a host that has the image.
+pub(in crate::steps) async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
+    let hosts: Vec<&Engine> = deployment.engines.hosts.values().collect();
+    let found = join_all(hosts.iter().map(|host| host.image(id))).await;
+    let mut hosts_without_image = Vec::new();
+    let mut source = match &deployment.builder {
+        Some(builder) => builder.image(id).await?.map(|_| builder),
+        None => None,
+    };
+    for (host, found) in hosts.into_iter().zip(found) {
+        match found? {
+            Some(_) => source = source.or(Some(host)),
+            None => hosts_without_image.push(host.clone()),
+        }
+    }
+    if hosts_without_image.is_empty() {
+        return Ok(());
+    }
+    let source = source.ok_or_else(|| missing("neither this machine nor a host has the image that is in use"))?;
+    // Send the image under its name, so that people recognize it on the hosts.
+    let tags = source.inspect_image(id).await?.repo_tags.unwrap_or_default();
+    let own = tags.iter().find(|tag| tag.starts_with(&format!("{NAME}:")));
+    let name = own.or(tags.first()).map_or(id, String::as_str);
+    let report_progress = |progress| {
+        deployment.events.emit(Event::Image {
+            image: name.to_owned(),
+            progress,
+        });
+    };
+    let (image, options) = (ImageName::parse(name), deployment.transfer_options());
+    let sent = transfer_with(source, &hosts_without_image, &image, &options, |host, bytes| {
+        let host = host.to_owned();
+        report_progress(ImageProgress::Sending { host, bytes });
+    })
+    .await?;
+    deployment.check_interrupt()?;
+    for (host, outcome) in sent {
+        outcome?;
+        report_progress(ImageProgress::Provided { host });
+    }
+    Ok(())
+}

@@ -1,0 +1,26 @@
+//! Carries out the steps of a plan, one module per kind of change.
+
+pub(crate) mod batches;
+pub(crate) mod builds;
+pub(crate) mod carried_volumes;
+pub(crate) mod container_files;
+mod container_request;
+pub(crate) mod containers;
+pub(crate) mod dependencies;
+mod endpoints;
+pub mod execute;
+pub(crate) mod hooks;
+pub(crate) mod host_paths;
+pub mod images;
+pub(crate) mod ingress;
+pub(crate) mod mirror;
+pub(crate) mod networks;
+pub(crate) mod object_ids;
+pub(crate) mod previous_containers;
+pub(crate) mod previous_version;
+mod registry_mirror;
+pub(crate) mod remove_resource;
+pub(crate) mod replace_containers;
+pub(crate) mod scale_running;
+pub(crate) mod services;
+pub(crate) mod stop_timeout;

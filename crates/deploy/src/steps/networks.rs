@@ -1,0 +1,109 @@
+//! Creates networks, and connects containers to those of a cluster.
+//!
+//! Each host has its own copy of a cluster network while it has containers in it. The host removes
+//! this copy in the background, some time after the last of them.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use hoist_engine::{Engine, EngineError, RetryPolicy, retry};
+use hoist_plan::NetworkPlan;
+
+/// Interval between two queries.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How long the cluster may take to set up a network, and a host to remove its copy.
+const LIMIT: Duration = Duration::from_secs(30);
+/// Time limit for a host, which may be down.
+const ANSWER: Duration = Duration::from_secs(5);
+/// Retries for a container that starts while its host removes the copy of a network.
+const COPY_REMOVED: RetryPolicy = RetryPolicy {
+    first: Duration::from_millis(500),
+    longest: Duration::from_secs(2),
+    attempts: 4,
+    limit: LIMIT,
+};
+
+/// Creates a network and waits until containers can use it.
+pub(crate) async fn create(deployment: &Deployment, network: &NetworkPlan) -> Result<(), StepError> {
+    let engine = match &network.host {
+        Some(host) => deployment.engine(host)?,
+        None => deployment.manager()?,
+    };
+    if let (Some(former), None) = (&network.replaces, &network.host) {
+        wait_until_removed(deployment, &network.name, former).await?;
+    }
+    match engine.create_network(network.request.clone()).await {
+        // The cluster accepts any `ipam`, and checks it afterwards.
+        Ok(id) if network.host.is_none() && network.request.ipam.is_some() => {
+            wait_until_allocated(deployment, &network.name, &id).await
+        }
+        Ok(_) => Ok(()),
+        // Another process created it in the meantime, which is fine.
+        Err(error) if error.is_conflict() => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Waits until no host has a copy of a removed network, which would still have its name.
+async fn wait_until_removed(deployment: &Deployment, name: &str, id: &str) -> Result<(), StepError> {
+    let started = Instant::now();
+    loop {
+        let queries = deployment.engines.hosts.iter().map(|(host, engine)| async move {
+            let found = engine.with_timeout(ANSWER).inspect_network(id).await;
+            found.is_ok().then(|| host.clone())
+        });
+        let Some(host) = join_all(queries).await.into_iter().flatten().next() else {
+            return Ok(());
+        };
+        if started.elapsed() > LIMIT.min(deployment.timeout) {
+            let network = name.to_owned();
+            return Err(StepError::NetworkKept { network, host });
+        }
+        deployment.pause(PAUSE).await?;
+    }
+}
+
+/// Waits until the cluster has assigned the subnets of a network. Until then, it reports no driver.
+async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> Result<(), StepError> {
+    let started = Instant::now();
+    let manager = deployment.manager()?;
+    // Later steps report a manager that does not answer.
+    while let Ok(found) = manager.inspect_network(id).await
+        && found.driver.unwrap_or_default().is_empty()
+    {
+        if started.elapsed() > LIMIT.min(deployment.timeout) {
+            let network = name.to_owned();
+            return Err(StepError::NetworkNotAllocated { network });
+        }
+        deployment.pause(PAUSE).await?;
+    }
+    Ok(())
+}
+
+/// Starts a container. Tries again if its host removes the copy of a network at the same time, as
+/// after the removal of the container that it replaces.
+pub(crate) async fn start_container(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), EngineError> {
+    let in_cluster = deployment.engines.manager.is_some();
+    let lacks_network = |error: &EngineError| {
+        let is_gone = message_contains(error, "network ") && message_contains(error, " not found");
+        // Docker 20.10 reports this instead, after 20 seconds.
+        in_cluster && (is_gone || message_contains(error, "attaching to network failed"))
+    };
+    retry(COPY_REMOVED, lacks_network, || engine.start_container(id)).await
+}
+
+/// Disconnects a container. A stopped one is not connected to the networks of a cluster.
+pub(crate) async fn disconnect(engine: &Engine, network: &str, container: &str) -> Result<(), EngineError> {
+    match engine.disconnect_network(network, container, true).await {
+        Err(error) if error.is_not_found() || message_contains(&error, "is not connected") => Ok(()),
+        other => other,
+    }
+}
+
+fn message_contains(error: &EngineError, words: &str) -> bool {
+    matches!(error, EngineError::Call { message, .. } if message.contains(words))
+}

@@ -1,0 +1,93 @@
+//! Scales or removes running services, independently of the Compose file.
+
+use super::{containers, services};
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::ServiceProgress;
+use crate::wait::condition::at_most;
+use hoist_engine::observation::{ObservedContainer, ObservedService};
+use hoist_engine::{Observation, labels};
+use hoist_plan::{ServicePlan, replacement};
+
+/// Scales a service down to this number of replicas and waits until the others have stopped.
+///
+/// Also removes the service's labels of a rolling upgrade, unless it `still_replaces` another
+/// service.
+pub(crate) async fn down(
+    deployment: &Deployment,
+    observed: &Observation,
+    service: &str,
+    replicas: u64,
+    still_replaces: bool,
+) -> Result<(), StepError> {
+    let own = |found: Option<&String>| found.is_some_and(|found| found == service);
+    deployment.report_progress(service, ServiceProgress::Updating);
+    for found in observed
+        .services
+        .iter()
+        .filter(|found| own(found.labels.get(labels::SERVICE)))
+    {
+        let scaled = |current: &ObservedService| {
+            current.replicas?;
+            Some(replacement::scaled_down(&current.spec, replicas, still_replaces))
+        };
+        deployment.manager()?.modify_service(&found.id, scaled).await?;
+        deployment.wait_for_tasks(service, at_most(&found.id, replicas)).await?;
+    }
+    let mut surplus: Vec<&ObservedContainer> = observed
+        .replica_containers()
+        .filter(|found| own(found.labels.get(labels::SERVICE)))
+        .collect();
+    surplus.sort_by_key(|found| found.index());
+    for found in surplus
+        .into_iter()
+        .skip(usize::try_from(replicas).unwrap_or(usize::MAX))
+    {
+        containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;
+    }
+    deployment.report_progress(
+        service,
+        ServiceProgress::Running {
+            replicas,
+            healthy: false,
+        },
+    );
+    Ok(())
+}
+
+/// Scales a Swarm service up and waits until its replicas are up. Does nothing for containers.
+pub(crate) async fn up(
+    deployment: &Deployment,
+    observed: &Observation,
+    service: &str,
+    replicas: u64,
+) -> Result<(), StepError> {
+    let own = |found: &&ObservedService| found.labels.get(labels::SERVICE).is_some_and(|found| found == service);
+    let Some(found) = observed.services.iter().find(own) else {
+        return Ok(());
+    };
+    let mut spec = found.spec.clone();
+    if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
+        replicated.replicas = i64::try_from(replicas).ok();
+    }
+    services::update(deployment, &ServicePlan::from_previous_spec(service, spec), &found.id).await
+}
+
+/// Removes a service with all its replicas.
+pub(crate) async fn remove(deployment: &Deployment, observed: &Observation, service: &str) -> Result<(), StepError> {
+    let own = |found: Option<&String>| found.is_some_and(|found| found == service);
+    for found in observed
+        .services
+        .iter()
+        .filter(|found| own(found.labels.get(labels::SERVICE)))
+    {
+        services::remove(deployment, service, &found.id).await?;
+    }
+    for found in observed
+        .replica_containers()
+        .filter(|found| own(found.labels.get(labels::SERVICE)))
+    {
+        containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,250 @@
+//! Creates, updates and removes a Swarm service.
+//!
+//! Determines whether the cluster replaces replicas for a change. `converge` waits until they are
+//! up.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{object_ids, previous_version};
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::ServiceProgress;
+use crate::wait::condition::{at_most, is_alive};
+use crate::wait::converge::{converge, converge_new};
+use crate::wait::swarm_update;
+use hoist_engine::error::unless_missing;
+use hoist_engine::observation::{ObservedService, TaskState};
+use hoist_engine::services::{ServiceChange, covers};
+use hoist_engine::{Engine, Progress, labels, models};
+use hoist_plan::ServicePlan;
+use hoist_plan::swarm::replicas;
+
+/// How long scaling waits for an update. After that it goes ahead, because the update may be stuck.
+const UPDATE_LIMIT: Duration = Duration::from_secs(60);
+
+/// Creates a service and waits until it is up.
+pub(crate) async fn create(deployment: &Deployment, planned: &ServicePlan) -> Result<(), StepError> {
+    deployment.report_progress(&planned.service, ServiceProgress::Creating);
+    let manager = deployment.manager()?;
+    let mut spec = with_image(deployment, planned);
+    object_ids::fill_in(manager, &planned.service, &mut spec).await?;
+    let credentials = deployment.credentials.for_service(&spec).await;
+    // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
+    deployment.check_interrupt()?;
+    let id = match manager.create_service(spec.clone(), &credentials).await {
+        Ok(id) => id,
+        Err(error) if error.is_conflict() => {
+            // An interrupted run or another operator created it in the meantime. Update it to the
+            // same state.
+            let name = spec.name.clone().unwrap_or_default();
+            let found = manager.service(&name).await?.ok_or(error)?;
+            // Service `b_c` of project `a` has the same name as service `c` of project `a_b`.
+            let project = spec.labels.as_ref().and_then(|own| own.get(labels::PROJECT));
+            if let Some(owner) = found
+                .labels
+                .get(labels::PROJECT)
+                .filter(|owner| Some(*owner) != project)
+            {
+                return Err(StepError::ServiceFailed {
+                    service: planned.service.clone(),
+                    reason: format!("project `{owner}` already has a service named `{name}`; rename one of them"),
+                    log: Vec::new(),
+                });
+            }
+            return update(deployment, planned, &found.id).await;
+        }
+        Err(error) => return Err(error.into()),
+    };
+    converge_new(deployment, planned, &id).await
+}
+
+/// Updates a service and waits until the new replicas are up and the old ones have stopped.
+pub(crate) async fn update(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
+    deployment.report_progress(&planned.service, ServiceProgress::Updating);
+    let manager = deployment.manager()?;
+    let mut spec = with_image(deployment, planned);
+    object_ids::fill_in(manager, &planned.service, &mut spec).await?;
+    let credentials = deployment.credentials.for_service(&spec).await;
+    let before = match manager.tasks_of(&[id]).await {
+        // An earlier step removed the service, or someone else did. It is created again.
+        Err(error) if error.is_not_found() => Vec::new(),
+        tasks => tasks?,
+    };
+    if !planned.force
+        && before
+            .iter()
+            .any(|task| is_alive(task) && task.state < TaskState::Running)
+    {
+        wait_before_scaling(deployment, planned, &spec, id).await?;
+    }
+    let change = |current| new_definition(manager, planned, &spec, current);
+    let changed = manager.try_modify_service(id, &credentials, change).await?;
+    let ServiceChange::Changed(former) = changed else {
+        if matches!(changed, ServiceChange::Unchanged) {
+            deployment.check_interrupt()?;
+            // Swarm cannot change the mode of a service.
+            remove(deployment, &planned.service, id).await?;
+        }
+        return Box::pin(create(deployment, planned)).await;
+    };
+    let replaces = planned.force || replicas::is_job(&spec) || differs(former.spec.task_template, spec.task_template);
+    let old: BTreeSet<String> = match replaces {
+        true => before.into_iter().map(|task| task.id).collect(),
+        false => left_over(deployment, id).await?,
+    };
+    converge(deployment, planned, id, &old).await?;
+    if planned.in_service.is_some() {
+        // A replica that exits during the monitoring period counts as failed, so wait for its end.
+        let finished = swarm_update::finished(deployment, &planned.service, id).await?;
+        if let Some(found) = finished.filter(swarm_update::is_rolled_back) {
+            return Err(swarm_update::explain(deployment, &planned.service, &found, None).await?);
+        }
+        // Not earlier: a rollback by the cluster restores the label that names an older config.
+        previous_version::remove_unused(manager, &deployment.project.name, Some(&planned.service)).await?;
+    }
+    Ok(())
+}
+
+/// Lets a `start-first` update finish if the change keeps its version and only scales the service.
+///
+/// Swarm restarts the update at each change. It then stops an old replica at once if its successor
+/// exists, healthy or not (*swarmkit, updater*: `useExistingTask`).
+async fn wait_before_scaling(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    spec: &models::ServiceSpec,
+    id: &str,
+) -> Result<(), StepError> {
+    let deadline = Instant::now() + UPDATE_LIMIT.min(deployment.timeout / 2);
+    let disturbs = |current: ObservedService| {
+        let order = current.spec.update_config.and_then(|update| update.order);
+        current.update_state.as_deref() == Some("updating")
+            && order == Some(models::ServiceSpecUpdateConfigOrderEnum::START_FIRST)
+            && ![current.replicas, Some(0)].contains(&planned.replicas)
+            && !differs(current.spec.task_template, spec.task_template.clone())
+    };
+    let check = || async {
+        let current = deployment.manager()?.service(id).await?;
+        Ok(match current.is_some_and(disturbs) && Instant::now() < deadline {
+            true => Progress::Pending("an earlier update is still in progress".to_owned()),
+            false => Progress::Ready(()),
+        })
+    };
+    deployment.wait_for(&planned.service, check).await
+}
+
+/// Returns the planned definition with the values that depend on the current one. `None` if the
+/// service has another mode and must be created again.
+async fn new_definition(
+    manager: &Engine,
+    planned: &ServicePlan,
+    spec: &models::ServiceSpec,
+    current: ObservedService,
+) -> Result<Option<models::ServiceSpec>, StepError> {
+    if !replicas::same_mode(&current.spec, spec) {
+        return Ok(None);
+    }
+    let mut spec = spec.clone();
+    if let Some(upgrade) = &planned.in_service {
+        let kept = previous_version::keep(manager, &current, planned).await?;
+        spec.labels
+            .get_or_insert_default()
+            .insert(labels::UPGRADED.to_owned(), kept);
+        upgrade.pace(spec.update_config.get_or_insert_default());
+    }
+    // Incrementing `ForceUpdate` makes Swarm replace all replicas. An omitted value would reset it
+    // to 0, which replaces them too.
+    let template = current.spec.task_template.as_ref();
+    let counter = template.and_then(|template| template.force_update);
+    if let Some(template) = spec.task_template.as_mut() {
+        template.force_update = match planned.force {
+            true => Some(counter.unwrap_or(0) + 1),
+            false => counter,
+        };
+    }
+    Ok(Some(spec))
+}
+
+/// Returns whether the cluster replaces replicas for this change. Engines fill in defaults, so only
+/// fields with a requested value count.
+fn differs(now: Option<models::TaskSpec>, wanted: Option<models::TaskSpec>) -> bool {
+    let (Some(now), Some(wanted)) = (now, wanted) else {
+        return true;
+    };
+    // The counter only differs if the change is forced.
+    let wanted = models::TaskSpec {
+        force_update: None,
+        ..wanted
+    };
+    match (serde_json::to_value(now), serde_json::to_value(wanted)) {
+        (Ok(now), Ok(wanted)) => !covers(&now, &wanted),
+        _ => true,
+    }
+}
+
+/// Returns the old tasks of an unfinished update: those that the cluster still has to replace. If
+/// there are any, includes ended tasks, because they do not belong to the new version.
+async fn left_over(deployment: &Deployment, id: &str) -> Result<BTreeSet<String>, StepError> {
+    let manager = deployment.manager()?;
+    let Some(service) = manager.service(id).await? else {
+        return Ok(BTreeSet::new());
+    };
+    let tasks = manager.tasks_of(&[id]).await?;
+    if !tasks.iter().any(|task| task.is_left_over(&service)) {
+        return Ok(BTreeSet::new());
+    }
+    let before = tasks
+        .iter()
+        .filter(|task| task.is_left_over(&service) || task.state > TaskState::Running);
+    Ok(before.map(|task| task.id.clone()).collect())
+}
+
+/// Waits until an unchanged service is up. Continues an update that the cluster has abandoned.
+pub(crate) async fn wait_for(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
+    let old = left_over(deployment, id).await?;
+    converge(deployment, planned, id, &old).await?;
+    if old.is_empty() || left_over(deployment, id).await?.is_empty() {
+        return Ok(());
+    }
+    // A change that keeps the specification erases the state of a running update. If that update
+    // then fails, it stops without being marked as paused (*swarmkit, updater*: `pauseUpdate`).
+    match deployment.manager()?.service(id).await? {
+        Some(found) if found.update_state.is_none() => update(deployment, planned, id).await,
+        _ => Ok(()),
+    }
+}
+
+/// Returns the specification with the exact image that an earlier step provided.
+fn with_image(deployment: &Deployment, planned: &ServicePlan) -> models::ServiceSpec {
+    let mut spec = planned.spec.clone();
+    let references = deployment
+        .references
+        .lock()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    let exact = references.get(&planned.image).or(planned.exact_image.as_ref()).cloned();
+    if let (Some(exact), Some(container)) = (
+        exact,
+        spec.task_template
+            .as_mut()
+            .and_then(|task| task.container_spec.as_mut()),
+    ) {
+        container.image = Some(exact.to_string());
+    }
+    spec
+}
+
+/// Removes a service and waits until its replicas have stopped, which releases their ports,
+/// networks and volumes.
+pub(crate) async fn remove(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
+    deployment.report_progress(service, ServiceProgress::Removing);
+    let manager = deployment.manager()?;
+    unless_missing(manager.remove_service(id).await)?;
+    deployment.only_waits();
+    // Tasks exist longer than their service, until their containers have stopped.
+    deployment.wait_for_tasks(service, at_most(id, 0)).await?;
+    deployment.report_progress(service, ServiceProgress::Removed);
+    Ok(())
+}

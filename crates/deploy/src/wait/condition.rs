@@ -1,0 +1,127 @@
+//! Waits until a condition of a service holds.
+//!
+//! Every wait has the time limit of the deployment, and ends when the operator interrupts.
+
+use std::future::Future;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use hoist_engine::observation::{ObservedTask, TaskState};
+use hoist_engine::{Progress, WaitError, wait_until};
+
+/// Interval between two checks of a service.
+pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
+
+impl Deployment {
+    /// Checks a condition of a service until it is ready. After an interruption, checks only once.
+    ///
+    /// # Errors
+    ///
+    /// - [`StepError::TimedOut`] with the last reason for waiting.
+    /// - [`StepError::Interrupted`].
+    /// - The error of the condition.
+    pub(crate) async fn wait_for<T, Check>(
+        &self,
+        service: &str,
+        mut condition: impl FnMut() -> Check,
+    ) -> Result<T, StepError>
+    where
+        Check: Future<Output = Result<Progress<T>, StepError>>,
+    {
+        if self.interrupt.is_cancelled() {
+            return match condition().await? {
+                Progress::Ready(value) => Ok(value),
+                Progress::Pending(_) => Err(StepError::Interrupted),
+            };
+        }
+        let waited = tokio::select! {
+            () = self.interrupt.cancelled() => return Err(StepError::Interrupted),
+            waited = wait_until(self.timeout, INTERVAL, condition) => waited,
+        };
+        waited.map_err(|error| match error {
+            WaitError::Failed(error) => error,
+            WaitError::TimedOut { waited, last } => StepError::TimedOut {
+                service: service.to_owned(),
+                seconds: waited.as_secs(),
+                last,
+                log: Vec::new(),
+            },
+        })
+    }
+
+    /// Waits until a condition holds for the tasks of the project's services.
+    ///
+    /// # Errors
+    ///
+    /// The same as [`Deployment::wait_for`].
+    pub(crate) async fn wait_for_tasks(
+        &self,
+        service: &str,
+        condition: impl Fn(&[ObservedTask]) -> Progress<()>,
+    ) -> Result<(), StepError> {
+        let check = || async { Ok(condition(&self.tasks.since(Instant::now()).await?)) };
+        self.wait_for(service, check).await
+    }
+}
+
+/// Returns whether a task has a container or may still get one.
+pub(crate) fn is_alive(task: &ObservedTask) -> bool {
+    task.may_run() && task.node_id.is_some()
+}
+
+/// The condition that at most this many replicas of the service with this id have a container.
+pub(crate) fn at_most(id: &str, replicas: u64) -> impl Fn(&[ObservedTask]) -> Progress<()> {
+    move |tasks| {
+        let alive = tasks.iter().filter(|task| task.service_id == id && is_alive(task));
+        ready_if(alive.count() as u64 <= replicas, "its replicas do not stop")
+    }
+}
+
+/// The condition that the cluster has finished stopping replicas.
+pub(crate) fn none_stopping(id: &str) -> impl Fn(&[ObservedTask]) -> Progress<()> {
+    move |tasks| {
+        let stops = |task: &&ObservedTask| is_alive(task) && task.desired_state > TaskState::Running;
+        let mut own = tasks.iter().filter(|task| task.service_id == id);
+        ready_if(!own.any(|task| stops(&task)), "its previous replicas do not stop")
+    }
+}
+
+/// The condition that each of this many replicas runs exactly once.
+pub(crate) fn all_run_once(id: &str, replicas: u64) -> impl Fn(&[ObservedTask]) -> Progress<()> {
+    move |tasks| {
+        let alive = || tasks.iter().filter(|task| task.service_id == id && is_alive(task));
+        let run = alive().count() as u64 == replicas && alive().all(|task| task.state == TaskState::Running);
+        ready_if(run, "not all of its replicas run")
+    }
+}
+
+fn ready_if(holds: bool, otherwise: &str) -> Progress<()> {
+    match holds {
+        true => Progress::Ready(()),
+        false => Progress::Pending(otherwise.to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn task_that_no_node_has_received_is_not_awaited() {
+        let has_stopped = |state| {
+            // The task of a global service has its node from the start.
+            let task = ObservedTask {
+                node_id: Some("node".to_owned()),
+                state,
+                desired_state: TaskState::Shutdown,
+                ..ObservedTask::default()
+            };
+            none_stopping("")(&[task]) == Progress::Ready(())
+        };
+        assert!(has_stopped(TaskState::New) && has_stopped(TaskState::Pending));
+        assert!(!has_stopped(TaskState::Assigned) && !has_stopped(TaskState::Running));
+    }
+}

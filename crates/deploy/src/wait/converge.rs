@@ -1,0 +1,466 @@
+//! Waits until the replicas of a Swarm service are up, or until waiting longer is pointless.
+//!
+//! Only reads the state of tasks. Swarm itself restarts, moves and updates replicas.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+use super::condition::{INTERVAL, is_alive, none_stopping};
+use super::failure_reason::{UNHEALTHY, replica_ended, why_it_ended, why_replica_failed};
+use super::{blocked, swarm_update};
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::ServiceProgress;
+use hoist_engine::observation::{ObservedTask, TaskState};
+use hoist_plan::swarm::replicas::{Replicas, replica_of};
+use hoist_plan::{Readiness, ServicePlan};
+
+/// How long all replicas of a service without a healthcheck must run before it counts as up, if
+/// their hosts confirm that they still run. This catches containers that exit at once, because the
+/// cluster reports an exit later than the host.
+const SETTLE: Duration = Duration::from_millis(150);
+/// The same period if a host does not answer.
+const SETTLE_UNSEEN: Duration = Duration::from_millis(400);
+/// Number of failed replicas after which a service that was never up counts as failed.
+const FAILURES: usize = 3;
+/// How long a replica may wait without a matching host before the service counts as failed.
+const NO_HOST: Duration = Duration::from_secs(15);
+/// Time within which the cluster starts an update if it has replicas to replace.
+const UPDATE_BEGINS: Duration = Duration::from_secs(5);
+
+/// The state of a service's tasks at one point in time.
+struct TaskSummary {
+    running: u64,
+    /// Tasks from before the change that still run or may still start.
+    old: usize,
+    /// The old tasks that run and are not about to stop.
+    kept: u64,
+    /// New tasks that have ended, except those of completed replicas.
+    ended: Vec<ObservedTask>,
+    /// A failed task that is not restarted.
+    given_up: Option<ObservedTask>,
+    /// The reason why the service is not up yet.
+    message: Option<String>,
+    no_host: Option<String>,
+    /// Replicas that exited with code 0 and are not restarted.
+    completed: u64,
+}
+
+fn summarize(
+    tasks: &[ObservedTask],
+    planned: &ServicePlan,
+    id: &str,
+    old: &BTreeSet<String>,
+    ended_before: &BTreeSet<String>,
+) -> TaskSummary {
+    let own: Vec<&ObservedTask> = tasks.iter().filter(|task| task.service_id == id).collect();
+    let new = || own.iter().filter(|task| !old.contains(&task.id));
+    let replicas = Replicas::of(&planned.spec, new().copied());
+    let fails = |task: &&&ObservedTask| matches!(task.state, TaskState::Failed | TaskState::Rejected);
+    let mut failed = replicas.given_up.iter().filter(fails);
+    let given_up = failed.find(|task| !ended_before.contains(&task.id));
+    let ended: Vec<ObservedTask> = new()
+        .filter(|task| !ended_before.contains(&task.id))
+        .filter(|task| match task.state {
+            TaskState::Failed | TaskState::Rejected => true,
+            // A task that exits with code 0 and is restarted again and again.
+            TaskState::Complete => replicas.completed == 0 && task.desired_state > TaskState::Running,
+            _ => false,
+        })
+        .map(|task| (*task).clone())
+        .collect();
+    let waiting = new().find(|task| task.desired_state == TaskState::Running && task.state < TaskState::Running);
+    let no_host = new()
+        .filter(|task| task.state == TaskState::Pending)
+        .find_map(|task| task.error.clone().filter(|error| error.contains("no suitable node")));
+    let message = ended
+        .first()
+        .map(why_it_ended)
+        .or_else(|| no_host.as_deref().map(no_host_yet))
+        .or_else(|| (replicas.completed > 0).then(|| format!("{} completed", replicas.completed)))
+        .or_else(|| {
+            waiting.map(|task| match task.state {
+                TaskState::Preparing => "preparing its image".to_owned(),
+                TaskState::Starting => "starting".to_owned(),
+                TaskState::Pending => "finding a host".to_owned(),
+                _ => "starting".to_owned(),
+            })
+        });
+    TaskSummary {
+        running: new()
+            .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
+            .count() as u64,
+        old: own
+            .iter()
+            .filter(|task| old.contains(&task.id))
+            .filter(|task| is_alive(task))
+            .count(),
+        kept: own
+            .iter()
+            .filter(|task| old.contains(&task.id))
+            .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
+            .count() as u64,
+        given_up: given_up.map(|task| (*task).clone()),
+        completed: replicas.completed,
+        ended,
+        message,
+        no_host,
+    }
+}
+
+/// Translates a scheduling error. During an update, a replica waits until its predecessor releases
+/// the port, which is no problem.
+fn no_host_yet(reason: &str) -> String {
+    if reason.contains("host-mode port already in use") {
+        "waiting for a host where its port is free".to_owned()
+    } else {
+        reason.to_owned()
+    }
+}
+
+/// Waits until all requested replicas are up and no task of `old` is left.
+pub(crate) async fn converge(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    id: &str,
+    old: &BTreeSet<String>,
+) -> Result<(), StepError> {
+    // Replicas that ended earlier are irrelevant to this change, even if they exited with code 0:
+    // an engine that restarts stops all replicas of its host.
+    let ended_before = if old.is_empty() && planned.must_be != Readiness::Created {
+        ended(&deployment.manager()?.tasks_of(&[id]).await?)
+    } else {
+        BTreeSet::new()
+    };
+    until_up(deployment, planned, id, old, ended_before).await
+}
+
+/// Does the same as [`converge`] for a service that was just created, and so has no earlier tasks.
+pub(crate) async fn converge_new(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
+    until_up(deployment, planned, id, &BTreeSet::new(), BTreeSet::new()).await
+}
+
+async fn until_up(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    id: &str,
+    old: &BTreeSet<String>,
+    mut ended_before: BTreeSet<String>,
+) -> Result<(), StepError> {
+    let service = planned.service.as_str();
+    if planned.must_be == Readiness::Created {
+        deployment.report_progress(service, ServiceProgress::Created);
+        return Ok(());
+    }
+    let started = Instant::now();
+    let checked = has_healthcheck(planned);
+    // Too many updates at once would exhaust the hosts.
+    if checked && old.is_empty() {
+        deployment.only_waits();
+    }
+    let mut up_since: Option<Instant> = None;
+    let mut no_host_since: Option<Instant> = None;
+    let mut watch = blocked::StallTimer::default();
+    let mut told = (u64::MAX, None);
+    let mut examined = BTreeSet::new();
+    loop {
+        let tasks = deployment
+            .tasks
+            .since(Instant::now().checked_sub(INTERVAL / 2).unwrap_or(started))
+            .await?;
+        // Swarm assigns replicas to a host as soon as it joins, before Hoist has sent the image.
+        // The host may report their rejection only now. Their successors will start.
+        for task in tasks.iter().filter(|task| task.service_id == id) {
+            if let Some(image) = blocked::missing_image(task)
+                && examined.insert(task.id.clone())
+                && host_has_image(deployment, task, image).await
+            {
+                ended_before.insert(task.id.clone());
+            }
+        }
+        let mut now = summarize(&tasks, planned, id, old, &ended_before);
+        let desired = match planned.replicas {
+            Some(replicas) => replicas,
+            None => desired_of_global(&tasks, id, now.completed),
+        };
+        let completes = planned.must_be == Readiness::Completed;
+        if now.completed >= desired && now.old == 0 && (completes || desired > 0) {
+            deployment.report_progress(service, ServiceProgress::Completed);
+            return Ok(());
+        }
+        let up = now.running + now.completed >= desired && now.old == 0 && !completes;
+        match (up, up_since) {
+            (false, _) => up_since = None,
+            (true, None) => up_since = Some(Instant::now()),
+            (true, Some(_)) => {}
+        }
+        let settled = match up_since.map(|since| since.elapsed()) {
+            None => false,
+            Some(_) if checked || desired == 0 => true,
+            Some(elapsed) if elapsed < SETTLE => false,
+            Some(elapsed) => match container_state(deployment, &tasks, id).await {
+                ContainerState::Running => true,
+                ContainerState::Unknown => elapsed >= SETTLE_UNSEEN,
+                // A busy cluster can report the task as running for seconds after that.
+                ContainerState::Exited => {
+                    now.message.get_or_insert_with(|| "a replica has exited".to_owned());
+                    false
+                }
+            },
+        };
+        // After an automatic rollback, replicas of the previous version count as new ones. So check
+        // for a stopped update before reporting success.
+        let stopped = swarm_update::find(deployment, planned, id, old, &now.ended).await?;
+        if let Some(stopped) = stopped {
+            return Err(stopped);
+        }
+        if settled {
+            deployment.report_progress(
+                service,
+                ServiceProgress::Running {
+                    replicas: desired.saturating_sub(now.completed),
+                    healthy: checked,
+                },
+            );
+            return Ok(());
+        }
+        let again_and_again = || now.ended.first().filter(|_| fails_too_often(planned, &now.ended));
+        if let Some(task) = now.given_up.as_ref().or_else(again_and_again) {
+            return Err(failure(deployment, planned, task).await);
+        }
+        check_blocked(deployment, planned, id, &tasks, &now.ended, &mut watch).await?;
+        // Keep waiting while an old replica is stopping.
+        let all_keep_running = now.old as u64 == now.kept && now.running + now.kept >= desired;
+        let enough = now.running == 0 || all_keep_running;
+        if now.old > 0 && enough && started.elapsed() > UPDATE_BEGINS && !is_updating(deployment, id).await? {
+            // The cluster does not replace the remaining old tasks, so they already match the
+            // specification. Either nothing differed, or an incomplete earlier update had not
+            // reached them. The replicas that it had started may still be stopping.
+            deployment.wait_for_tasks(service, none_stopping(id)).await?;
+            return Box::pin(converge(deployment, planned, id, &BTreeSet::new())).await;
+        }
+        no_host_since = now.no_host.as_ref().map(|_| no_host_since.unwrap_or_else(Instant::now));
+        if let (Some(since), Some(reason)) = (no_host_since, &now.no_host)
+            && since.elapsed() > NO_HOST
+        {
+            return Err(StepError::NoHost {
+                service: service.to_owned(),
+                reason: reason.clone(),
+            });
+        }
+        if started.elapsed() > deployment.timeout {
+            let last = now
+                .message
+                .clone()
+                .unwrap_or_else(|| format!("{} of {desired} replicas run", now.running));
+            let log = match now.ended.first() {
+                Some(task) => super::failure_log::of_task(deployment, task).await,
+                None => Vec::new(),
+            };
+            return Err(StepError::TimedOut {
+                service: service.to_owned(),
+                seconds: started.elapsed().as_secs(),
+                last,
+                log,
+            });
+        }
+        let state = (now.running, now.message.clone());
+        if state != told {
+            deployment.report_progress(
+                service,
+                ServiceProgress::Converging {
+                    running: now.running,
+                    desired,
+                    message: now.message,
+                },
+            );
+            told = state;
+        }
+        deployment.pause(if up { SETTLE / 2 } else { INTERVAL }).await?;
+    }
+}
+
+/// Fails if a permanent problem prevents a replica from starting.
+async fn check_blocked(
+    deployment: &Deployment,
+    planned: &ServicePlan,
+    id: &str,
+    tasks: &[ObservedTask],
+    ended: &[ObservedTask],
+    watch: &mut blocked::StallTimer,
+) -> Result<(), StepError> {
+    if watch.gets_no_address(tasks, id, Instant::now()) {
+        let service = planned.service.clone();
+        return Err(StepError::NoAddress { service });
+    }
+    let Some(task) = watch.delayed(tasks, ended, Instant::now()) else {
+        return Ok(());
+    };
+    let error = failure(deployment, planned, task).await;
+    let wrong_platform = error.log().iter().any(|line| line.contains(blocked::WRONG_PLATFORM));
+    match wrong_platform || task.error.as_deref().is_some_and(blocked::is_permanent) {
+        true => Err(error),
+        false => Ok(()),
+    }
+}
+
+fn ended(tasks: &[ObservedTask]) -> BTreeSet<String> {
+    let ended = tasks.iter().filter(|task| task.state > TaskState::Running);
+    ended.map(|task| task.id.clone()).collect()
+}
+
+/// Returns whether the host of a task confirms that it has an image.
+async fn host_has_image(deployment: &Deployment, task: &ObservedTask, image: &str) -> bool {
+    let host = super::failure_log::host_of(deployment, task).await;
+    match host.and_then(|host| deployment.engine(&host).ok()) {
+        Some(engine) => engine.inspect_image(image).await.is_ok(),
+        None => false,
+    }
+}
+
+/// What a host reports about the container of a replica. For several replicas, the greatest value
+/// applies.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum ContainerState {
+    Running,
+    Unknown,
+    Exited,
+}
+
+/// Asks the hosts about the containers of all replicas that the cluster reports as running.
+async fn container_state(deployment: &Deployment, tasks: &[ObservedTask], id: &str) -> ContainerState {
+    let running = tasks
+        .iter()
+        .filter(|task| task.service_id == id && task.state == TaskState::Running)
+        .filter(|task| task.desired_state == TaskState::Running);
+    let asked = running.map(|task| async {
+        let host = deployment.tasks.host_of(task).await?;
+        let engine = deployment.engine(&host).ok()?;
+        let found = engine.inspect_container(task.container_id.as_deref()?).await.ok()?;
+        found.state?.running
+    });
+    let states = join_all(asked).await.into_iter().map(|running| match running {
+        Some(true) => ContainerState::Running,
+        Some(false) => ContainerState::Exited,
+        None => ContainerState::Unknown,
+    });
+    states.max().unwrap_or(ContainerState::Running)
+}
+
+/// Returns the number of replicas of a global service, which runs once on each matching host. These
+/// are the tasks that the cluster requests now plus the completed ones.
+fn desired_of_global(tasks: &[ObservedTask], id: &str, completed: u64) -> u64 {
+    let wanted = tasks
+        .iter()
+        .filter(|task| task.service_id == id && task.desired_state <= TaskState::Running);
+    (wanted.count() as u64 + completed).max(1)
+}
+
+fn has_healthcheck(planned: &ServicePlan) -> bool {
+    let container = planned
+        .spec
+        .task_template
+        .as_ref()
+        .and_then(|task| task.container_spec.as_ref());
+    container
+        .and_then(|container| container.health_check.as_ref())
+        .and_then(|check| check.test.as_ref())
+        .is_some_and(|test| test.first().is_some_and(|word| word != "NONE"))
+}
+
+/// Returns whether restarted replicas failed so often that waiting longer is pointless. A service
+/// that must complete may retry as often as its restart policy allows, counted per replica.
+fn fails_too_often(planned: &ServicePlan, ended: &[ObservedTask]) -> bool {
+    if planned.must_be == Readiness::Running {
+        return ended.len() >= FAILURES;
+    }
+    let template = planned.spec.task_template.as_ref();
+    let policy = template.and_then(|template| template.restart_policy.as_ref());
+    let limited = policy.is_some_and(|policy| policy.max_attempts.is_some_and(|most| most > 0));
+    let of_one = |one: &ObservedTask| {
+        let replica = replica_of(&planned.spec, one);
+        let same = |other: &&ObservedTask| replica_of(&planned.spec, other) == replica;
+        ended.iter().filter(same).count()
+    };
+    !limited && ended.iter().any(|task| of_one(task) >= FAILURES)
+}
+
+/// Returns whether an update of the service is in progress or has stopped halfway.
+async fn is_updating(deployment: &Deployment, id: &str) -> Result<bool, StepError> {
+    let service = deployment.manager()?.service(id).await?;
+    Ok(service.is_some_and(|service| service.update_state.is_some_and(|state| state != "completed")))
+}
+
+/// Converts the failure of a replica to an error of its service.
+async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &ObservedTask) -> StepError {
+    let service = planned.service.clone();
+    let reason = why_replica_failed(deployment, task).await;
+    let host = super::failure_log::host_of(deployment, task).await;
+    if let Some(taken) = super::published::port_conflict(&reason) {
+        return StepError::PortTaken {
+            service,
+            host,
+            reason: taken.to_owned(),
+        };
+    }
+    if blocked::lacks_address(&reason) {
+        return StepError::NoAddress { service };
+    }
+    if blocked::lacks_image(&reason) {
+        return StepError::ImageMissing {
+            image: planned.image.to_string(),
+            service,
+            reason,
+        };
+    }
+    let log = super::failure_log::of_task(deployment, task).await;
+    if reason == UNHEALTHY {
+        return StepError::Unhealthy { service, reason, log };
+    }
+    let on = host.map_or_else(String::new, |host| format!(" on `{host}`"));
+    let reason = replica_ended(&format!("a replica{on}"), &reason);
+    match planned.must_be {
+        Readiness::Completed => StepError::NotCompleted { service, reason, log },
+        _ => StepError::ServiceFailed { service, reason, log },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hoist_engine::models::{ServiceSpec, ServiceSpecMode, ServiceSpecModeReplicated};
+
+    fn task(id: &str, state: TaskState, desired_state: TaskState) -> ObservedTask {
+        ObservedTask {
+            id: id.to_owned(),
+            service_id: "s".to_owned(),
+            node_id: Some("n".to_owned()),
+            slot: Some(1),
+            state,
+            desired_state,
+            ..ObservedTask::default()
+        }
+    }
+
+    #[test]
+    fn replicas_that_ended_before_are_no_failures() {
+        let mut spec = ServiceSpec::default();
+        let replicated = ServiceSpecModeReplicated { replicas: Some(1) };
+        spec.mode = Some(ServiceSpecMode {
+            replicated: Some(replicated),
+            ..ServiceSpecMode::default()
+        });
+        let planned = ServicePlan::from_previous_spec("page", spec);
+        // The engine restarted three times, and stopped the replica each time.
+        let stopped = ["a", "b", "c"].map(|id| task(id, TaskState::Complete, TaskState::Shutdown));
+        let mut tasks = stopped.to_vec();
+        let ended_before = ended(&tasks);
+        tasks.insert(0, task("d", TaskState::Starting, TaskState::Running));
+        let failures =
+            |before: &BTreeSet<String>| summarize(&tasks, &planned, "s", &BTreeSet::new(), before).ended.len();
+        assert_eq!((failures(&BTreeSet::new()), failures(&ended_before)), (3, 0));
+    }
+}

@@ -1,0 +1,12 @@
+//! Waits until changes have taken effect, and finds out why they have not.
+
+pub(crate) mod address_probe;
+mod blocked;
+pub(crate) mod condition;
+pub(crate) mod container_watch;
+pub(crate) mod converge;
+pub(crate) mod failure_log;
+pub(crate) mod failure_reason;
+pub mod published;
+pub(crate) mod swarm_update;
+pub(crate) mod task_watch;

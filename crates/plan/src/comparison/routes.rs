@@ -1,0 +1,42 @@
+//! Compares ingress routes, which are in a label of the service.
+
+use serde_json::{Value, json};
+
+use super::attributes::{Attributes, FieldRule, content, numbered_items, value};
+use super::{Consequence, Difference};
+use hoist_engine::labels;
+
+const RULES: &[FieldRule] = &[numbered_items("routes", "x-ingress", ROUTE)];
+
+const ROUTE: &[FieldRule] = &[
+    value("port", "port"),
+    value("listen", "listen"),
+    value("protocol", "protocol"),
+    value("hosts", "host"),
+    value("path", "path"),
+    value("sticky", "sticky"),
+    value("health", "health"),
+    value("drain", "drain"),
+    content("certificate"),
+];
+
+/// Returns the differences between the routes of a running service and the planned ones. Both
+/// functions return a label of the service.
+pub(crate) fn differences<'a>(
+    running: impl Fn(&str) -> Option<&'a String>,
+    planned: impl Fn(&str) -> Option<&'a String>,
+) -> Vec<Difference> {
+    let (running, planned) = (running(labels::INGRESS), planned(labels::INGRESS));
+    // With its first route, a service joins the network of the ingress.
+    let consequence = match running.is_some() == planned.is_some() {
+        true => Consequence::ChangedInPlace,
+        false => Consequence::ReplicasReplaced,
+    };
+    let read = |label: Option<&String>| {
+        let routes: Value = label
+            .and_then(|label| serde_json::from_str(label).ok())
+            .unwrap_or_default();
+        Attributes::of(&json!({"routes": routes}), RULES, consequence)
+    };
+    read(running).differences_to(&read(planned), &|_| true)
+}

@@ -1,0 +1,356 @@
+//! Plans one service as containers, on a single engine or on the hosts of a cluster.
+//!
+//! Numbers the replicas like `docker compose`. Moves a container to another host only if necessary.
+
+mod dependencies;
+mod from_compose;
+mod numbers;
+pub(crate) mod one_off;
+mod provisions;
+mod replica;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub(crate) use self::provisions::provide_volume;
+use self::replica::ReplicaChange;
+use super::{container_spec, shared_host};
+use crate::operations::revision::Digests;
+use crate::placement::{PlacementFailure, ReplicaCount, Reservation};
+use crate::plan_builder::{PlanBuilder, readiness};
+use crate::resources::{anonymous_volumes, volumes};
+use crate::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement};
+use hoist_compose::model::{DeployMode, Service};
+use hoist_engine::observation::{Cluster, ObservedContainer, ObservedNode};
+use hoist_engine::{Observation, labels};
+
+/// Returns the engine's name, for a project without a cluster.
+pub(crate) fn only_engine(observed: &Observation) -> &str {
+    observed.engine.as_deref().unwrap_or("local")
+}
+
+/// Plans one service.
+///
+/// # Errors
+///
+/// [`PlanError`] if no host fits, or an external volume is missing.
+pub(crate) fn plan(
+    builder: &mut PlanBuilder<'_>,
+    cluster: Option<&Cluster>,
+    service: &Service,
+) -> Result<(), PlanError> {
+    let observed = builder.situation.observed;
+    let existing = existing(&builder.project.name, observed, service);
+    dependencies::check_partners(builder, service)?;
+    let hosts = hosts(builder, cluster, service, &existing)?;
+    builder.container_hosts.insert(service.name.clone(), hosts.clone());
+    let must_be = readiness(builder.project, service);
+    let digests = Digests {
+        configs: builder.situation.configs,
+        secrets: builder.situation.secrets,
+    };
+    let own = || existing.values().flatten().map(|found| &found.labels);
+    // Containers created before a rolling upgrade do not have this label.
+    let running = own()
+        .find(|own| own.contains_key(labels::REPLACES))
+        .or_else(|| own().next());
+    let standing = builder.standing(service, running);
+    let in_service = builder.intent.in_service().is_some() && !existing.is_empty();
+    let container = |number: u64, host: &str| {
+        let mut planned =
+            container_spec::container(builder.project, service, number, host, must_be, digests, &standing);
+        if let Some(exact) = builder.intent.exact_image(&service.name) {
+            // Set after the digest, which uses the image name.
+            planned.body.image = Some(exact.to_string());
+        }
+        if builder.intent.has(|options| options.no_start) {
+            planned.must_be = Readiness::Created;
+        } else if builder.detaches() {
+            planned.must_be = Readiness::Started;
+        }
+        planned
+    };
+    let numbers: Vec<u64> = match cluster {
+        Some(_) => (1..=hosts.len() as u64).collect(),
+        None => {
+            let planned = |number| container(number, only_engine(observed));
+            // After an interrupted rollback, a replica may have only containers that are set aside.
+            let aside = set_aside(observed, &service.name)
+                .into_iter()
+                .map(ObservedContainer::index);
+            let restoring = aside.filter(|number| replica::placeholder(builder, service, &planned(*number)).is_some());
+            let taken: BTreeSet<u64> = existing.keys().copied().chain(restoring).collect();
+            numbers::choose(taken.into_iter().collect(), hosts.len(), |number| {
+                let (planned, mut found) = (planned(number), existing.get(&number).into_iter().flatten());
+                found.all(|found| replica::why_replace(builder, &planned, found).is_some())
+            })
+        }
+    };
+    let wanted: Vec<ContainerPlan> = (numbers.iter().zip(&hosts))
+        .map(|(number, host)| container(*number, host))
+        .collect();
+    builder.define(service, wanted.first().and_then(|planned| planned.body.labels.as_ref()));
+    provisions::provide(builder, service, &wanted, &existing)?;
+    let mut left = existing.clone();
+    for found in left.values_mut() {
+        found.retain(|found| !builder.removed_containers.contains(&found.id));
+    }
+    let mut steps = replicas(builder, service, wanted, &left);
+    let surplus = left
+        .iter()
+        .filter(|(number, _)| !numbers.contains(number))
+        .flat_map(|(_, found)| found);
+    let mut removals = Vec::new();
+    for found in surplus {
+        let action = match in_service {
+            true => Action::SetAsideContainer {
+                service: service.name.clone(),
+                host: found.host.clone(),
+                name: found.name.clone(),
+                id: found.id.clone(),
+                grace: service.stop_grace_period,
+            },
+            false => removal(found, service.stop_grace_period),
+        };
+        removals.push(builder.push(action, Vec::new(), "fewer replicas"));
+    }
+    let confirmed = match builder.intent.in_service().is_none() && !builder.intent.keeps_definitions() {
+        true => set_aside(observed, &service.name),
+        false => Vec::new(),
+    };
+    for found in &confirmed {
+        builder.push(removal(found, None), steps.clone(), "upgrade confirmed");
+    }
+    if steps.is_empty() && confirmed.is_empty() {
+        builder.plan.unchanged.push(service.name.clone());
+    }
+    if cluster.is_none() {
+        // Dependents must not wait for a surplus container, or share its namespaces.
+        steps.extend(removals);
+    }
+    builder.services.insert(service.name.clone(), steps);
+    Ok(())
+}
+
+/// Plans the steps for a service's replicas and returns their indices.
+///
+/// Starts stopped containers, then replaces outdated ones, then creates new ones. The steps run one
+/// after another, so that the other replicas keep serving requests. Replicas that must complete
+/// serve none, so their steps run in parallel. So do those of an `up` that does not wait.
+fn replicas(
+    builder: &mut PlanBuilder<'_>,
+    service: &Service,
+    wanted: Vec<ContainerPlan>,
+    existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
+) -> Vec<usize> {
+    let mut before = builder.prerequisites(service);
+    // Engines can give the same port of a range to containers that start at the same time.
+    let has_range = service.ports.iter().any(|port| port.last_published.is_some());
+    let at_once = readiness(builder.project, service) == Readiness::Completed
+        || builder.detaches() && !is_paced(builder, service) && !has_range;
+    let (mut starts, mut replacements, mut new) = (Vec::new(), Vec::new(), Vec::new());
+    for planned in wanted {
+        let found = existing.get(&planned.number).map_or(&[][..], Vec::as_slice);
+        match replica::change(builder, service, planned, found, &mut before) {
+            Some(ReplicaChange::Start { action, reason }) => starts.push((action, Reason::from(reason))),
+            Some(ReplicaChange::Replace(replacement)) => replacements.push(replacement),
+            Some(ReplicaChange::Create(planned)) => {
+                let container = Box::new(planned);
+                new.push((Action::CreateContainer { container }, "new".into()));
+            }
+            None => {}
+        }
+    }
+    let gone: Vec<Action> = match builder.intent.renews_volumes() && builder.intent.in_service().is_none() {
+        true => {
+            let old = |found: &&ObservedContainer| replacements.iter().any(|replaced| replaced.old == found.id);
+            anonymous_volumes::removals(builder.project, existing.values().flatten().copied().filter(old))
+        }
+        false => Vec::new(),
+    };
+    let reason = replacements.first().map(|first| first.reason.clone());
+    // Replace replicas that do not run first: until then, the others may be all that serves.
+    replacements.sort_by_key(|replacement| {
+        let mut all = existing.values().flatten();
+        all.any(|found| found.id == replacement.old && found.state == "running")
+    });
+    let replace = reason.map(|reason| {
+        let mut pace = UpdatePace::of_update(&service.deploy, builder.intent.in_service());
+        if at_once {
+            pace.parallelism = 0;
+        }
+        let action = Action::ReplaceContainers {
+            service: service.name.clone(),
+            pace,
+            in_place: builder.intent.in_service().is_some(),
+            replacements,
+        };
+        (action, reason)
+    });
+    let changes = !starts.is_empty() || replace.is_some() || !new.is_empty();
+    before.extend(dependencies::await_conditions(builder, service, changes));
+    let mut steps: Vec<usize> = Vec::new();
+    for (action, reason) in starts.into_iter().chain(replace).chain(new) {
+        let mut after = before.clone();
+        after.extend(steps.last().filter(|_| !at_once));
+        steps.push(builder.push(action, after, reason));
+    }
+    for action in gone {
+        builder.push(action, steps.clone(), "requested");
+    }
+    steps
+}
+
+/// Returns whether the file or the command specifies how the replicas of a service are updated.
+fn is_paced(builder: &PlanBuilder<'_>, service: &Service) -> bool {
+    service.deploy.update.is_some() || builder.intent.in_service().is_some()
+}
+
+/// Returns the action that stops and removes a container.
+pub(crate) fn removal(found: &ObservedContainer, grace: Option<Duration>) -> Action {
+    Action::RemoveContainer {
+        service: found.labels.get(labels::SERVICE).cloned().unwrap_or_default(),
+        host: found.host.clone(),
+        name: found.name.clone(),
+        id: found.id.clone(),
+        grace,
+    }
+}
+
+/// Returns the containers that were stopped and kept when the service was upgraded in place.
+fn set_aside<'a>(observed: &'a Observation, service: &str) -> Vec<&'a ObservedContainer> {
+    let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
+    observed.set_aside.iter().filter(own).collect()
+}
+
+/// Returns the service's containers by number. An interrupted replacement can leave several with
+/// the same number.
+fn existing<'a>(
+    project: &str,
+    observed: &'a Observation,
+    service: &Service,
+) -> BTreeMap<u64, Vec<&'a ObservedContainer>> {
+    let mut by_number: BTreeMap<u64, Vec<&ObservedContainer>> = BTreeMap::new();
+    for found in &observed.containers {
+        let own = found.labels.get(labels::SERVICE) == Some(&service.name);
+        if own && !found.is_one_off() {
+            by_number.entry(found.index()).or_default().push(found);
+        }
+    }
+    // The container with the regular name comes first. It serves requests while its successor
+    // starts under a temporary name.
+    for (number, found) in &mut by_number {
+        let name = container_spec::name(project, service, *number);
+        found.sort_by_key(|found| found.name != name);
+    }
+    by_number
+}
+
+/// Returns the host of each replica, by number from 1: its current host, or the one that
+/// [`placement::Placer`] chooses.
+fn hosts(
+    builder: &mut PlanBuilder<'_>,
+    cluster: Option<&Cluster>,
+    service: &Service,
+    existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
+) -> Result<Vec<String>, PlanError> {
+    let running = (!existing.is_empty()).then_some(existing.len() as u64);
+    builder.note_kept_replicas(service, running);
+    let replicas = builder.replicas(service, running);
+    let fixed_port = service.ports.iter().find_map(|port| port.published);
+    let check_ports = |hosts: usize| placement::check_hosts_for_port(service, fixed_port, replicas, hosts);
+    let Some(cluster) = cluster else {
+        note_ignored_placement(builder, service);
+        for port in &service.ports {
+            let range = port.published.zip(port.last_published);
+            if range.is_none_or(|(first, last)| replicas > u64::from(last.saturating_sub(first)) + 1) {
+                placement::check_hosts_for_port(service, port.published, replicas, 1)?;
+            }
+        }
+        return Ok(vec![
+            only_engine(builder.situation.observed).to_owned();
+            usize::try_from(replicas).unwrap_or(0)
+        ]);
+    };
+    let observed = builder.situation.observed;
+    let mut fitting = placement::fitting(service, &cluster.nodes)?;
+    let shared = shared_host::host(builder, service, replicas, &cluster.nodes);
+    // New volumes are created on the shared host.
+    let shared_node = (shared.as_ref()).and_then(|host| ObservedNode::of_host(&cluster.nodes, host));
+    let pinned = volumes::pinned_host(
+        builder.project,
+        service,
+        observed,
+        None,
+        shared_node.map_or(&cluster.nodes[..], std::slice::from_ref),
+        &mut builder.pins,
+    )?;
+    let only = pinned.or(shared);
+    if let Some(host) = &only {
+        fitting.retain(|node| node.host_name() == host);
+    }
+    let global = matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob);
+    if !global {
+        check_ports(fitting.len())?;
+    }
+    let ports: Vec<placement::ClaimedPort> = service
+        .ports
+        .iter()
+        .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())))
+        .collect();
+    let present: BTreeMap<u64, String> = existing
+        .iter()
+        .filter_map(|(number, found)| {
+            let moves = builder.intent.new_host(&service.name, *number);
+            Some((*number, moves.unwrap_or(&found.first()?.host).clone()))
+        })
+        .collect();
+    let demand = placement::PlacementRequest {
+        service: &service.name,
+        count: if global {
+            ReplicaCount::EveryHost
+        } else {
+            ReplicaCount::Replicas(replicas)
+        },
+        constraints: &service.deploy.constraints,
+        spread: &service.deploy.spread,
+        most_per_host: service.deploy.max_replicas_per_node,
+        reserved: Reservation::of_service(service),
+        ports: &ports,
+        only: only.as_deref(),
+        present: &present,
+        affinity: affinity::affinity(builder, service, cluster)?,
+    };
+    let placed = builder.placer.as_mut().map(|placer| placer.place(&demand));
+    match placed.unwrap_or_else(|| Ok(Vec::new())) {
+        Ok(chosen) => Ok(chosen),
+        Err(PlacementFailure::Unreadable(error)) => Err(error),
+        Err(PlacementFailure::Full { placed, reasons }) => Err(PlanError::HostsFull {
+            service: service.name.clone(),
+            placed,
+            replicas: (!global).then_some(replicas),
+            reasons,
+        }),
+    }
+}
+
+/// Adds notes about placement attributes, which have no effect on a single engine.
+fn note_ignored_placement(builder: &mut PlanBuilder<'_>, service: &Service) {
+    let deploy = &service.deploy;
+    let uses = [
+        (!deploy.constraints.is_empty(), "placement.constraints"),
+        (!deploy.spread.is_empty(), "placement.preferences"),
+        (
+            !deploy.generic_resources.is_empty(),
+            "resources.reservations.generic_resources",
+        ),
+    ];
+    for (_, attribute) in uses.into_iter().filter(|(used, _)| *used) {
+        let path = format!("services.{}.deploy.{attribute}", service.name);
+        let message = format!(
+            "service `{}`: `deploy.{attribute}` has no effect on a single engine, without `x-hosts`",
+            service.name
+        );
+        builder.note(message, Some(path));
+    }
+}

@@ -1,0 +1,6 @@
+//! Converts Compose services to containers and decides when they change.
+
+pub(crate) mod container_changes;
+pub(crate) mod container_spec;
+pub mod secret_folder;
+pub(crate) mod shared_host;

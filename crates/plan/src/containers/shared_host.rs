@@ -1,0 +1,99 @@
+//! Finds the host of a service that shares a network, namespace or volumes with containers of
+//! another service.
+//!
+//! Considers running and already planned containers. Dependencies are planned first.
+
+use crate::plan_builder::PlanBuilder;
+use crate::resources::volumes;
+use crate::running_service::RunningService;
+use crate::swarm::service_changes::is_global;
+use crate::{Action, placement};
+use hoist_compose::model::{Project, Service, VolumesSource};
+use hoist_engine::observation::ObservedNode;
+
+/// Returns the host that a service must run on because it shares something with other services.
+/// `None` if any of its hosts suits them.
+pub(crate) fn host(
+    builder: &PlanBuilder<'_>,
+    service: &Service,
+    replicas: u64,
+    nodes: &[ObservedNode],
+) -> Option<String> {
+    let (project, observed) = (builder.project, builder.situation.observed);
+    if let Some(host) = partners(service).find_map(|name| host_of_containers(builder, name)) {
+        return Some(host);
+    }
+    if replicas > 1 || is_global(service) {
+        return None;
+    }
+    let others = group(project, service).split_off(1);
+    let planned = |other: &&Service| builder.container_hosts.get(&other.name)?.first().cloned();
+    let fits = |service: &Service, node: &ObservedNode| placement::broken(&service.deploy.constraints, node).is_none();
+    let own = placement::fitting(service, nodes).ok()?;
+    let common = own.iter().filter(|node| others.iter().all(|other| fits(other, node)));
+    let mut common: Vec<&str> = common.map(|node| node.host_name()).collect();
+    for key in others.iter().flat_map(|other| volumes::local_volumes(project, other)) {
+        let holders = volumes::instances(project, key, observed);
+        common.retain(|host| holders.is_empty() || holders.iter().any(|volume| volume.host == *host));
+    }
+    others.iter().find_map(planned).or_else(|| {
+        let current = host_of_containers(builder, &service.name).filter(|host| common.contains(&host.as_str()));
+        let chosen = current.or_else(|| common.first().map(|host| (*host).to_owned()));
+        chosen.filter(|_| common.len() < own.len())
+    })
+}
+
+/// Returns the services whose containers share a network, namespace or volumes with those of this
+/// one. If such a container is replaced, the containers of this service must be replaced too.
+pub(crate) fn partners(service: &Service) -> impl Iterator<Item = &str> {
+    let name_spaces = [&service.network_mode, &service.pid, &service.ipc]
+        .into_iter()
+        .flatten()
+        .filter_map(|mode| mode.strip_prefix("service:"));
+    let volumes = service.volumes_from.iter().filter_map(|from| match &from.source {
+        VolumesSource::Service(name) => Some(name.as_str()),
+        VolumesSource::Container(_) => None,
+    });
+    name_spaces.chain(volumes)
+}
+
+/// Returns the services that have this one among their [`partners`].
+pub(crate) fn users<'a>(project: &'a Project, service: &'a Service) -> impl Iterator<Item = &'a Service> {
+    let all = project.services.values();
+    all.filter(|other| partners(other).any(|name| name == service.name))
+}
+
+/// Returns whether the plan replaces or creates the container that other services refer to.
+pub(crate) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bool {
+    let is_first = |action: &Action| match action {
+        Action::CreateContainer { container } => container.service == service && container.number == 1,
+        _ => false,
+    };
+    builder.replaced.contains(service) || builder.plan.steps.iter().any(|step| is_first(&step.action))
+}
+
+/// Returns the service, followed by all services that share a network, namespace or volumes with
+/// it, directly or indirectly.
+fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
+    let mut group = vec![service];
+    let mut next = 0;
+    while let Some(member) = group.get(next).copied() {
+        let used = partners(member).filter_map(|name| project.services.get(name));
+        for other in used.chain(users(project, member)) {
+            if !group.iter().any(|known| known.name == other.name) {
+                group.push(other);
+            }
+        }
+        next += 1;
+    }
+    group
+}
+
+/// Returns the host of a service's first container, planned or running.
+fn host_of_containers(builder: &PlanBuilder<'_>, service: &str) -> Option<String> {
+    if let Some(planned) = builder.container_hosts.get(service) {
+        return planned.first().cloned();
+    }
+    let running = RunningService::of(builder.situation.observed, service);
+    running.first_container().map(|found| found.host.clone())
+}

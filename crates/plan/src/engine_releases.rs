@@ -1,0 +1,187 @@
+//! Lists the releases of Docker Engine that have known bugs in their networking or are out of
+//! support. `docs/engines.md` explains each entry.
+//!
+//! If a source names no first affected release, all older releases count as affected.
+
+use std::collections::BTreeMap;
+
+pub use super::preflight::engine_versions::attributes::Release;
+
+/// The oldest major version that the Moby project maintains.
+pub const OLDEST_MAINTAINED: u32 = 29;
+/// The list of maintained release branches.
+pub const SUPPORT_SOURCE: &str = "https://github.com/moby/moby/blob/master/project/BRANCHES-AND-TAGS.md";
+/// The first release without any of [`KNOWN_BUGS`].
+pub const RECOMMENDED: Release = Release(29, 9, 0);
+
+const ANY: Release = Release(0, 0, 0);
+
+/// A bug that loses, misroutes or exposes traffic between containers.
+#[derive(Debug, PartialEq, Eq)]
+pub struct KnownBug {
+    /// The symptom, as a clause.
+    pub summary: &'static str,
+    /// Pairs of the first affected release and the first one with the fix.
+    pub affected: &'static [(Release, Release)],
+    /// The address of the report or the fix.
+    pub source: &'static str,
+}
+
+/// All known bugs, in the order of their fixes.
+pub const KNOWN_BUGS: &[KnownBug] = &[
+    KnownBug {
+        summary: "encrypted overlay networks can accept or send unencrypted packets",
+        affected: &[(ANY, Release(20, 10, 24)), (Release(23, 0, 0), Release(23, 0, 3))],
+        source: "https://github.com/moby/moby/releases/tag/v20.10.24",
+    },
+    KnownBug {
+        summary: "the engine and its DNS can hang when containers of one network stop together",
+        affected: &[(ANY, Release(23, 0, 0))],
+        source: "https://github.com/moby/moby/issues/46661",
+    },
+    KnownBug {
+        summary: "some services cannot be resolved or reached from other hosts",
+        affected: &[(Release(28, 2, 0), Release(28, 3, 0))],
+        source: "https://github.com/moby/moby/issues/50129",
+    },
+    KnownBug {
+        summary: "the network database does not always converge, which leaves wrong DNS answers",
+        affected: &[(ANY, Release(29, 0, 0))],
+        source: "https://github.com/moby/moby/issues/47728",
+    },
+    KnownBug {
+        summary: "containers on bridge networks lose DNS once their host is in a cluster",
+        affected: &[(Release(29, 0, 0), Release(29, 0, 1))],
+        source: "https://github.com/moby/moby/pull/51515",
+    },
+    KnownBug {
+        summary: "containers on bridge networks cannot resolve external names",
+        affected: &[(Release(29, 1, 0), Release(29, 1, 1))],
+        source: "https://github.com/moby/moby/issues/51614",
+    },
+    KnownBug {
+        summary: "service names stay unresolvable after a host reconnects",
+        affected: &[(Release(29, 0, 0), Release(29, 8, 0))],
+        source: "https://github.com/moby/moby/issues/53141",
+    },
+    KnownBug {
+        summary: "other hosts can drop a restarted engine from DNS and load balancing",
+        affected: &[(ANY, Release(29, 9, 0))],
+        source: "https://github.com/moby/moby/pull/53688",
+    },
+    KnownBug {
+        summary: "overlay peers can become unreachable after a host rejoins",
+        affected: &[(ANY, Release(29, 9, 0))],
+        source: "https://github.com/moby/moby/pull/53663",
+    },
+];
+
+impl KnownBug {
+    /// Returns the first later release with the fix. `None` if `release` is not affected.
+    pub fn fixed_in(&self, release: Release) -> Option<Release> {
+        let mut ranges = self.affected.iter();
+        let found = ranges.find(|(first, fixed)| (*first..*fixed).contains(&release));
+        found.map(|(_, fixed)| *fixed)
+    }
+}
+
+/// The known problems of one version.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Assessment {
+    pub release: Release,
+    /// Whether the Moby project has ended its maintenance. A distribution may still add fixes.
+    pub out_of_support: bool,
+    pub bugs: Vec<&'static KnownBug>,
+}
+
+/// Assesses a version such as `20.10.24+dfsg1`. `None` if it names no release, so nothing is known.
+pub fn assess(version: &str) -> Option<Assessment> {
+    let release = Release::parse(version)?;
+    let bugs = KNOWN_BUGS.iter().filter(|bug| bug.fixed_in(release).is_some());
+    Some(Assessment {
+        release,
+        out_of_support: release.0 < OLDEST_MAINTAINED,
+        bugs: bugs.collect(),
+    })
+}
+
+impl Assessment {
+    /// Returns the problems as the end of a sentence about the version. `None` if it has none.
+    pub fn problems(&self) -> Option<String> {
+        let support = self.out_of_support.then(|| "is out of support".to_owned());
+        let bugs = match self.bugs.len() {
+            0 => None,
+            1 => Some("has 1 known networking bug".to_owned()),
+            count => Some(format!("has {count} known networking bugs")),
+        };
+        let all: Vec<String> = support.into_iter().chain(bugs).collect();
+        (!all.is_empty()).then(|| all.join(" and "))
+    }
+}
+
+/// Returns one warning for each release with problems. `versions` has one entry for each host.
+pub fn warnings<'a>(versions: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let mut releases: BTreeMap<Release, (Assessment, usize)> = BTreeMap::new();
+    for found in versions.into_iter().filter_map(assess) {
+        releases.entry(found.release).or_insert((found, 0)).1 += 1;
+    }
+    let warning = |(found, count): (Assessment, usize)| {
+        let hosts = if count == 1 { "host" } else { "hosts" };
+        Some(format!(
+            "Docker {} on {count} {hosts} {}",
+            found.release,
+            found.problems()?
+        ))
+    };
+    releases.into_values().filter_map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn has(version: &str, source: &str) -> bool {
+        let bugs = assess(version).unwrap().bugs;
+        bugs.iter().any(|bug| bug.source.ends_with(source))
+    }
+
+    #[test]
+    fn bug_affects_releases_from_its_first_to_its_fix() {
+        assert!(!has("28.1.1", "50129") && has("28.2.0", "50129"));
+        assert!(has("28.2.2", "50129") && !has("28.3.0", "50129"));
+        assert!(has("20.10.23", "v20.10.24") && !has("20.10.24+dfsg1", "v20.10.24"));
+        assert!(has("23.0.2", "v20.10.24") && !has("23.0.3", "v20.10.24"));
+        assert_eq!(assess("dev"), None);
+    }
+
+    #[test]
+    fn recommended_release_is_the_first_without_problems() {
+        assert_eq!(assess(&RECOMMENDED.to_string()).unwrap().problems(), None);
+        let fixes = KNOWN_BUGS.iter().flat_map(|bug| bug.affected).map(|(_, fixed)| *fixed);
+        assert_eq!(fixes.max(), Some(RECOMMENDED));
+    }
+
+    #[test]
+    fn hosts_with_one_release_share_a_warning() {
+        assert_eq!(
+            warnings(["29.8.1", "20.10.24+dfsg1", "29.9.0", "20.10.24", ""]),
+            [
+                "Docker 20.10.24 on 2 hosts is out of support and has 4 known networking bugs",
+                "Docker 29.8.1 on 1 host has 2 known networking bugs"
+            ]
+        );
+    }
+
+    #[test]
+    fn page_of_engines_has_each_bug_with_its_source() {
+        let page = include_str!("../../../docs/engines.md");
+        assert!(page.contains(SUPPORT_SOURCE));
+        for bug in KNOWN_BUGS {
+            let row = page.lines().find(|line| line.contains(bug.summary)).expect(bug.summary);
+            assert!(row.contains(bug.source), "{row}");
+            for (_, fixed) in bug.affected {
+                assert!(row.contains(&fixed.to_string()), "{row}");
+            }
+        }
+    }
+}

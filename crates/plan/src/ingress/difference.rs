@@ -1,0 +1,299 @@
+//! Compares the running ingress with the routes that services claim, and plans the change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::claims::Claim;
+use super::error::IngressError;
+use super::networks::{self, network_of};
+use super::system::{System, system};
+use super::validate::{self, valid_claims};
+use crate::plan_builder::PlanBuilder;
+use crate::running_service::is_orphan;
+use crate::{Action, PlanError};
+use hoist_compose::model::{Protocol, Service};
+use hoist_engine::observation::{Cluster, ObservedIngress, ObservedService, TaskState};
+use hoist_engine::{Observation, labels};
+
+/// The planned change of the ingress. When the step runs, it derives the configuration from the
+/// claims at that time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IngressPlan {
+    pub change: IngressChange,
+    /// The ports that the ingress will listen on, on every host.
+    pub ports: Vec<u16>,
+    /// The project's routes: `https://shop.example.org/cart → web:8000`.
+    pub routes: Vec<String>,
+    /// Services that are removed after this step, by their names in the cluster.
+    pub leaving: BTreeSet<String>,
+    pub refresh: ImageRefresh,
+}
+
+/// The services that get the latest HAProxy image.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ImageRefresh {
+    None,
+    /// `up --pull`. No request fails.
+    Routers,
+    /// `up --pull --force-recreate`. Listeners close their ports for a moment.
+    All,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IngressChange {
+    Create,
+    Change,
+    Remove,
+}
+
+/// Checks the routes of the project's services for conflicts with all others, before anything
+/// changes.
+pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), Vec<PlanError>> {
+    let observed = builder.situation.observed;
+    let mut own = builder.claims.values().flatten();
+    let valid = networks::check(builder.project).and_then(|()| own.try_for_each(validate::check));
+    let outcome = valid.map_err(|error| vec![error]).and_then(|()| {
+        let mut claims = after(builder);
+        claims.retain(|claim| !claim.leaves);
+        system(&claims, cluster.nodes.len())?;
+        let published = published(&claims, &observed.ingress, builder);
+        if published.is_empty() { Ok(()) } else { Err(published) }
+    });
+    outcome.map_err(|errors| errors.into_iter().map(PlanError::Ingress).collect())
+}
+
+/// Adds the step that updates the ingress to the planned services, if it differs. Called a second
+/// time after the plan has removed services with routes.
+pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
+    let ingress = &builder.situation.observed.ingress;
+    for error in valid_claims(&ingress.services, &ingress.secrets).1 {
+        builder.note(error.skipped(), None);
+    }
+    let claims = after(builder);
+    // `check` has already reported conflicts.
+    let Ok(wanted) = system(&claims, cluster.nodes.len()) else {
+        return;
+    };
+    let refresh = refresh(builder);
+    let requested =
+        (refresh != ImageRefresh::None).then(|| (IngressChange::Change, "latest image requested".to_owned()));
+    let changed_before = builder
+        .ingress
+        .map(|_| (IngressChange::Change, "routes changed".to_owned()));
+    let Some((change, reason)) = difference(wanted.as_ref(), ingress, cluster)
+        .or(changed_before)
+        .or(requested)
+    else {
+        return;
+    };
+    let routes = claims
+        .iter()
+        .filter(|claim| claim.project == builder.project.name)
+        .flat_map(|claim| claim.routes.iter().map(move |route| described(claim, route)))
+        .collect();
+    let ingress = IngressPlan {
+        change,
+        ports: wanted
+            .map(|system| system.listeners.keys().copied().collect())
+            .unwrap_or_default(),
+        routes,
+        refresh,
+        leaving: claims
+            .iter()
+            .filter(|claim| claim.leaves)
+            .map(|claim| claim.name.clone())
+            .collect(),
+    };
+    let services = builder.services.values().chain(builder.orphans.values()).flatten();
+    let after: Vec<usize> = services.copied().chain(builder.ingress).collect();
+    let index = builder.push(Action::SettleIngress { ingress }, after, reason);
+    builder.ingress = Some(index);
+}
+
+/// Returns which services get the latest image: once in a plan, and only for a project with routes.
+fn refresh(builder: &PlanBuilder<'_>) -> ImageRefresh {
+    let applies = builder.ingress.is_none() && builder.claims.values().any(Option::is_some);
+    match builder.intent.up().filter(|options| applies && options.images.pull) {
+        Some(options) if options.force_recreate => ImageRefresh::All,
+        Some(_) => ImageRefresh::Routers,
+        None => ImageRefresh::None,
+    }
+}
+
+/// Adds a step that connects the routers to the project's network before its routed services move
+/// there. Earlier versions of Hoist put those of all projects on the network of the listeners.
+pub(crate) fn connect_routers_first(builder: &mut PlanBuilder<'_>) {
+    let observed = builder.situation.observed;
+    let Some(shared) = observed.networks.iter().find(|network| network.name == super::NAME) else {
+        return;
+    };
+    let (claims, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    let moves = |service: &ObservedService| {
+        service.networks().any(|network| network == shared.id) && claims.iter().any(|claim| claim.name == service.name)
+    };
+    if !observed.services.iter().any(moves) {
+        return;
+    }
+    let Some((ingress, _)) = settle_without(&BTreeSet::new(), observed) else {
+        return;
+    };
+    let network = network_of(&builder.project.name);
+    let after = builder.networks.get(&network).copied().into_iter().collect();
+    let index = builder.push(Action::SettleIngress { ingress }, after, "joins the project's network");
+    // All services wait for this step, because their changes can update nodes: see
+    // `System::connector`.
+    builder.objects.push(index);
+}
+
+/// Returns the change of the ingress when services are removed. `gone`: their names in the cluster.
+pub(crate) fn settle_without(gone: &BTreeSet<&str>, observed: &Observation) -> Option<(IngressPlan, String)> {
+    let cluster = observed.cluster.as_ref()?;
+    let (mut rest, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    rest.retain(|claim| !gone.contains(claim.name.as_str()));
+    let wanted = system(&rest, cluster.nodes.len()).ok()?;
+    let (change, reason) = difference(wanted.as_ref(), &observed.ingress, cluster)?;
+    let plan = IngressPlan {
+        change,
+        ports: wanted
+            .map(|system| system.listeners.keys().copied().collect())
+            .unwrap_or_default(),
+        routes: Vec::new(),
+        refresh: ImageRefresh::None,
+        leaving: BTreeSet::new(),
+    };
+    Some((plan, reason))
+}
+
+/// Returns whether the ingress differs from the routes of the existing services.
+pub fn is_outdated(observed: &Observation) -> bool {
+    settle_without(&BTreeSet::new(), observed).is_some()
+}
+
+/// Returns the names of the secrets that routes use after the plan has been carried out.
+pub(crate) fn certificates(builder: &PlanBuilder<'_>) -> BTreeSet<String> {
+    let routes = after(builder).into_iter().flat_map(|claim| claim.routes);
+    routes.filter_map(|route| route.certificate).collect()
+}
+
+/// Returns the claims after the current steps of the plan. Marks the claims of orphans that are
+/// removed later.
+fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
+    let observed = builder.situation.observed;
+    let (running, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    let mut all: BTreeMap<String, Claim> = running.into_iter().map(|claim| (claim.name.clone(), claim)).collect();
+    for (service, claim) in &builder.claims {
+        let name = crate::swarm::service_spec::name(&builder.project.name, service);
+        match claim {
+            Some(claim) => drop(all.insert(name, claim.clone())),
+            None => drop(all.remove(&name)),
+        }
+    }
+    let gone = |service: &ObservedService| {
+        builder
+            .plan
+            .steps
+            .iter()
+            .any(|step| matches!(&step.action, Action::RemoveService { id, .. } if *id == service.id))
+    };
+    for service in observed.services.iter().filter(|service| gone(service)) {
+        all.remove(&service.name);
+    }
+    if builder.intent.removes_orphans() {
+        let orphans = observed
+            .services
+            .iter()
+            .filter(|service| is_orphan(builder.project, &service.labels));
+        for orphan in orphans {
+            if let Some(claim) = all.get_mut(&orphan.name) {
+                claim.leaves = true;
+            }
+        }
+    }
+    all.into_values().collect()
+}
+
+/// Returns an error for each claimed port that a service publishes itself.
+fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<'_>) -> Vec<IngressError> {
+    let project = builder.project;
+    let own = |service: &Service| crate::swarm::service_spec::name(&project.name, &service.name);
+    let tcp = ingress.published.iter().filter(|port| port.protocol == "tcp");
+    let mut taken: BTreeMap<u16, String> = tcp.map(|port| (port.published, port.service.clone())).collect();
+    taken.retain(|_, by| !project.services.values().any(|service| own(service) == *by));
+    for service in project.services.values() {
+        for port in service.ports.iter().filter(|port| port.protocol == Protocol::Tcp) {
+            if let Some(number) = port.published {
+                taken.insert(number, own(service));
+            }
+        }
+    }
+    let routes = claims
+        .iter()
+        .flat_map(|claim| claim.routes.iter().map(move |route| (claim, route)));
+    // Conflicts between other projects are not reported here.
+    let own_by = |by: &String| project.services.values().any(|service| own(service) == *by);
+    let concerns = |claim: &Claim, by: &String| claim.project == project.name || own_by(by);
+    routes
+        .filter(|(claim, route)| taken.get(&route.listen).is_some_and(|by| concerns(claim, by)))
+        .filter_map(|(claim, route)| {
+            Some(IngressError::PortPublished {
+                port: route.listen,
+                service: claim.name.clone(),
+                by: taken.get(&route.listen)?.clone(),
+            })
+        })
+        .collect()
+}
+
+fn described(claim: &Claim, route: &super::ClaimedRoute) -> String {
+    let hosts = match route.hosts.is_empty() {
+        true => route.url("*"),
+        false => route
+            .hosts
+            .iter()
+            .map(|host| route.url(host))
+            .collect::<Vec<_>>()
+            .join(", "),
+    };
+    format!("{hosts} → {}:{}", claim.service, route.port)
+}
+
+/// Returns the required change and its reason. `None` if the ingress is up to date.
+fn difference(
+    wanted: Option<&System>,
+    ingress: &ObservedIngress,
+    cluster: &Cluster,
+) -> Option<(IngressChange, String)> {
+    let Some(wanted) = wanted else {
+        let gone = ingress.system.is_empty() && ingress.unused_configs.is_empty();
+        return (!gone).then(|| (IngressChange::Remove, "no routes left".to_owned()));
+    };
+    if ingress.system.is_empty() {
+        return Some((IngressChange::Create, "new".to_owned()));
+    }
+    let hash = |labels: Option<&String>| labels.cloned();
+    let wanted_services: Vec<_> = wanted.services().collect();
+    let same = wanted_services.len() == ingress.system.len()
+        && wanted_services.iter().all(|planned| {
+            let labels = planned.spec.labels.as_ref();
+            ingress.system.iter().any(|running| {
+                running.name == planned.service
+                    && hash(running.labels.get(labels::CONFIG_HASH))
+                        == hash(labels.and_then(|labels| labels.get(labels::CONFIG_HASH)))
+            })
+        });
+    if !same {
+        return Some((IngressChange::Change, "routes changed".to_owned()));
+    }
+    if !ingress.unused_configs.is_empty() {
+        return Some((IngressChange::Change, "its last change is not complete".to_owned()));
+    }
+    let hosts = cluster.nodes.iter().filter(|node| node.ready && node.active).count();
+    let everywhere = ingress.system.iter().all(|service| {
+        let tasks = ingress.tasks.iter().filter(|task| task.service_id == service.id);
+        let up = tasks.filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running);
+        up.count() >= hosts
+    });
+    (!everywhere).then(|| (IngressChange::Change, "not ready on every host".to_owned()))
+}
+
+#[cfg(test)]
+mod tests;

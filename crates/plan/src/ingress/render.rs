@@ -1,0 +1,282 @@
+//! Renders the HAProxy configurations of routers and listeners from the templates in
+//! `provision/ingress/`.
+//!
+//! Sorts the rules as HAProxy needs them. Every value that a template prints passes through
+//! [`word`], so no value can add a word or a line.
+
+use std::sync::LazyLock;
+
+use minijinja::value::Value;
+use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, syntax::SyntaxConfig};
+
+use super::NAME;
+use super::claims::{Claim, ClaimedRoute, RouteProtocol};
+
+/// The healthcheck script of the ingress containers. Avoid changing its text: Swarm would replace
+/// the listeners of existing pools, which briefly closes their ports.
+pub(super) const READY: &str = include_str!("../../../../provision/ingress/ready.sh");
+
+const TEMPLATES: [(&str, &str); 4] = [
+    (
+        "resolvers.cfg",
+        include_str!("../../../../provision/ingress/resolvers.cfg.j2"),
+    ),
+    ("host.cfg", include_str!("../../../../provision/ingress/host.cfg.j2")),
+    (
+        "router.cfg",
+        include_str!("../../../../provision/ingress/router.cfg.j2"),
+    ),
+    (
+        "listener.cfg",
+        include_str!("../../../../provision/ingress/listener.cfg.j2"),
+    ),
+];
+
+/// The monitoring port in a container. If a route uses it, the next free port is taken.
+const MONITOR: u16 = 8404;
+/// Number of routers that one listener forwards connections to. With more hosts the load is still
+/// shared, because listeners use different routers.
+const ROUTERS_OF_A_LISTENER: u16 = 8;
+/// Minimum number of server slots for replicas, so that scaling rarely changes the configuration.
+const LEAST_SLOTS: u64 = 16;
+/// Maximum number of server slots, so that one service cannot exhaust the memory of the routers.
+const MOST_SLOTS: u64 = 2048;
+/// Maximum length of a value in bytes.
+const LONGEST_WORD: usize = 1024;
+
+static ENVIRONMENT: LazyLock<Environment<'static>> = LazyLock::new(environment);
+
+/// Returns a monitoring port that is not in `listens`.
+pub(super) fn monitor(listens: &[u16]) -> u16 {
+    (MONITOR..u16::MAX)
+        .find(|port| !listens.contains(port))
+        .unwrap_or(MONITOR)
+}
+
+/// Renders the configuration of the routers. `claims`: valid and without conflicts. `nodes`: number
+/// of hosts in the cluster, and so of the replicas of a global service.
+pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
+    let routes: Vec<(&Claim, usize, &ClaimedRoute)> = claims
+        .iter()
+        .flat_map(|claim| {
+            claim
+                .routes
+                .iter()
+                .enumerate()
+                .map(move |(index, route)| (claim, index, route))
+        })
+        .filter(|(claim, _, route)| !has_successor_with_route(claims, claim, route))
+        .collect();
+    let mut listens: Vec<u16> = routes.iter().map(|(_, _, route)| route.listen).collect();
+    listens.sort_unstable();
+    listens.dedup();
+    let listeners: Vec<Value> = listens
+        .iter()
+        .map(|port| {
+            let here = || routes.iter().filter(|(_, _, route)| route.listen == *port);
+            let protocol = here()
+                .next()
+                .map_or(RouteProtocol::Http, |(_, _, route)| route.protocol);
+            let mut certificates: Vec<String> = here().filter_map(|(_, _, route)| route.certificate.clone()).collect();
+            certificates.sort();
+            certificates.dedup();
+            let mut rules: Vec<RoutingRule> = here()
+                .flat_map(|(claim, index, route)| rules(claim, *index, route))
+                .collect();
+            rules.sort();
+            let rules: Vec<Value> = rules.iter().map(RoutingRule::value).collect();
+            context! { port, protocol => protocol.as_str(), certificates, routes => rules }
+        })
+        .collect();
+    let backends: Vec<Value> = routes
+        .iter()
+        .map(|(claim, index, route)| {
+            context! {
+                name => backend(claim, *index),
+                service => claim.name.as_str(),
+                port => route.port,
+                protocol => route.protocol.as_str(),
+                sticky => route.sticky,
+                health => route.health.as_deref(),
+                health_host => health_host(route),
+                slots => slots(claim.replicas.unwrap_or(nodes)),
+                awaited => has_replicas(claim) || also_serving(claims, claim, route).any(|(other, _)| has_replicas(other)),
+                others => others(claims, claim, route, nodes),
+            }
+        })
+        .collect();
+    render(
+        "router.cfg",
+        context! { monitor => monitor(&listens), listeners, backends },
+    )
+}
+
+/// Renders the configuration of the listener for a port.
+pub(super) fn listener(port: u16) -> String {
+    let values = context! { monitor => monitor(&[port]), port, routers => NAME, slots => ROUTERS_OF_A_LISTENER };
+    render("listener.cfg", values)
+}
+
+/// Returns whether a service that replaces this one has the same route. One backend then serves the
+/// route for both.
+fn has_successor_with_route(claims: &[Claim], claim: &Claim, route: &ClaimedRoute) -> bool {
+    let mut before = claims.iter().filter(|other| other.takes_precedence_over(claim));
+    before.any(|other| other.routes.iter().any(|same| same.matches_same_requests(route)))
+}
+
+/// Returns the services whose replicas serve a route in addition to those of this claim.
+fn also_serving<'a>(
+    claims: &'a [Claim],
+    claim: &'a Claim,
+    route: &'a ClaimedRoute,
+) -> impl Iterator<Item = (&'a Claim, &'a ClaimedRoute)> {
+    let others = claims.iter().filter(|other| claim.takes_precedence_over(other));
+    others.filter_map(|other| {
+        Some((
+            other,
+            other.routes.iter().find(|same| same.matches_same_requests(route))?,
+        ))
+    })
+}
+
+fn others(claims: &[Claim], claim: &Claim, route: &ClaimedRoute, nodes: u64) -> Vec<Value> {
+    let others = also_serving(claims, claim, route).map(|(other, route)| {
+        let slots = slots(other.replicas.unwrap_or(nodes));
+        context! { service => other.name.as_str(), port => route.port, slots }
+    });
+    others.collect()
+}
+
+/// Returns whether a service has replicas. Routers do not wait for one without any.
+fn has_replicas(claim: &Claim) -> bool {
+    claim.replicas != Some(0)
+}
+
+fn backend(claim: &Claim, index: usize) -> String {
+    format!("{}.{index}", claim.name)
+}
+
+/// Returns the number of server slots. While replicas are replaced, there are up to twice as many.
+fn slots(replicas: u64) -> u64 {
+    replicas
+        .saturating_mul(2)
+        .min(MOST_SLOTS)
+        .next_power_of_two()
+        .max(LEAST_SLOTS)
+}
+
+/// Returns the host name for health checks. A replica may reject requests for other names.
+fn health_host(route: &ClaimedRoute) -> &str {
+    route
+        .hosts
+        .iter()
+        .map(String::as_str)
+        .find(|host| !host.starts_with('*'))
+        .unwrap_or("localhost")
+}
+
+/// A routing rule of a listening port. The sort order is the order of evaluation: the most specific
+/// rule first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RoutingRule<'a> {
+    /// 0 for a host name, 1 for a pattern, 2 for any host.
+    width: u8,
+    /// Longer ones come first.
+    shortness: std::cmp::Reverse<usize>,
+    host: &'a str,
+    path: &'a str,
+    backend: String,
+}
+
+fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute) -> Vec<RoutingRule<'a>> {
+    let path = route.path.as_deref().unwrap_or_default();
+    let rule = |width: u8, host: &'a str| RoutingRule {
+        width,
+        // Among patterns the longer one is more specific. Then the longer path comes first.
+        shortness: std::cmp::Reverse(host.len() * 10_000 * usize::from(width == 1) + path.len()),
+        host,
+        path,
+        backend: backend(claim, index),
+    };
+    match route.hosts.is_empty() {
+        true => vec![rule(2, "")],
+        false => {
+            let rules = route
+                .hosts
+                .iter()
+                .map(|host| rule(u8::from(host.starts_with("*.")), host));
+            rules.collect()
+        }
+    }
+}
+
+impl RoutingRule<'_> {
+    fn value(&self) -> Value {
+        let domain: Option<Vec<String>> = self
+            .host
+            .strip_prefix("*.")
+            .map(|rest| rest.split('.').map(str::to_owned).collect());
+        context! { backend => self.backend.as_str(), host => self.host, domain, path => self.path }
+    }
+}
+
+/// Checks a value and escapes it, so that it is a single word of the configuration. `None` if it is
+/// empty or too long, has a control character, or would be read as an option.
+pub(super) fn word(text: &str) -> Option<String> {
+    if !(1..=LONGEST_WORD).contains(&text.len()) || text.starts_with('-') || text.contains(char::is_control) {
+        return None;
+    }
+    let mut word = String::new();
+    for byte in text.bytes() {
+        match byte {
+            b'a'..=b'z'
+            | b'A'..=b'Z'
+            | b'0'..=b'9'
+            | b'/'
+            | b'.'
+            | b'_'
+            | b'-'
+            | b'~'
+            | b'?'
+            | b'='
+            | b'&'
+            | b'%'
+            | b':'
+            | b'@'
+            | b'+'
+            | b',' => word.push(char::from(byte)),
+            other => word.push_str(&format!("\\x{other:02x}")),
+        }
+    }
+    Some(word)
+}
+
+fn render(name: &str, values: Value) -> String {
+    ENVIRONMENT
+        .get_template(name)
+        .and_then(|template| template.render(values))
+        .expect("claims are validated, and tests render each branch of the templates")
+}
+
+fn environment() -> Environment<'static> {
+    let mut environment = Environment::new();
+    environment.set_auto_escape_callback(|_| AutoEscape::None);
+    environment.set_formatter(|output, _, value| {
+        let word = word(&value.to_string()).ok_or(ErrorKind::InvalidOperation)?;
+        Ok(output.write_str(&word)?)
+    });
+    environment.set_undefined_behavior(UndefinedBehavior::Strict);
+    let syntax = SyntaxConfig::builder()
+        .trim_blocks(true)
+        .lstrip_blocks(true)
+        .keep_trailing_newline(true)
+        .build()
+        .expect("these are the default delimiters");
+    environment.set_syntax(syntax);
+    for (name, text) in TEMPLATES {
+        environment
+            .add_template(name, text)
+            .expect("the templates are compiled in, and tests render each of their branches");
+    }
+    environment
+}

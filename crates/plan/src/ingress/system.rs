@@ -1,0 +1,309 @@
+//! Defines the system services of the ingress, routers and listeners, as Swarm services with their
+//! configurations.
+//!
+//! `deploy` determines their image, because that requires a registry or an engine.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
+
+use super::NAME;
+use super::claims::Claim;
+use super::clash::clashes;
+use super::error::IngressError;
+use super::networks::network_of;
+use super::render::{self, READY};
+use crate::engine_types::{nanoseconds, some_if_any};
+use crate::{Readiness, ServicePlan, digest};
+use hoist_engine::{ImageName, labels, models};
+
+/// Path of the configuration in a container of the ingress.
+const CONFIGURATION: &str = "/etc/hoist/haproxy.cfg";
+/// User and group of HAProxy: `nobody`, who owns no file in either image.
+const NOBODY: &str = "65534";
+/// Kernel settings of the containers. HAProxy binds low ports without a capability, and a router
+/// forwards no packets between the networks of projects.
+const SYSCTLS: [(&str, &str); 2] = [
+    ("net.ipv4.ip_unprivileged_port_start", "0"),
+    ("net.ipv4.ip_forward", "0"),
+];
+/// Minimum time for open requests and connections when a router stops.
+const LEAST_DRAIN: Duration = Duration::from_secs(30);
+
+/// The services, networks and configurations of the ingress.
+#[derive(Debug, Clone)]
+pub struct System {
+    pub configs: Vec<SystemConfig>,
+    /// Names of the networks. The routers join all of them.
+    pub networks: BTreeSet<String>,
+    pub routers: ServicePlan,
+    /// Ingress listeners by port.
+    pub listeners: BTreeMap<u16, ServicePlan>,
+}
+
+/// A configuration, stored as a config in the cluster. The name contains a digest of the content.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SystemConfig {
+    pub name: String,
+    pub content: String,
+}
+
+impl System {
+    /// Returns the routers' service, configured to accept connections only from `subnet`. That is
+    /// the subnet of the listeners, which the cluster assigns.
+    pub fn routers_behind(&self, subnet: &str) -> ServicePlan {
+        let mut routers = self.routers.clone();
+        let template = routers.spec.task_template.get_or_insert_default();
+        template.container_spec.get_or_insert_default().env = Some(vec![format!("LISTENERS={subnet}")]);
+        routers
+    }
+
+    /// Returns an idle service that connects every host to the networks of the routers.
+    ///
+    /// Swarm updates a node when it gets its first replica in a network. At each update of a node,
+    /// it stops the outdated replicas of global services there at once, despite `start-first`
+    /// (*swarmkit*: `reconcileOneNode`). So a new router must not be that first replica.
+    pub fn connector(&self) -> ServicePlan {
+        let digest: String = digest::of(&self.networks).chars().take(8).collect();
+        let mut connector = self.routers.clone();
+        connector.service = format!("{NAME}-connect-{digest}");
+        connector.spec.name = Some(connector.service.clone());
+        connector.spec.labels = Some(system_labels());
+        connector.spec.task_template.get_or_insert_default().container_spec = Some(models::TaskSpecContainerSpec {
+            command: Some(["sleep", "infinity"].map(str::to_owned).to_vec()),
+            stop_signal: Some("SIGKILL".to_owned()),
+            ..unprivileged()
+        });
+        connector
+    }
+
+    /// Returns the system services, routers first.
+    pub fn services(&self) -> impl Iterator<Item = &ServicePlan> {
+        std::iter::once(&self.routers).chain(self.listeners.values())
+    }
+}
+
+/// Returns the system services for these claims. `None` if there are no routes. `nodes`: number of
+/// hosts in the cluster.
+///
+/// # Errors
+///
+/// All conflicts between the claims.
+pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<IngressError>> {
+    let clashes = clashes(claims);
+    if !clashes.is_empty() {
+        return Err(clashes);
+    }
+    let routes = || claims.iter().flat_map(|claim| &claim.routes);
+    let ports: BTreeSet<u16> = routes().map(|route| route.listen).collect();
+    if ports.is_empty() {
+        return Ok(None);
+    }
+    let listens: Vec<u16> = ports.iter().copied().collect();
+    let mut certificates: Vec<&str> = routes().filter_map(|route| route.certificate.as_deref()).collect();
+    certificates.sort_unstable();
+    certificates.dedup();
+    let drain = routes().filter_map(|route| route.drain).max().map(Duration::from_secs);
+    let config = config(NAME, render::router(claims, nodes as u64));
+    let of_projects = claims.iter().map(|claim| network_of(&claim.project));
+    let networks: BTreeSet<String> = of_projects.chain([NAME.to_owned()]).collect();
+    let routers = SystemService {
+        name: NAME.to_owned(),
+        config: &config,
+        certificates,
+        networks: networks.iter().map(String::as_str).collect(),
+        monitor: render::monitor(&listens),
+        publishes: None,
+        drain: drain.unwrap_or_default().max(LEAST_DRAIN),
+    };
+    let routers = routers.plan(nodes);
+    let mut configs = vec![config];
+    let mut listeners = BTreeMap::new();
+    for port in ports {
+        let name = format!("{NAME}-{port}");
+        let config = self::config(&name, render::listener(port));
+        let listener = SystemService {
+            name,
+            config: &config,
+            certificates: Vec::new(),
+            networks: vec![NAME],
+            monitor: render::monitor(&[port]),
+            publishes: Some(port),
+            drain: LEAST_DRAIN,
+        };
+        listeners.insert(port, listener.plan(nodes));
+        configs.push(config);
+    }
+    Ok(Some(System {
+        configs,
+        networks,
+        routers,
+        listeners,
+    }))
+}
+
+/// Returns the labels that all resources of the ingress have.
+pub(super) fn system_labels() -> HashMap<String, String> {
+    HashMap::from([(labels::SYSTEM.to_owned(), labels::SYSTEM_INGRESS.to_owned())])
+}
+
+/// Returns the settings that all containers of the ingress have.
+fn unprivileged() -> models::TaskSpecContainerSpec {
+    models::TaskSpecContainerSpec {
+        labels: Some(system_labels()),
+        user: Some(format!("{NOBODY}:{NOBODY}")),
+        capability_drop: Some(vec!["ALL".to_owned()]),
+        read_only: Some(true),
+        sysctls: Some(SYSCTLS.map(|(name, value)| (name.to_owned(), value.to_owned())).into()),
+        ..Default::default()
+    }
+}
+
+fn config(stem: &str, content: String) -> SystemConfig {
+    let digest: String = digest::of(&content).chars().take(12).collect();
+    SystemConfig {
+        name: format!("{stem}_{digest}"),
+        content,
+    }
+}
+
+/// One system service, which runs on every host.
+struct SystemService<'a> {
+    name: String,
+    config: &'a SystemConfig,
+    certificates: Vec<&'a str>,
+    networks: Vec<&'a str>,
+    monitor: u16,
+    /// The host port that the service holds. Such a service must stop a replica before the next one
+    /// starts.
+    publishes: Option<u16>,
+    drain: Duration,
+}
+
+impl SystemService<'_> {
+    fn plan(&self, nodes: usize) -> ServicePlan {
+        let mut spec = models::ServiceSpec {
+            name: Some(self.name.clone()),
+            labels: None,
+            task_template: Some(self.task_template()),
+            mode: Some(models::ServiceSpecMode {
+                global: Some(HashMap::new()),
+                ..Default::default()
+            }),
+            update_config: None,
+            rollback_config: None,
+            networks: None,
+            endpoint_spec: Some(self.endpoint()),
+        };
+        let mut all = system_labels();
+        all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&spec));
+        spec.labels = Some(all);
+        spec.update_config = Some(self.update_config(nodes));
+        ServicePlan {
+            service: self.name.clone(),
+            image: ImageName::parse("haproxy"),
+            exact_image: None,
+            force: false,
+            spec,
+            replicas: None,
+            must_be: Readiness::Running,
+            in_service: None,
+        }
+    }
+
+    fn task_template(&self) -> models::TaskSpec {
+        let file = |name: &str| models::TaskSpecContainerSpecFile {
+            name: Some(name.to_owned()),
+            uid: Some(NOBODY.to_owned()),
+            gid: Some(NOBODY.to_owned()),
+            mode: Some(0o400),
+        };
+        let secrets = self
+            .certificates
+            .iter()
+            .map(|name| models::TaskSpecContainerSpecSecrets {
+                file: Some(file(name)),
+                secret_name: Some((*name).to_owned()),
+                ..Default::default()
+            });
+        let configs = vec![models::TaskSpecContainerSpecConfigs {
+            file: Some(models::TaskSpecContainerSpecFile1 {
+                name: Some(CONFIGURATION.to_owned()),
+                uid: Some("0".to_owned()),
+                gid: Some("0".to_owned()),
+                mode: Some(0o444),
+            }),
+            config_name: Some(self.config.name.clone()),
+            ..Default::default()
+        }];
+        let networks = self.networks.iter().map(|name| models::NetworkAttachmentConfig {
+            target: Some((*name).to_owned()),
+            ..Default::default()
+        });
+        let seconds = |seconds| Some(nanoseconds(Duration::from_secs(seconds)));
+        let probe = ["CMD", "bash", "-c", READY, "ready", &self.monitor.to_string()].map(str::to_owned);
+        models::TaskSpec {
+            container_spec: Some(models::TaskSpecContainerSpec {
+                command: Some(["haproxy", "-db", "-f", CONFIGURATION].map(str::to_owned).to_vec()),
+                // On this signal HAProxy accepts no new connections and finishes the open ones.
+                stop_signal: Some("SIGUSR1".to_owned()),
+                stop_grace_period: Some(nanoseconds(self.drain)),
+                health_check: Some(models::HealthConfig {
+                    test: Some(probe.to_vec()),
+                    interval: seconds(3),
+                    // A host with little free processor time answers late. Replacing the container
+                    // would use even more processor time.
+                    timeout: seconds(60),
+                    retries: Some(5),
+                    start_period: seconds(30),
+                    start_interval: None,
+                }),
+                configs: Some(configs),
+                secrets: some_if_any(secrets.collect()),
+                ..unprivileged()
+            }),
+            restart_policy: Some(models::TaskSpecRestartPolicy {
+                condition: Some(models::TaskSpecRestartPolicyConditionEnum::ANY),
+                delay: seconds(1),
+                ..Default::default()
+            }),
+            networks: Some(networks.collect()),
+            ..Default::default()
+        }
+    }
+
+    fn endpoint(&self) -> models::EndpointSpec {
+        let ports = self.publishes.map(|port| {
+            vec![models::EndpointPortConfig {
+                name: None,
+                protocol: Some(models::EndpointPortConfigProtocolEnum::TCP),
+                target_port: Some(i64::from(port)),
+                published_port: Some(i64::from(port)),
+                // Published on each host directly: this keeps the clients' addresses and does not
+                // need IPVS.
+                publish_mode: Some(models::EndpointPortConfigPublishModeEnum::HOST),
+            }]
+        });
+        models::EndpointSpec {
+            mode: Some(models::EndpointSpecModeEnum::DNSRR),
+            ports,
+        }
+    }
+
+    /// Returns the update settings: at most three batches, regardless of the number of hosts. If a
+    /// replica does not become ready, the update is rolled back.
+    ///
+    /// Up to three routers are replaced at once, because each old one works until its successor is
+    /// ready.
+    fn update_config(&self, nodes: usize) -> models::ServiceSpecUpdateConfig {
+        let (order, least) = match self.publishes {
+            Some(_) => (models::ServiceSpecUpdateConfigOrderEnum::STOP_FIRST, 1),
+            None => (models::ServiceSpecUpdateConfigOrderEnum::START_FIRST, 3),
+        };
+        models::ServiceSpecUpdateConfig {
+            parallelism: Some(i64::try_from(nodes.div_ceil(3).max(least)).unwrap_or(1)),
+            failure_action: Some(models::ServiceSpecUpdateConfigFailureActionEnum::ROLLBACK),
+            order: Some(order),
+            ..Default::default()
+        }
+    }
+}

@@ -1,0 +1,430 @@
+//! Plans changes: compares a project with an observation and returns the steps as a [`Plan`].
+//!
+//! Decides how each Compose service runs (Swarm service or containers), on which hosts, and in
+//! which order. Does no I/O, so the same input always gives the same plan.
+
+mod affinity;
+pub mod comparison;
+mod containers;
+pub mod dependencies;
+pub mod diagnosis;
+pub mod digest;
+pub mod drill;
+pub mod engine_releases;
+mod engine_types;
+pub mod error;
+pub mod ingress;
+mod intent;
+mod one_off;
+pub mod operations;
+pub mod order;
+pub mod placement;
+mod plan_builder;
+pub mod preflight;
+pub mod registry_mirror;
+pub mod replacement;
+pub mod resources;
+mod running_service;
+pub mod survival;
+pub mod swarm;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hoist_compose::Place;
+use hoist_engine::{ImageName, labels, models};
+use operations::in_service;
+use resources::host_paths;
+use swarm::replicas;
+
+pub use comparison::{Consequence, Difference, Reason};
+pub use containers::container_spec::{INTERFACE_NAME, hook_command};
+pub use containers::secret_folder;
+pub use engine_types::compose_labels;
+pub use error::PlanError;
+pub use intent::{Intent, UpOptions};
+pub use one_off::OneOff;
+pub use operations::down::{DownPlanOptions, down, left_running};
+pub use operations::up::up;
+pub use plan_builder::Situation;
+pub use swarm::update_pace::UpdatePace;
+
+/// The ordered steps from the observed state to the desired one.
+#[derive(Debug, Clone, Default)]
+pub struct Plan {
+    pub steps: Vec<Step>,
+    /// Services that need no change.
+    pub unchanged: Vec<String>,
+    /// Running containers that need no change, with their hosts.
+    pub running: Vec<(String, String)>,
+    /// Host paths that must exist before the first step runs.
+    pub host_paths: Vec<host_paths::HostPath>,
+    /// The new requirements of the plan that only the hosts can confirm.
+    pub requirements: preflight::requirements::Requirements,
+    /// The addresses of the project's networks in a cluster, after the plan.
+    pub addresses: Vec<preflight::addresses::AddressUse>,
+    /// The subnets of the cluster's address range, after the plan.
+    pub range: Option<preflight::addresses::RangeUse>,
+    /// Notes for the operator, such as a reason for a deviation from the Compose file.
+    pub notes: Vec<Note>,
+    /// The container that `hoist run` creates after the steps.
+    pub one_off: Option<Box<ContainerPlan>>,
+}
+
+impl Plan {
+    /// Returns whether the plan has no steps.
+    pub fn is_empty(&self) -> bool {
+        self.steps.is_empty()
+    }
+
+    /// Returns the images that the plan builds or provides.
+    pub fn images(&self) -> BTreeSet<&ImageName> {
+        self.steps.iter().filter_map(|step| step.action.image()).collect()
+    }
+
+    /// Returns the number of changes. Each image and each container counts once, whatever the
+    /// number of steps is.
+    pub fn changes(&self) -> usize {
+        let others = self.steps.iter().filter(|step| step.action.image().is_none());
+        let others = others.filter(|step| !matches!(step.action, Action::AwaitDependency { .. }));
+        self.images().len() + others.map(|step| step.action.containers().len().max(1)).sum::<usize>()
+    }
+}
+
+/// One step of a plan.
+#[derive(Debug, Clone)]
+pub struct Step {
+    pub action: Action,
+    /// Indices of the steps that must succeed first.
+    pub after: Vec<usize>,
+    /// Why the step is necessary: `new`, `environment.MODE: a → b`, `not in the file`.
+    pub reason: Reason,
+}
+
+/// A message that is printed once with the plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Note {
+    pub message: String,
+    /// Attribute path in the Compose file that the message is about, if there is one.
+    pub path: Option<String>,
+    /// Location of that attribute, or of its nearest parent in the file.
+    pub place: Option<Place>,
+    /// Attributes that differ from the file and stay as they are.
+    pub differences: Vec<Difference>,
+}
+
+/// The action of a step.
+#[derive(Debug, Clone)]
+pub enum Action {
+    /// Starts an existing host that is stopped.
+    StartHost {
+        host: String,
+    },
+    /// Creates a host. Includes bootstrap and joining the cluster.
+    CreateHost {
+        host: String,
+        group: String,
+        provider: &'static str,
+    },
+    /// Removes a host from the cluster and deletes it.
+    RemoveHost {
+        host: String,
+    },
+    /// Bootstraps an existing host: installs and configures Docker and joins the host to the
+    /// cluster.
+    BootstrapHost {
+        host: String,
+    },
+    /// Replaces a host with a new one of the same name, after the old one is drained.
+    ReplaceHost {
+        host: String,
+        group: String,
+        provider: &'static str,
+    },
+    /// Changes the number of managers of the cluster.
+    ChangeManagers {
+        to: usize,
+    },
+    /// Creates, changes or removes a provider resource other than a host.
+    ChangeResource {
+        resource: hoist_hosts::ResourceChange,
+    },
+    BuildImage {
+        image: ImageName,
+        service: String,
+    },
+    /// Makes an image available on these hosts: pulls it there, or streams it from the operator's
+    /// engine.
+    ProvideImage {
+        image: ImageName,
+        /// The service that has the image. If several have it, one that builds it.
+        service: String,
+        hosts: Vec<String>,
+    },
+    CreateNetwork {
+        network: Box<NetworkPlan>,
+    },
+    CreateVolume {
+        volume: Box<VolumePlan>,
+    },
+    /// Updates the hosts' copies of a file or folder that services mount.
+    CopyFiles {
+        /// Relative to the project folder.
+        source: std::path::PathBuf,
+        hosts: Vec<String>,
+        /// None of the hosts has a former version.
+        is_new: bool,
+    },
+    CreateObject {
+        object: ObjectPlan,
+    },
+    /// Changes the labels of a config or secret. Its content never changes.
+    RelabelObject {
+        object: ObjectPlan,
+        id: String,
+    },
+    CreateService {
+        service: Box<ServicePlan>,
+    },
+    UpdateService {
+        service: Box<ServicePlan>,
+        id: String,
+        version: u64,
+    },
+    /// Waits for a service that is up to date but whose replicas do not all run yet, for example
+    /// after an interrupted run.
+    AwaitService {
+        service: Box<ServicePlan>,
+        id: String,
+    },
+    /// Waits until the containers of the service `name` meet a condition in `depends_on` of
+    /// `service`.
+    AwaitDependency {
+        service: String,
+        name: String,
+        dependency: hoist_compose::model::Dependency,
+    },
+    CreateContainer {
+        container: Box<ContainerPlan>,
+    },
+    /// Replaces containers with new ones, at the service's update pace.
+    ReplaceContainers {
+        service: String,
+        pace: UpdatePace,
+        /// Keep the replaced containers until the operator confirms the change or rolls it back.
+        in_place: bool,
+        replacements: Vec<ContainerReplacement>,
+    },
+    StartContainer {
+        service: String,
+        host: String,
+        name: String,
+        id: String,
+        must_be: Readiness,
+        /// Stop the container first.
+        restart: bool,
+    },
+    RemoveContainer {
+        service: String,
+        host: String,
+        name: String,
+        id: String,
+        grace: Option<std::time::Duration>,
+    },
+    /// Stops a container and keeps it until the operator confirms the change or rolls it back.
+    SetAsideContainer {
+        service: String,
+        host: String,
+        name: String,
+        id: String,
+        grace: Option<std::time::Duration>,
+    },
+    RemoveService {
+        service: String,
+        name: String,
+        id: String,
+    },
+    /// Creates or updates the services of the pool's registry mirror.
+    SettleRegistryMirror {
+        upstream: String,
+        is_new: bool,
+    },
+    /// Updates the pool's ingress to the routes that services claim when the step runs.
+    SettleIngress {
+        ingress: ingress::IngressPlan,
+    },
+    RemoveNetwork {
+        name: String,
+        host: Option<String>,
+        id: String,
+        /// Containers that are disconnected first, by host and id. Later steps replace them.
+        disconnect: Vec<(String, String)>,
+    },
+    RemoveVolume {
+        name: String,
+        host: String,
+    },
+    /// Removes an anonymous volume, unless another container uses it.
+    RemoveAnonymousVolume {
+        /// The container that mounted it and the mount path: `shop-db-1:/data`.
+        mount: String,
+        name: String,
+        host: String,
+    },
+    RemoveObject {
+        kind: ObjectKind,
+        name: String,
+        id: String,
+    },
+}
+
+impl Action {
+    /// Returns the image that the action builds or provides.
+    fn image(&self) -> Option<&ImageName> {
+        match self {
+            Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => Some(image),
+            _ => None,
+        }
+    }
+
+    /// Returns the containers that the action creates.
+    pub fn containers(&self) -> Vec<&ContainerPlan> {
+        match self {
+            Action::CreateContainer { container } => vec![container],
+            Action::ReplaceContainers { replacements, .. } => {
+                replacements.iter().map(|replacement| &replacement.container).collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+}
+
+/// A new container that replaces an old one.
+#[derive(Debug, Clone)]
+pub struct ContainerReplacement {
+    pub container: ContainerPlan,
+    /// Id of the old container. `old_host` is its host.
+    pub old: String,
+    pub old_host: String,
+    pub reason: Reason,
+    /// Give the new container new anonymous volumes instead of those of the old one.
+    pub renew_volumes: bool,
+    /// How long the old container may take to stop. `None`: its own grace period.
+    pub grace: Option<std::time::Duration>,
+}
+
+/// A network to create.
+#[derive(Debug, Clone)]
+pub struct NetworkPlan {
+    pub name: String,
+    /// The engine to create it on. `None`: a network of the whole cluster.
+    pub host: Option<String>,
+    pub request: models::NetworkCreateRequest,
+    /// The id of the network with this name that an earlier step removes.
+    pub replaces: Option<String>,
+}
+
+/// A volume to create on one host.
+#[derive(Debug, Clone)]
+pub struct VolumePlan {
+    pub name: String,
+    pub host: String,
+    pub request: models::VolumeCreateRequest,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ObjectKind {
+    Config,
+    Secret,
+}
+
+/// A Swarm config or secret to create. The plan does not hold its content: `deploy` finds that by
+/// the key.
+#[derive(Debug, Clone)]
+pub struct ObjectPlan {
+    pub kind: ObjectKind,
+    /// Key in the Compose file.
+    pub key: String,
+    /// Name in the cluster. Contains the digest of the content.
+    pub name: String,
+    pub labels: BTreeMap<String, String>,
+}
+
+/// A Swarm service to create or update.
+#[derive(Debug, Clone)]
+pub struct ServicePlan {
+    /// Name in the Compose file.
+    pub service: String,
+    /// Image name from the Compose file. `deploy` puts the exact image into `spec` once it is
+    /// available.
+    pub image: ImageName,
+    /// The exact image, if known: the id of an image built on the operator's engine, or the image
+    /// that runs now.
+    pub exact_image: Option<ImageName>,
+    /// Replace the replicas even if nothing differs.
+    pub force: bool,
+    pub spec: models::ServiceSpec,
+    /// `None` for a global service.
+    pub replicas: Option<u64>,
+    pub must_be: Readiness,
+    /// Options of an upgrade in place. If set, the previous specification is kept until the
+    /// operator confirms the change or rolls it back.
+    pub in_service: Option<in_service::InService>,
+}
+
+impl ServicePlan {
+    /// Returns the plan for a specification that already ran, independent of any Compose file. Its
+    /// image is exact, so no registry is queried for it.
+    pub fn from_previous_spec(service: &str, spec: models::ServiceSpec) -> ServicePlan {
+        let image = spec.labels.as_ref().and_then(|own| own.get(labels::STACK_IMAGE));
+        let mode = spec.mode.clone().unwrap_or_default();
+        let replicated = mode.replicated.and_then(|replicated| replicated.replicas);
+        let completions = mode.replicated_job.and_then(|job| job.total_completions);
+        ServicePlan {
+            service: service.to_owned(),
+            image: ImageName::parse(image.map_or("", String::as_str)),
+            exact_image: None,
+            force: false,
+            replicas: replicated.or(completions).and_then(|count| u64::try_from(count).ok()),
+            must_be: match replicas::is_job(&spec) {
+                true => Readiness::Completed,
+                false => Readiness::Running,
+            },
+            in_service: None,
+            spec,
+        }
+    }
+}
+
+/// A container to create.
+#[derive(Debug, Clone)]
+pub struct ContainerPlan {
+    pub service: String,
+    pub number: u64,
+    pub host: String,
+    pub name: String,
+    pub image: ImageName,
+    pub platform: Option<String>,
+    /// The request to the engine. `service:NAME` in it stands for the first container of that
+    /// service on the same host. It appears where namespaces or volumes are shared.
+    pub body: models::ContainerCreateBody,
+    /// Networks after the first. The container joins them before it starts.
+    pub networks: Vec<(String, models::EndpointSettings)>,
+    /// Configs and secrets. They are copied into the container before it starts.
+    pub files: Vec<(ObjectKind, hoist_compose::model::FileReference)>,
+    pub must_be: Readiness,
+    /// Start this container and wait until it is healthy before the old one stops.
+    pub starts_first: bool,
+}
+
+/// The state that a service must reach before its dependents start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Readiness {
+    /// Created, and not started.
+    Created,
+    /// Started, whatever happens then.
+    Started,
+    /// Running and, if it has a healthcheck, healthy.
+    Running,
+    /// Exited with code 0.
+    Completed,
+}

@@ -1,0 +1,216 @@
+//! Determines which replicas can leave a host before it is drained, and which cannot.
+//!
+//! Considers placement constraints, pinned services and free capacity on other hosts.
+
+use crate::placement;
+use crate::resources::{anonymous_volumes, images};
+use crate::swarm::replicas::Replicas;
+use hoist_engine::models::{EndpointPortConfigPublishModeEnum, ServiceSpec};
+use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::{ImageName, labels};
+
+/// The effects of draining one host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Draining {
+    pub moves: Vec<ServiceMove>,
+    pub stays: Vec<ImmovableWorkload>,
+}
+
+/// A service whose replicas move to other hosts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServiceMove {
+    /// Id of the service in the cluster.
+    pub id: String,
+    /// `PROJECT_SERVICE`, the name in the cluster.
+    pub service: String,
+    /// Desired number of replicas on all hosts.
+    pub replicas: u64,
+    /// Number of running replicas on all hosts.
+    pub running: u64,
+    /// Number of replicas on this host.
+    pub here: u64,
+    /// Names of the hosts that can take the replicas.
+    pub onto: Vec<String>,
+    /// The exact image, if no registry has it. The other hosts get it from this one.
+    pub image: Option<ImageName>,
+    /// Paths of anonymous volumes whose data is deleted with the replicas on this host:
+    /// `` `/data`, `/logs` ``.
+    pub data: Option<String>,
+    /// Whether new replicas can start on other hosts before these stop. `Err`: why not, which means
+    /// an interruption.
+    pub overlap: Result<(), String>,
+}
+
+/// Something that runs on the host and cannot run on any other.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ImmovableWorkload {
+    /// `service shop_db`, `container shop-web-1`.
+    pub what: String,
+    pub why: String,
+    /// It stops when the host is drained. Otherwise it keeps running.
+    pub stops: bool,
+}
+
+/// Determines the effects of draining a host. `tasks`: of all services. `containers`: those on this
+/// host.
+pub fn draining(
+    host: &str,
+    nodes: &[ObservedNode],
+    services: &[ObservedService],
+    tasks: &[ObservedTask],
+    containers: &[ObservedContainer],
+) -> Draining {
+    let mut draining = Draining::default();
+    let (own, others): (Vec<&ObservedNode>, Vec<&ObservedNode>) =
+        nodes.iter().partition(|node| node.host_name() == host);
+    let (of_cluster, containers): (Vec<&ObservedContainer>, Vec<&ObservedContainer>) =
+        (containers.iter()).partition(|container| container.labels.contains_key(labels::TASK));
+    let data = |service: &ObservedService| {
+        let own = of_cluster.iter().copied().filter(|found| is_of(found, service));
+        anonymous_volumes::list(&anonymous_volumes::paths(own))
+    };
+    for service in services {
+        let running: Vec<&ObservedTask> = tasks
+            .iter()
+            .filter(|task| task.service_id == service.id && runs(task))
+            .collect();
+        let on = |node: &ObservedNode| {
+            running
+                .iter()
+                .filter(|task| task.node_id.as_ref() == Some(&node.id))
+                .count()
+        };
+        let here: usize = own.iter().map(|node| on(node)).sum();
+        // A global service already has replicas on the other hosts.
+        let Some(replicas) = service.replicas.filter(|_| here > 0) else {
+            continue;
+        };
+        match fitting(service, &others) {
+            Err(why) => draining.stays.push(ImmovableWorkload {
+                what: format!("service {}", service.name),
+                why,
+                stops: true,
+            }),
+            Ok(fitting) => draining.moves.push(ServiceMove {
+                id: service.id.clone(),
+                service: service.name.clone(),
+                replicas,
+                // More may run for a moment after the service was scaled down.
+                running: replicas.min(running.iter().filter(|task| task.state == TaskState::Running).count() as u64),
+                here: here as u64,
+                onto: fitting.iter().map(|node| node.host_name().to_owned()).collect(),
+                image: images::image_of(service).filter(images::is_in_no_registry),
+                data: data(service),
+                overlap: match Replicas::of(&service.spec, tasks.iter().filter(|task| task.service_id == service.id)) {
+                    replicas if replicas.completed > 0 => {
+                        Err("its replicas run to completion and would do their work twice".to_owned())
+                    }
+                    _ => check_capacity(&service.spec, &fitting, on, here),
+                },
+            }),
+        }
+    }
+    let placed = containers.into_iter().filter(|container| container.state == "running");
+    draining.stays.extend(placed.map(|container| ImmovableWorkload {
+        what: format!("container {}", container.name),
+why: match container.is_one_off() { true => "it is a one-off container".to_owned(), false => format!(
+            "the cluster does not move containers; the next `hoist up` of its project recreates it on another host{}",
+            without_data(container)
+        ) },
+        stops: false,
+    }));
+    draining
+}
+
+/// Returns the end of a sentence about data that a container does not have on another host. Empty
+/// if there is no such data.
+fn without_data(container: &ObservedContainer) -> String {
+    anonymous_volumes::list(&anonymous_volumes::paths([container]))
+        .map(|paths| format!(", without its data at {paths}, which is in anonymous volumes"))
+        .unwrap_or_default()
+}
+
+/// Returns whether a container is a running replica of the service.
+fn is_of(container: &ObservedContainer, service: &ObservedService) -> bool {
+    container.state == "running" && container.labels.get(labels::TASK_SERVICE) == Some(&service.id)
+}
+
+/// Returns whether a task runs or is about to run.
+fn runs(task: &ObservedTask) -> bool {
+    task.state <= TaskState::Running && task.desired_state <= TaskState::Running && task.node_id.is_some()
+}
+
+/// Returns the other hosts that can run the service. `Err`: why there is none.
+fn fitting<'a>(service: &ObservedService, others: &[&'a ObservedNode]) -> Result<Vec<&'a ObservedNode>, String> {
+    if service.labels.contains_key(labels::PINNED_TO) {
+        return Err("its volumes are on this host".to_owned());
+    }
+    let placement = service
+        .spec
+        .task_template
+        .as_ref()
+        .and_then(|template| template.placement.as_ref());
+    let constraints = placement
+        .and_then(|placement| placement.constraints.as_deref())
+        .unwrap_or_default();
+    let open = || others.iter().filter(|node| node.ready && node.active);
+    if open().next().is_none() {
+        return Err("no other host accepts replicas".to_owned());
+    }
+    let fitting: Vec<&ObservedNode> = (open())
+        .filter(|node| placement::broken(constraints, node).is_none())
+        .copied()
+        .collect();
+    if fitting.is_empty() {
+        let mut rules: Vec<String> = open()
+            .filter_map(|node| {
+                let rule = placement::broken(constraints, node)?;
+                Some(format!("{} (`{rule}` is not met)", node.host_name()))
+            })
+            .collect();
+        rules.sort();
+        return Err(format!("no other host fits: {}", rules.join(", ")));
+    }
+    Ok(fitting)
+}
+
+/// Checks whether the hosts have capacity for `more` replicas in addition to the running ones.
+fn check_capacity(
+    spec: &ServiceSpec,
+    fitting: &[&ObservedNode],
+    on: impl Fn(&ObservedNode) -> usize,
+    more: usize,
+) -> Result<(), String> {
+    let replicated = spec.mode.as_ref().is_none_or(|mode| mode.replicated.is_some());
+    if !replicated {
+        return Err("it is a job".to_owned());
+    }
+    let ports = spec
+        .endpoint_spec
+        .as_ref()
+        .and_then(|endpoint| endpoint.ports.as_deref());
+    let host_port = (ports.unwrap_or_default().iter())
+        .find(|port| port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST));
+    if let Some(port) = host_port
+        && fitting.iter().filter(|node| on(node) == 0).count() < more
+    {
+        let number = port.published_port.unwrap_or_default();
+        return Err(format!(
+            "each replica publishes host port {number}, and no other host has it free"
+        ));
+    }
+    let placement = spec
+        .task_template
+        .as_ref()
+        .and_then(|template| template.placement.as_ref());
+    let limit = placement.and_then(|placement| placement.max_replicas).unwrap_or(0);
+    if let Ok(limit @ 1..) = usize::try_from(limit) {
+        let free: usize = fitting.iter().map(|node| limit.saturating_sub(on(node))).sum();
+        if free < more {
+            return Err(format!(
+                "no capacity on the other hosts (`max_replicas_per_node: {limit}`)"
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,218 @@
+//! Handles orphans: services that run but are no longer in the Compose file. Lists them, or removes
+//! them with `--remove-orphans`.
+//!
+//! An orphan may still serve requests for a service of the file, after an upgrade or a rename. So
+//! it stops after the services of the file are up. It stops earlier only if one of them needs its
+//! port, volume or container name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::rolling::{self, SharedPort};
+use crate::containers::container_changes;
+use crate::plan_builder::PlanBuilder;
+use crate::replacement::replaces;
+use crate::resources::volumes;
+use crate::running_service::{RunningService, is_orphan};
+use crate::swarm::service_changes::is_global;
+use crate::{Action, ingress};
+use hoist_compose::model::{Project, Service};
+use hoist_engine::observation::{Cluster, ObservedContainer, ObservedService};
+use hoist_engine::{Observation, labels, models};
+
+/// Orphans by service name.
+type Orphans<'a> = BTreeMap<&'a str, Orphan<'a>>;
+
+#[derive(Default)]
+struct Orphan<'a> {
+    services: Vec<&'a ObservedService>,
+    containers: Vec<&'a ObservedContainer>,
+}
+
+fn orphans<'a>(project: &Project, observed: &'a Observation) -> Orphans<'a> {
+    let mut all = Orphans::new();
+    for service in observed
+        .services
+        .iter()
+        .filter(|found| is_orphan(project, &found.labels))
+    {
+        let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
+        all.entry(name).or_default().services.push(service);
+    }
+    let containers = observed.containers.iter().chain(&observed.set_aside);
+    for container in containers.filter(|found| is_orphan(project, &found.labels)) {
+        let name = container.labels.get(labels::SERVICE).unwrap_or(&container.name);
+        all.entry(name).or_default().containers.push(container);
+    }
+    all
+}
+
+/// Plans the removal of orphans that block a service from starting, and makes that service wait for
+/// it.
+pub(crate) fn remove_blocking_orphans(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
+    if !builder.intent.removes_orphans() {
+        return;
+    }
+    for (name, orphan) in orphans(builder.project, builder.situation.observed) {
+        let blocked: Vec<(&Service, String)> = chosen
+            .iter()
+            .filter_map(|service| Some((*service, blocks(builder, name, &orphan, service)?)))
+            .collect();
+        if blocked.is_empty() {
+            continue;
+        }
+        let steps = remove(builder, name, &orphan, &[]);
+        for (service, reason) in blocked {
+            let message = format!("`{name}` stops before `{}` starts: {reason}", service.name);
+            builder.note(message, Some(format!("services.{}", service.name)));
+            builder
+                .freeing_steps
+                .entry(service.name.clone())
+                .or_default()
+                .extend(&steps);
+        }
+    }
+}
+
+/// Returns why a service cannot start while an orphan runs. `None` if it can.
+fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &Service) -> Option<String> {
+    let observed = builder.situation.observed;
+    let found = RunningService::of(observed, name);
+    if let Some(SharedPort { port, hosts }) = rolling::shared_port(builder.project, service, observed, &found) {
+        let replicas = builder.replicas(service, None).saturating_add(found.replicas());
+        let on_every_host = is_global(service) || orphan.services.iter().any(|running| running.replicas.is_none());
+        if on_every_host || hosts.is_none_or(|hosts| replicas > hosts as u64) {
+            return Some(format!("both publish port {port}"));
+        }
+    }
+    let own_name = |container: &&ObservedContainer| service.container_name.as_ref() == Some(&container.name);
+    if orphan.containers.iter().any(own_name) {
+        return Some("both have the same `container_name`".to_owned());
+    }
+    // During an upgrade from one to the other, both ran on the same volumes.
+    let upgraded = found.labels().is_some_and(|own| replaces(own, &service.name));
+    if upgraded || RunningService::of(observed, &service.name).replicas() > 0 {
+        return None;
+    }
+    let mounted = orphan.volumes();
+    let keys = volumes::local_volumes(builder.project, service);
+    let shared = keys
+        .into_iter()
+        .find(|key| mounted.contains(builder.project.volumes[*key].name.as_str()))?;
+    Some(format!("only one of them can use volume `{shared}` at a time"))
+}
+
+impl<'a> Orphan<'a> {
+    /// Returns the names of the mounted volumes.
+    fn volumes(&self) -> BTreeSet<&'a str> {
+        let of_services = self.services.iter().copied().flat_map(volumes_of);
+        let of_containers = self.containers.iter().flat_map(|container| &container.volumes);
+        of_services
+            .chain(of_containers.map(|volume| volume.name.as_str()))
+            .collect()
+    }
+
+    fn has_route(&self) -> bool {
+        self.services
+            .iter()
+            .any(|service| service.labels.contains_key(labels::INGRESS))
+    }
+}
+
+/// Plans the removal of the remaining orphans, after all services of the file are up and their
+/// routes work. Without `--remove-orphans`, adds a note that lists them.
+pub(crate) fn remove_or_name(builder: &mut PlanBuilder<'_>, cluster: Option<&Cluster>) {
+    let mut orphans = orphans(builder.project, builder.situation.observed);
+    if !builder.intent.removes_orphans() {
+        name_all(builder, &orphans);
+        return;
+    }
+    for found in &builder.situation.observed.containers {
+        let has_ended = found.is_one_off() && found.state == "exited" && !is_orphan(builder.project, &found.labels);
+        if has_ended && builder.intent.up().is_some() && builder.removed_containers.insert(found.id.clone()) {
+            builder.push(container_changes::removal(found, None), Vec::new(), "left by `run`");
+        }
+    }
+    orphans.retain(|name, _| !builder.orphans.contains_key(*name));
+    keep_needed(builder, &mut orphans);
+    if let Some(cluster) = cluster
+        && orphans.values().any(Orphan::has_route)
+    {
+        // Update the routers first, so that they route to the services of the file.
+        ingress::settle(builder, cluster);
+    }
+    let services = builder.services.values().flatten().copied();
+    let after: Vec<usize> = services.chain(builder.ingress).collect();
+    for (name, orphan) in &orphans {
+        remove(builder, name, orphan, &after);
+    }
+}
+
+/// Keeps orphans that replaced a service which this run does not start. Otherwise nothing would
+/// serve its requests.
+fn keep_needed(builder: &mut PlanBuilder<'_>, orphans: &mut Orphans<'_>) {
+    let (project, observed) = (builder.project, builder.situation.observed);
+    let stopped = |service: &&Service| {
+        !builder.intent.selects(project, service) && RunningService::of(observed, &service.name).replicas() == 0
+    };
+    let stopped: Vec<&Service> = project.services.values().filter(stopped).collect();
+    orphans.retain(|name, _| {
+        let found = RunningService::of(observed, name);
+        let serves_for = stopped
+            .iter()
+            .find(|service| found.labels().is_some_and(|own| replaces(own, &service.name)));
+        if let Some(Service { name: service, .. }) = serves_for {
+            let message = format!(
+                "`{name}` is not in the file but is kept: it replaced `{service}`, which does not run (`hoist up {service}` starts it)"
+            );
+            builder.note(message, Some(format!("services.{service}")));
+        }
+        serves_for.is_none()
+    });
+}
+
+/// Returns the action that removes a Swarm service.
+pub(crate) fn service_removal(found: &ObservedService) -> Action {
+    Action::RemoveService {
+        service: found.labels.get(labels::SERVICE).unwrap_or(&found.name).clone(),
+        name: found.name.clone(),
+        id: found.id.clone(),
+    }
+}
+
+/// Returns the names of the volumes that a Swarm service mounts.
+pub(crate) fn volumes_of(service: &ObservedService) -> impl Iterator<Item = &str> {
+    let template = service.spec.task_template.as_ref();
+    let spec = template.and_then(|template| template.container_spec.as_ref());
+    let mounts = spec.and_then(|spec| spec.mounts.as_ref()).into_iter().flatten();
+    mounts
+        .filter(|mount| mount.typ == Some(models::MountType::VOLUME))
+        .filter_map(|mount| mount.source.as_deref())
+}
+
+/// Adds the steps that remove an orphan and returns their indices.
+fn remove(builder: &mut PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, after: &[usize]) -> Vec<usize> {
+    let services = orphan.services.iter().copied().map(service_removal);
+    let containers = orphan
+        .containers
+        .iter()
+        .map(|found| container_changes::removal(found, None));
+    let actions: Vec<Action> = services.chain(containers).collect();
+    let steps = actions
+        .into_iter()
+        .map(|action| builder.push(action, after.to_vec(), "not in the file"));
+    let steps: Vec<usize> = steps.collect();
+    builder.orphans.insert(name.to_owned(), steps.clone());
+    steps
+}
+
+fn name_all(builder: &mut PlanBuilder<'_>, orphans: &Orphans<'_>) {
+    if orphans.is_empty() || builder.intent.has(|options| options.ignore_orphans) {
+        return;
+    }
+    let names: Vec<String> = orphans.keys().map(|name| format!("`{name}`")).collect();
+    let message = format!(
+        "still running and no longer in the file: {} (`--remove-orphans` removes them)",
+        names.join(", ")
+    );
+    builder.note(message, None);
+}

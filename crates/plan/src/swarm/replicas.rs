@@ -1,0 +1,238 @@
+//! Determines the state of a Swarm service's replicas from their tasks: running, completed, or
+//! ended and not restarted.
+//!
+//! When a task ends, Swarm changes its desired state and, if it restarts the replica, creates the
+//! next task at the same moment. A replica is therefore active while Swarm wants one of its tasks
+//! to run: the task's desired state is `running`, or a state that precedes it, such as `ready`.
+//! During a start-first update, a replica has two such tasks, and the newer one may fail.
+//!
+//! If a replica has no such task, its newest task shows how it ended, regardless of the restart
+//! policy.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{Readiness, ServicePlan};
+use hoist_compose::model::Service;
+use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
+use hoist_engine::{Observation, labels, models};
+
+/// The replicas of one service, counted by state.
+#[derive(Debug, Default)]
+pub struct Replicas<'a> {
+    /// Running or about to run.
+    pub current: u64,
+    /// Running and, if they have a healthcheck, healthy.
+    pub running: u64,
+    /// Exited with code 0 and not restarted.
+    pub completed: u64,
+    /// Failed or stopped, and not restarted.
+    pub given_up: Vec<&'a ObservedTask>,
+}
+
+impl<'a> Replicas<'a> {
+    /// Counts the replicas of a service. `tasks`: its tasks, newest first.
+    pub fn of(spec: &models::ServiceSpec, tasks: impl IntoIterator<Item = &'a ObservedTask>) -> Self {
+        let mut by_replica: BTreeMap<_, Vec<&ObservedTask>> = BTreeMap::new();
+        for task in tasks {
+            by_replica.entry(replica_of(spec, task)).or_default().push(task);
+        }
+        let mut replicas = Replicas::default();
+        for own in by_replica.into_values() {
+            let mut wanted = own
+                .iter()
+                .filter(|task| task.desired_state <= TaskState::Running)
+                .peekable();
+            if wanted.peek().is_some() {
+                replicas.current += 1;
+                replicas.running += u64::from(wanted.any(|task| task.state == TaskState::Running));
+                continue;
+            }
+            let task = own[0];
+            // The service was scaled down.
+            if task.desired_state == TaskState::Remove {
+                continue;
+            }
+            match task.state {
+                TaskState::Complete => replicas.completed += 1,
+                TaskState::Shutdown | TaskState::Failed | TaskState::Rejected | TaskState::Orphaned => {
+                    replicas.given_up.push(task)
+                }
+                _ => {}
+            }
+        }
+        replicas
+    }
+
+    /// Returns whether there were any replicas and all have ended.
+    pub fn have_ended(&self) -> bool {
+        self.current == 0 && (self.completed > 0 || !self.given_up.is_empty())
+    }
+}
+
+/// Returns the replica that a task belongs to: identified by its node for a global service, or else
+/// by its slot.
+pub fn replica_of<'a>(spec: &models::ServiceSpec, task: &'a ObservedTask) -> (Option<&'a str>, Option<u64>) {
+    let mode = spec.mode.as_ref();
+    let global = mode.is_some_and(|mode| mode.global.is_some() || mode.global_job.is_some());
+    (task.node_id.as_deref().filter(|_| global), task.slot)
+}
+
+/// Returns whether a service is a Swarm job. Swarm runs a job again after every change of its
+/// specification, even of a label.
+pub fn is_job(spec: &models::ServiceSpec) -> bool {
+    let mode = spec.mode.as_ref();
+    mode.is_some_and(|mode| mode.replicated_job.is_some() || mode.global_job.is_some())
+}
+
+/// Returns whether a service of the project is a Swarm job that has not completed.
+pub(crate) fn is_unfinished_job(observed: &Observation, service: &str) -> bool {
+    let named = |found: &&ObservedService| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
+    observed.services.iter().find(named).is_some_and(|found| {
+        let own = observed.tasks.iter().filter(|task| task.service_id == found.id);
+        is_job(&found.spec) && Replicas::of(&found.spec, own).current > 0
+    })
+}
+
+/// Returns whether two specifications have the same mode. Swarm cannot change the mode of a
+/// service.
+pub fn same_mode(one: &models::ServiceSpec, other: &models::ServiceSpec) -> bool {
+    let kind = |spec: &models::ServiceSpec| {
+        let mode = spec.mode.clone().unwrap_or_default();
+        let global = mode.global.is_some();
+        (global, mode.replicated_job.is_some(), mode.global_job.is_some())
+    };
+    kind(one) == kind(other)
+}
+
+/// Returns whether a change can be rolled back later. This is impossible for a job, which would run
+/// again, and for a change of the mode, which Swarm does not support.
+pub(crate) fn can_roll_back(now: &models::ServiceSpec, wanted: &models::ServiceSpec) -> bool {
+    !is_job(now) && same_mode(now, wanted)
+}
+
+/// Returns whether enough replicas run or have completed, and none has to be replaced. `hosts`:
+/// number of hosts that the service fits.
+pub(crate) fn is_settled(
+    running: &ObservedService,
+    tasks: &[ObservedTask],
+    planned: &ServicePlan,
+    hosts: usize,
+) -> bool {
+    let own = || tasks.iter().filter(|task| task.service_id == running.id);
+    let replicas = Replicas::of(&running.spec, own());
+    let global_job = running.spec.mode.as_ref().is_some_and(|mode| mode.global_job.is_some());
+    let wanted = match planned.replicas {
+        Some(replicas) => replicas,
+        // Swarm does not start a global job on hosts that join after the job has started.
+        None if global_job => 1,
+        None => hosts as u64,
+    };
+    let enough = match planned.must_be {
+        Readiness::Completed => replicas.current == 0 && replicas.completed >= wanted,
+        _ => replicas.running + replicas.completed >= wanted,
+    };
+    enough && !own().any(|task| task.is_left_over(running))
+}
+
+/// Returns why ended replicas must run again although nothing has changed: they failed and are not
+/// restarted, or they stopped although the service serves requests. `None` if there are no such
+/// replicas.
+pub(crate) fn why_run_again(
+    running: &ObservedService,
+    tasks: &[ObservedTask],
+    service: &Service,
+    wanted: u64,
+) -> Option<&'static str> {
+    let own = tasks.iter().filter(|task| task.service_id == running.id);
+    let replicas = Replicas::of(&running.spec, own);
+    if !replicas.given_up.is_empty() && replicas.current + replicas.completed < wanted {
+        let failed = replicas.given_up.iter().any(|task| task.state != TaskState::Shutdown);
+        return Some(if failed { "last run failed" } else { "not running" });
+    }
+    let stopped = replicas.completed > 0 && replicas.current < wanted;
+    (stopped && serves(service)).then_some("not running")
+}
+
+/// Returns whether the cluster paused an update before it finished: a replica has an outdated task,
+/// or two tasks. If a host fails during a start-first update, Swarm restarts both the old and the
+/// new task, and only an update stops one of them.
+pub(crate) fn is_stopped<'a>(running: &ObservedService, tasks: impl IntoIterator<Item = &'a ObservedTask>) -> bool {
+    let own = tasks.into_iter().filter(|task| task.service_id == running.id);
+    let mut wanted = own.filter(|task| task.desired_state <= TaskState::Running);
+    let mut seen = BTreeSet::new();
+    let paused = running
+        .update_state
+        .as_deref()
+        .is_some_and(|state| state.ends_with("paused"));
+    paused && wanted.any(|task| task.is_left_over(running) || !seen.insert(replica_of(&running.spec, task)))
+}
+
+/// Returns whether the service serves requests. If it does, a replica that exited with code 0 was
+/// stopped and has not completed.
+pub(crate) fn serves(service: &Service) -> bool {
+    let checked = service.healthcheck.as_ref().is_some_and(|check| !check.disable);
+    checked || !service.ports.is_empty() || !service.ingress.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn task(replica: (u64, &str), state: TaskState, desired: TaskState) -> ObservedTask {
+        ObservedTask {
+            service_id: "s".to_owned(),
+            node_id: Some(replica.1.to_owned()),
+            slot: Some(replica.0).filter(|slot| *slot > 0),
+            state,
+            desired_state: desired,
+            ..ObservedTask::default()
+        }
+    }
+
+    fn count(mode: &serde_json::Value, tasks: &[ObservedTask]) -> (u64, u64, u64, usize) {
+        let spec = serde_json::from_value(serde_json::json!({"Mode": mode})).unwrap();
+        let replicas = Replicas::of(&spec, tasks);
+        let failed = replicas.given_up.len();
+        (replicas.current, replicas.running, replicas.completed, failed)
+    }
+
+    #[test]
+    fn newest_task_determines_the_replica_state() {
+        use TaskState::{Complete, Failed, Ready, Remove, Running, Shutdown};
+        let tasks = [
+            // Restarted after a failure, and about to run.
+            task((1, "a"), Ready, Running),
+            task((1, "b"), Failed, Shutdown),
+            // Succeeded at the second attempt.
+            task((2, "a"), Complete, Shutdown),
+            task((2, "a"), Failed, Shutdown),
+            // Failed, without another attempt.
+            task((3, "a"), Failed, Shutdown),
+            task((3, "a"), Complete, Shutdown),
+            task((4, "a"), Running, Running),
+            // The service was scaled down.
+            task((5, "a"), Running, Remove),
+        ];
+        let replicated = serde_json::json!({"Replicated": {"Replicas": 4}});
+        assert_eq!(count(&replicated, &tasks), (2, 1, 1, 1));
+    }
+
+    #[test]
+    fn replica_counts_as_running_if_its_replacement_fails() {
+        use TaskState::{Failed, Running, Shutdown};
+        let tasks = [task((1, "a"), Failed, Shutdown), task((1, "b"), Running, Running)];
+        let replicated = serde_json::json!({"Replicated": {"Replicas": 1}});
+        assert_eq!(count(&replicated, &tasks), (1, 1, 0, 0));
+    }
+
+    #[test]
+    fn global_service_has_one_replica_per_host() {
+        let done = |node| task((0, node), TaskState::Complete, TaskState::Shutdown);
+        let tasks = [done("a"), done("b"), done("a")];
+        for mode in ["Global", "GlobalJob"] {
+            assert_eq!(count(&serde_json::json!({mode: {}}), &tasks), (0, 0, 2, 0));
+        }
+        let job = serde_json::json!({"ReplicatedJob": {"TotalCompletions": 1}});
+        assert_eq!(count(&job, &tasks), (0, 0, 1, 0));
+    }
+}
