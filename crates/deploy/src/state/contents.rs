@@ -9,7 +9,7 @@ pub(crate) mod in_cluster;
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
 
-use hmac::{Hmac, Mac};
+use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 use crate::error::DeployError;

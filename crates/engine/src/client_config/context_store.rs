@@ -42,7 +42,7 @@ impl ContextStore {
     }
 
     fn folder(&self, kind: &str, name: &str) -> PathBuf {
-        self.0.join(kind).join(format!("{:x}", Sha256::digest(name)))
+        self.0.join(kind).join(hex::encode(Sha256::digest(name)))
     }
 
     /// Returns the sorted names of the contexts that were written for a pool.

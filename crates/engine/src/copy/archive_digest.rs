@@ -74,9 +74,9 @@ pub(super) fn of(archive: impl Read) -> io::Result<ArchiveDigest> {
             field(key);
             field(value);
         }
-        let mut content = Sha256::new();
+        let mut content = digest_io::IoWrapper(Sha256::new());
         bytes += io::copy(&mut entry, &mut content)?;
-        field(&content.finalize());
+        field(&content.0.finalize());
         found.push(own.finalize().into());
         with_types.push(typed.finalize().into());
     }

@@ -133,9 +133,9 @@ fn content(path: &Path, kind: FileKind) -> io::Result<String> {
         FileKind::Folder => String::new(),
         FileKind::Link => fs::read_link(path)?.display().to_string(),
         FileKind::File => {
-            let mut hash = Sha256::new();
+            let mut hash = digest_io::IoWrapper(Sha256::new());
             io::copy(&mut fs::File::open(path)?, &mut hash)?;
-            digest::hexadecimal(&hash.finalize())
+            digest::hexadecimal(&hash.0.finalize())
         }
     })
 }

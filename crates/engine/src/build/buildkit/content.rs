@@ -173,7 +173,7 @@ impl Upload {
             self.hash.update(&request.data);
             self.length += request.data.len() as u64;
         }
-        let digest = format!("sha256:{:x}", self.hash.clone().finalize());
+        let digest = format!("sha256:{}", hex::encode(self.hash.clone().finalize()));
         if let Some(file) = self.file.take_if(|_| action == COMMIT) {
             if !expected.is_empty() && *expected != digest {
                 return Err(Status::failed_precondition(format!(
@@ -209,7 +209,7 @@ mod tests {
             let written = Upload::start(&Store { layout, export_tag }).and_then(|mut upload| upload.apply(&request));
             written.map_or_else(|status| status.code(), |_| Code::Ok)
         };
-        let [right, wrong] = ["a", "b"].map(|data| format!("sha256:{:x}", Sha256::digest(data)));
+        let [right, wrong] = ["a", "b"].map(|data| format!("sha256:{}", hex::encode(Sha256::digest(data))));
         assert_eq!(commit(None, &right), Code::PermissionDenied);
         assert_eq!(commit(Some("1"), &wrong), Code::FailedPrecondition);
         let path = format!("sha256:{}a", "../".repeat(21));
