@@ -62,7 +62,7 @@ test-fast: ## run the tests that need no Docker Engine
 simulate: ## run commands on a simulated pool with faults (SEEDS=2000 FIRST_SEED=0 SCENARIO=Drain)
 	SEEDS=$${SEEDS:-2000} cargo test --locked --profile fast --test simulation seeds::invariants_hold -- --nocapture
 
-simulated-waits: ## list the waits and retries of src/deploy that the simulation does not reach
+simulated-waits: ## list the waits and retries of crates/deploy/src that the simulation does not reach
 	@setup/packages waits
 	@setup/simulated-waits
 

@@ -316,7 +316,6 @@ fn changed_settings_and_drift_are_named_and_applied() {
 }
 
 #[test]
-#[ignore = "long: make test-cloud-changes"]
 fn each_change_alone_is_applied_to_a_running_pool() {
     let pool = Pool::create(true);
     pool.plan_names_each_setting();
@@ -325,7 +324,6 @@ fn each_change_alone_is_applied_to_a_running_pool() {
 }
 
 #[test]
-#[ignore = "long: make test-cloud-changes"]
 fn each_drift_alone_is_reverted_on_a_running_pool() {
     let pool = Pool::create(true);
     DRIFT
@@ -336,7 +334,6 @@ fn each_drift_alone_is_reverted_on_a_running_pool() {
 }
 
 #[test]
-#[ignore = "long: make test-cloud-changes"]
 fn replaced_hosts_keep_their_ports_and_floating_ips() {
     let pool = Pool::create(true);
     let before = pool.lab.cloud.inventory();

@@ -225,7 +225,7 @@ fn assert_servers_share_no_control_group(lab: &Lab, [one, other]: &[String; 2]) 
 }
 
 /// Requests the page for up to 30 seconds until it is available.
-fn page(address: &str) -> String {
+pub fn page(address: &str) -> String {
     let request = || {
         let mut curl = inside("curl");
         curl.args(["--silent", "--fail", "--max-time", "10", "--interface", OUTSIDER]);

@@ -14,6 +14,7 @@ mod glance;
 mod interruption;
 mod keys;
 mod lab;
+mod mission;
 mod parallel_servers;
 mod refusals;
 mod restore;

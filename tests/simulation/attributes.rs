@@ -271,15 +271,15 @@ pub const NOT_IN_OBJECTS: &[(&str, &str)] = &[
     ("services.*.pull_refresh_after", "decides whether an image is pulled"),
     (
         "services.*.x-ingress.tls",
-        "`deploy` reads the certificate from files; tests/cluster/ingress.rs changes it",
+        "`deploy` reads the certificate from files; tests/pool/cluster/ingress.rs changes it",
     ),
     (
         "networks.*.external",
-        "the network is not changed; tests/planning/ checks that it exists",
+        "the network is not changed; tests/offline/planning/ checks that it exists",
     ),
     (
         "volumes.*.external",
-        "the volume is not changed; tests/planning/ checks that it exists",
+        "the volume is not changed; tests/offline/planning/ checks that it exists",
     ),
     ("secrets.*.external", "the secret is not changed"),
     ("configs.*.external", "the config is not changed"),

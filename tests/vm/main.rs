@@ -6,8 +6,8 @@
 #![expect(clippy::print_stdout, reason = "the test prints the times that it takes")]
 
 mod engine_change;
-#[expect(dead_code, reason = "`tests/cluster` uses the rest")]
-#[path = "../cluster/load.rs"]
+#[expect(dead_code, reason = "`tests/pool/cluster` uses the rest")]
+#[path = "../pool/cluster/load.rs"]
 mod load;
 mod machines;
 mod mixed_pool;

@@ -1,6 +1,7 @@
 //! The behaviour of a simulated cluster that `tests/engine/simulation.rs` cannot compare with one
 //! real engine: several hosts, their faults, and durations.
 
+mod client;
 mod in_time;
 mod membership;
 mod outages;

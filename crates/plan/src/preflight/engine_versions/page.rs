@@ -7,7 +7,7 @@ const HEAD: &str = "\
 # Attributes that need a newer Docker Engine
 
 `make docs` generates this page from the table in
-`src/plan/preflight/engine_versions/attributes.rs`. A test checks that it is up to date.
+`crates/plan/src/preflight/engine_versions/attributes.rs`. A test checks that it is up to date.
 
 Hoist supports Docker 20.10 and later. An engine silently ignores attributes that it does not know.
 Before `up` and `plan` change anything, Hoist therefore compares the attributes in use with the

@@ -1,0 +1,69 @@
+//! Reads the sources, and checks the rules of `docs/architecture.md` that the compiler cannot check.
+
+mod imports;
+mod names;
+mod rules;
+mod samples;
+mod tokens;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+/// The text of Rust files, by their path in the repository.
+type Sources = BTreeMap<String, String>;
+
+/// Reads all Rust files below these folders of the repository.
+fn read(folders: &[&str]) -> Sources {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut unread: Vec<_> = folders.iter().map(|folder| root.join(folder)).collect();
+    let mut sources = Sources::new();
+    while let Some(folder) = unread.pop() {
+        for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+            let path = entry.path();
+            if entry.file_type().unwrap().is_dir() {
+                unread.push(path);
+            } else if path.extension().is_some_and(|extension| extension == "rs") {
+                let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
+                sources.insert(name, fs::read_to_string(&path).unwrap());
+            }
+        }
+    }
+    assert!(!sources.is_empty(), "no Rust files in {folders:?}");
+    sources
+}
+
+#[track_caller]
+fn assert_none(violations: &[String], advice: &str) {
+    assert!(violations.is_empty(), "{advice}:\n{}", violations.join("\n"));
+}
+
+#[test]
+fn files_of_deploy_have_no_import_cycle() {
+    let cycles = rules::cycles(
+        &imports::between_files(&read(&["crates/deploy/src"])),
+        "crates/deploy/src/",
+    );
+    assert_none(
+        &cycles,
+        "move what these files share to a file that imports none of them",
+    );
+}
+
+#[test]
+fn layers_import_only_lower_layers() {
+    let imports = rules::against_layers(&imports::between_files(&read(&["src"])));
+    assert_none(&imports, "these imports contradict the layers of docs/architecture.md");
+}
+
+#[test]
+fn no_sibling_files_differ_only_by_a_plural() {
+    let pairs = names::plural_siblings(&read(&["src", "crates", "tests"]));
+    assert_none(&pairs, "rename one file of each pair after its content");
+}
+
+#[test]
+fn test_names_have_at_most_60_characters() {
+    let names = names::long_test_names(&read(&["src", "crates", "tests"]));
+    assert_none(&names, "shorten these names");
+}

@@ -1,0 +1,11 @@
+//! Tests of the library and of the program that need no engine, no network and no privileges.
+
+mod architecture;
+mod bad_input;
+mod completion;
+mod host_planning;
+mod loading;
+mod log;
+mod packing;
+mod planning;
+mod silent_cloud;

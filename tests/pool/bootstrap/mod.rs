@@ -1,0 +1,11 @@
+//! Tests the bootstrap of bare local hosts on a real engine, including failures and interruptions.
+//!
+//! The tests check results on the hosts and their ports, not with Hoist. Without an engine they
+//! fail.
+#![expect(clippy::print_stdout, reason = "the tests print the times that they take")]
+
+mod api;
+mod cluster;
+mod faults;
+mod first_container;
+mod test_pool;

@@ -1,0 +1,11 @@
+//! Tests on the engine of this machine and on pools of local hosts. `tests/areas` says which
+//! command runs them.
+
+mod attacks;
+mod bare_hosts;
+mod bootstrap;
+mod cluster;
+mod everyday;
+mod faults;
+mod hosts;
+mod mission;
