@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use minijinja::context;
 
 use super::docker::install::{DockerAction, install};
@@ -50,21 +51,23 @@ const VERIFYING: &str = "verifying the Docker API";
 /// # Errors
 ///
 /// See [`BootstrapError`]: each names the host, and [`BootstrapError::hint`] suggests a solution.
-pub async fn bootstrap(
-    host: &Host,
-    settings: &BootstrapSettings,
-    certificate_store: &CertificateStore,
-    runtime_directory: &Path,
-    progress: OnBootstrapProgress<'_>,
-) -> Result<ReadyHost, BootstrapError> {
-    let bootstrap = Bootstrap {
-        host,
-        settings,
-        certificate_store,
-        runtime_directory,
-        progress,
-    };
-    bootstrap.carry_out(bootstrap.examine().await?).await
+pub fn bootstrap<'a>(
+    host: &'a Host,
+    settings: &'a BootstrapSettings,
+    certificate_store: &'a CertificateStore,
+    runtime_directory: &'a Path,
+    progress: OnBootstrapProgress<'a>,
+) -> BoxFuture<'a, Result<ReadyHost, BootstrapError>> {
+    Box::pin(async move {
+        let bootstrap = Bootstrap {
+            host,
+            settings,
+            certificate_store,
+            runtime_directory,
+            progress,
+        };
+        bootstrap.carry_out(bootstrap.examine().await?).await
+    })
 }
 
 /// Bootstraps one host like [`bootstrap`], but never stops an engine that is in a cluster. Returns
@@ -73,25 +76,27 @@ pub async fn bootstrap(
 /// # Errors
 ///
 /// Same as [`bootstrap`].
-pub async fn prepare(
-    host: &Host,
-    settings: &BootstrapSettings,
-    certificate_store: &CertificateStore,
-    runtime_directory: &Path,
-    progress: OnBootstrapProgress<'_>,
-) -> Result<Prepared, BootstrapError> {
-    let bootstrap = Bootstrap {
-        host,
-        settings,
-        certificate_store,
-        runtime_directory,
-        progress,
-    };
-    let work = bootstrap.examine().await?;
-    match work.why_it_stops().filter(|_| work.survey.state.in_cluster) {
-        Some(reason) => bootstrap.defer(work, reason).await.map(Prepared::Deferred),
-        None => bootstrap.carry_out(work).await.map(Prepared::Ready),
-    }
+pub fn prepare<'a>(
+    host: &'a Host,
+    settings: &'a BootstrapSettings,
+    certificate_store: &'a CertificateStore,
+    runtime_directory: &'a Path,
+    progress: OnBootstrapProgress<'a>,
+) -> BoxFuture<'a, Result<Prepared, BootstrapError>> {
+    Box::pin(async move {
+        let bootstrap = Bootstrap {
+            host,
+            settings,
+            certificate_store,
+            runtime_directory,
+            progress,
+        };
+        let work = bootstrap.examine().await?;
+        match work.why_it_stops().filter(|_| work.survey.state.in_cluster) {
+            Some(reason) => bootstrap.defer(work, reason).await.map(Prepared::Deferred),
+            None => bootstrap.carry_out(work).await.map(Prepared::Ready),
+        }
+    })
 }
 
 struct Bootstrap<'a> {

@@ -1,5 +1,8 @@
 //! Executes plans: runs steps concurrently and waits until services are healthy. Reports progress
 //! through [`event::Events`] and prints nothing.
+//!
+//! Large entry points return a boxed future. The body of an `async fn` is compiled again in each
+//! crate that awaits it, and its state becomes a part of the caller's, which fills the stack.
 
 mod builders;
 pub mod commands;

@@ -70,7 +70,7 @@ where
     let mut last = String::from("the state could not be checked");
     let polling = async {
         loop {
-            match condition().await {
+            match Box::pin(condition()).await {
                 Ok(Progress::Ready(value)) => return Ok(value),
                 Ok(Progress::Pending(missing)) => last = missing,
                 Err(error) => return Err(WaitError::Failed(error)),

@@ -66,7 +66,7 @@ pub async fn watch(arguments: WatchArguments, settings: &Settings, output: &Outp
     let progress = settings.progress_in_lines(output);
     let operator = settings.operator(progress.events(), None);
     if !arguments.no_up {
-        Box::pin(up::up(project, &operator, &options)).await?;
+        up::up(project, &operator, &options).await?;
     }
     let show = |error| CliError::Deploy(error).show(output);
     Ok(Box::pin(watch.run(arguments.prune, &operator, &show)).await?)

@@ -49,7 +49,7 @@ pub async fn save(project: &Project, operator: &Operator) -> Result<(), DeployEr
     let recipients = Recipients::of_keys(&[KEY.to_public().to_string()]).unwrap();
     let path = operator.state.join(FILE);
     let saving = save::save(project, operator, &path, recipients, SaveOptions::default());
-    Box::pin(saving).await.map(drop)
+    saving.await.map(drop)
 }
 
 /// Restores [`REFERENCE`].
@@ -57,7 +57,7 @@ pub async fn restore(project: &Project, operator: &Operator) -> Result<(), Deplo
     let (path, identities) = (operator.state.join(FILE), identities());
     std::fs::write(&path, &REFERENCE.bytes).unwrap();
     let restoring = restore::restore(project, operator, &path, &identities);
-    Box::pin(restoring).await.map(drop)
+    restoring.await.map(drop)
 }
 
 /// Verifies the backup of an operator, and describes its content.

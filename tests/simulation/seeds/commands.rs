@@ -187,30 +187,30 @@ impl Invocation {
 impl Command {
     async fn run(self, project: Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
         match self {
-            Command::Up => Box::pin(up::up(project, operator, &UpOptions::default())).await,
+            Command::Up => up::up(project, operator, &UpOptions::default()).await,
             Command::UpDetached => {
                 let options = UpOptions {
                     detach: true,
                     ..UpOptions::default()
                 };
-                Box::pin(up::up(project, operator, &options)).await
+                up::up(project, operator, &options).await
             }
             Command::Stop => {
                 let options = lifecycle::StopOptions {
                     timeout: Some(Duration::from_secs(2)),
                     dry_run: false,
                 };
-                Box::pin(lifecycle::stop(&all_services(project), operator, &options)).await
+                lifecycle::stop(&all_services(project), operator, &options).await
             }
-            Command::Start => Box::pin(lifecycle::start(&all_services(project), operator, false)).await,
+            Command::Start => lifecycle::start(&all_services(project), operator, false).await,
             Command::Restart => {
                 let options = lifecycle::RestartOptions::default();
-                Box::pin(lifecycle::restart(&all_services(project), operator, &options)).await
+                lifecycle::restart(&all_services(project), operator, &options).await
             }
             Command::Remove => {
                 let (selection, options) = (all_services(project), lifecycle::RemoveOptions::default());
-                let stopped = Box::pin(lifecycle::removable(&selection, operator, &options)).await?;
-                Box::pin(lifecycle::remove(&selection, operator, &stopped, &options)).await
+                let stopped = lifecycle::removable(&selection, operator, &options).await?;
+                lifecycle::remove(&selection, operator, &stopped, &options).await
             }
             Command::Scale(web, worker) => {
                 let replicas = BTreeMap::from([("web".to_owned(), web), ("worker".to_owned(), worker)]);
@@ -218,24 +218,24 @@ impl Command {
                     replicas: replicas.clone(),
                     no_deps: false,
                 };
-                Box::pin(up::scale(project, operator, &replicas, &intent)).await
+                up::scale(project, operator, &replicas, &intent).await
             }
             Command::Upgrade | Command::UpgradeAndCleanUp => {
                 let request = web_to_next(self == Command::UpgradeAndCleanUp);
-                Box::pin(rolling_upgrade(project, operator, &request)).await
+                rolling_upgrade(project, operator, &request).await
             }
             Command::UpUpgrade => {
                 let options = UpOptions {
                     in_service: Some(InService::default()),
                     ..UpOptions::default()
                 };
-                Box::pin(up::up(project, operator, &options)).await
+                up::up(project, operator, &options).await
             }
             Command::CancelledUpgrade => {
                 let cancel = async {
                     tokio::time::sleep(INTERVAL / 2).await;
                     let (project, web) = (Arc::clone(&project), ["web".to_owned()]);
-                    Box::pin(in_service::decide(project, operator, Decision::Cancel, &web)).await
+                    in_service::decide(project, operator, Decision::Cancel, &web).await
                 };
                 let (error, cancelled) = tokio::join!(stopped_upgrade(&project, operator), cancel);
                 assert!(matches!(error, StepError::Cancelled { .. }), "{error:?}");
@@ -246,24 +246,24 @@ impl Command {
                 assert!(matches!(error, StepError::UpdateStopped { .. }), "{error:?}");
                 Ok(())
             }
-            Command::Resume => Box::pin(in_service::decide(project, operator, Decision::Resume, &[])).await,
-            Command::Confirm => Box::pin(in_service::decide(project, operator, Decision::Confirm, &[])).await,
-            Command::Rollback => Box::pin(in_service::decide(project, operator, Decision::RollBack, &[])).await,
-            Command::RollbackTo(number) => Box::pin(history::roll_back_to(project, operator, number)).await,
+            Command::Resume => in_service::decide(project, operator, Decision::Resume, &[]).await,
+            Command::Confirm => in_service::decide(project, operator, Decision::Confirm, &[]).await,
+            Command::Rollback => in_service::decide(project, operator, Decision::RollBack, &[]).await,
+            Command::RollbackTo(number) => history::roll_back_to(project, operator, number).await,
             Command::Drain(host) => {
                 let hosts = [host.to_owned()];
-                let work = Box::pin(manage_hosts::drain(&project, operator, &hosts));
+                let work = manage_hosts::drain(&project, operator, &hosts);
                 audit::recorded(&project.name, operator, "hosts drain", work).await
             }
             Command::Activate(host) => {
                 let hosts = [host.to_owned()];
-                let work = Box::pin(manage_hosts::activate(&project, operator, &hosts));
+                let work = manage_hosts::activate(&project, operator, &hosts);
                 audit::recorded(&project.name, operator, "hosts activate", work).await
             }
             Command::Save => backups::save(&project, operator).await,
             Command::Restore => backups::restore(&project, operator).await,
-            Command::Rebalance => Box::pin(rebalance::rebalance(project, operator, &[])).await,
-            Command::MoveVolume(host) => Box::pin(move_volume::move_volume(project, operator, "data", host)).await,
+            Command::Rebalance => rebalance::rebalance(project, operator, &[]).await,
+            Command::MoveVolume(host) => move_volume::move_volume(project, operator, "data", host).await,
             Command::Down | Command::DownWithImages => {
                 let what = DownPlanOptions {
                     volumes: true,
@@ -274,7 +274,7 @@ impl Command {
                     images: (self == Command::DownWithImages).then_some(RemovedImages::All),
                     ..DownOptions::default()
                 };
-                Box::pin(down(project, operator, options)).await
+                down(project, operator, options).await
             }
         }
     }
@@ -290,7 +290,7 @@ async fn stopped_upgrade(project: &Arc<Project>, operator: &Operator) -> StepErr
         }),
         ..UpOptions::default()
     };
-    match Box::pin(up::up(Arc::clone(project), operator, &options)).await {
+    match up::up(Arc::clone(project), operator, &options).await {
         Err(DeployError::Steps { mut failed, .. }) => failed.remove(0).error,
         other => panic!("the upgrade did not stop: {other:?}"),
     }

@@ -57,7 +57,7 @@ fn drill(services: &'static str, loses_hosts: bool) -> DrillReport {
             recovery_timeout: Duration::from_secs(60),
         };
         let hosts = SimulatedHosts { pool, loses_hosts };
-        let running = Box::pin(drill::run_faults(&twin, &project, &hosts, &operator, options));
+        let running = drill::run_faults(&twin, &project, &hosts, &operator, options);
         report = Some(pool.client("driller").run(running).await.unwrap().unwrap());
     });
     report.unwrap()

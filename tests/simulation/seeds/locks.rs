@@ -50,7 +50,7 @@ fn hosts_patch_needs_the_locks_of_all_projects() {
                 reboot: true,
                 ..PatchRequest::default()
             };
-            let patch = Box::pin(patch_hosts::patch(&project, &operator, &[], &request));
+            let patch = patch_hosts::patch(&project, &operator, &[], &request);
             pool.client("patcher").run(patch).await.unwrap()
         };
         let (deployed, patched) = tokio::join!(deployment.run(pool, state), patching);
@@ -77,7 +77,7 @@ fn unlock_of_the_pool_leaves_the_locks_of_projects() {
             reboot: true,
             ..PatchRequest::default()
         };
-        let patch = Box::pin(patch_hosts::patch(&project, &operator, &[], &request));
+        let patch = patch_hosts::patch(&project, &operator, &[], &request);
         let until_locked = async {
             tokio::select! {
                 ended = patch => panic!("{ended:?}"),

@@ -71,10 +71,7 @@ fn rollback_remembers_the_hosts_of_the_current_file() {
 /// Returns the finding of `hoist doctor` about a paused container or update.
 async fn paused_finding(pool: &VirtualPool, file: File, state: &Path, check: Check) -> Option<Finding> {
     let (project, operator) = (commands::project(file), commands::operator(state));
-    let diagnosis = pool
-        .client("doctor")
-        .run(Box::pin(doctor::diagnose(&project, &operator)))
-        .await;
+    let diagnosis = pool.client("doctor").run(doctor::diagnose(&project, &operator)).await;
     let mut findings = diagnosis.unwrap().unwrap().findings.into_iter();
     findings.find(|finding| finding.check == check && finding.cause.contains("paused"))
 }
@@ -125,7 +122,7 @@ fn interrupted_drain_keeps_the_host_active_and_all_replicas() {
             }
         });
         let hosts = [HOSTS[1].to_owned()];
-        let draining = Box::pin(manage_hosts::drain(&project, &operator, &hosts));
+        let draining = manage_hosts::drain(&project, &operator, &hosts);
         pool.client("ann").run(draining).await.unwrap().unwrap_err();
         observed::settle(pool).await;
         let node = pool.with(|state| observed::of_cluster(state, &format!("/nodes/{}", HOSTS[1])));

@@ -24,7 +24,7 @@ mod stored_state;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{BoxFuture, try_join_all};
 
 use self::carry_out::{HostScope, MembershipChange};
 pub use self::leave::leave;
@@ -99,66 +99,68 @@ pub struct JoinOptions<'a> {
 ///
 /// [`BootstrapError::Cluster`] names the host that blocks the change. [`BootstrapError::Engine`]
 /// reports a failed call.
-pub async fn join(
-    pool: &str,
-    ready: &[ReadyHost],
-    options: JoinOptions<'_>,
-    progress: OnHostProgress<'_>,
-) -> Result<JoinedCluster, BootstrapError> {
-    let change = MembershipChange {
-        pool,
-        hosts: ready.iter().map(Participant::from).collect(),
-        source: HostScope::ReadyHosts {
-            ready,
-            absent: options.absent,
-            rejoin: options.rejoin,
-            networks: options.networks,
-        },
-        leaving: BTreeSet::new(),
-        progress,
-    };
-    let wanted = options.managers.unwrap_or_else(|| usual_managers(ready.len()));
-    let membership = change.run(wanted).await?;
-    let Some(manager) = membership.manager.clone() else {
-        return Err(BootstrapError::Cluster {
-            pool: pool.to_owned(),
-            reason: "no host is ready".to_owned(),
-        });
-    };
-    // In a pool of several hosts, this has happened before the second one joined.
-    engine_networks::fit_ingress_network(&manager, &membership.nodes, ready, options.networks.mtu)
-        .await
-        .map_err(during(&manager.name, "setting the MTU of the ingress network"))?;
-    let nodes = ready
-        .iter()
-        .filter_map(|host| Some((host, membership.node_of(&host.host.name)?)));
-    let nodes: Vec<(&ReadyHost, &ObservedNode)> = nodes.collect();
-    let (_, labelled) = tokio::try_join!(tune(&manager), label(&manager, &nodes))?;
-    let nodes = match labelled.is_empty() {
-        true => membership.nodes.clone(),
-        false => manager
-            .nodes()
+pub fn join<'a>(
+    pool: &'a str,
+    ready: &'a [ReadyHost],
+    options: JoinOptions<'a>,
+    progress: OnHostProgress<'a>,
+) -> BoxFuture<'a, Result<JoinedCluster, BootstrapError>> {
+    Box::pin(async move {
+        let change = MembershipChange {
+            pool,
+            hosts: ready.iter().map(Participant::from).collect(),
+            source: HostScope::ReadyHosts {
+                ready,
+                absent: options.absent,
+                rejoin: options.rejoin,
+                networks: options.networks,
+            },
+            leaving: BTreeSet::new(),
+            progress,
+        };
+        let wanted = options.managers.unwrap_or_else(|| usual_managers(ready.len()));
+        let membership = change.run(wanted).await?;
+        let Some(manager) = membership.manager.clone() else {
+            return Err(BootstrapError::Cluster {
+                pool: pool.to_owned(),
+                reason: "no host is ready".to_owned(),
+            });
+        };
+        // In a pool of several hosts, this has happened before the second one joined.
+        engine_networks::fit_ingress_network(&manager, &membership.nodes, ready, options.networks.mtu)
             .await
-            .map_err(during(&manager.name, "listing the cluster's nodes"))?,
-    };
-    let host_of = |node: &ObservedNode| {
-        let member = membership
-            .identities
+            .map_err(during(&manager.name, "setting the MTU of the ingress network"))?;
+        let nodes = ready
             .iter()
-            .find(|identity| identity.node.as_ref() == Some(&node.id))?;
-        ready
-            .iter()
-            .any(|host| host.host.name == member.name)
-            .then(|| member.name.clone())
-    };
-    Ok(JoinedCluster {
-        id: membership.id,
-        manager,
-        nodes: nodes
-            .into_iter()
-            .filter_map(|node| Some((host_of(&node)?, node)))
-            .collect(),
-        labelled,
+            .filter_map(|host| Some((host, membership.node_of(&host.host.name)?)));
+        let nodes: Vec<(&ReadyHost, &ObservedNode)> = nodes.collect();
+        let (_, labelled) = tokio::try_join!(tune(&manager), label(&manager, &nodes))?;
+        let nodes = match labelled.is_empty() {
+            true => membership.nodes.clone(),
+            false => manager
+                .nodes()
+                .await
+                .map_err(during(&manager.name, "listing the cluster's nodes"))?,
+        };
+        let host_of = |node: &ObservedNode| {
+            let member = membership
+                .identities
+                .iter()
+                .find(|identity| identity.node.as_ref() == Some(&node.id))?;
+            ready
+                .iter()
+                .any(|host| host.host.name == member.name)
+                .then(|| member.name.clone())
+        };
+        Ok(JoinedCluster {
+            id: membership.id,
+            manager,
+            nodes: nodes
+                .into_iter()
+                .filter_map(|node| Some((host_of(&node)?, node)))
+                .collect(),
+            labelled,
+        })
     })
 }
 
@@ -194,11 +196,17 @@ pub fn manager_change(nodes: &[ObservedNode], managers: usize) -> Option<usize> 
 ///
 /// [`BootstrapError::Cluster`] if a host does not reach its new role. [`BootstrapError::Engine`]
 /// reports a failed call.
-pub async fn settle_managers(pool: &str, engines: &Engines, managers: usize) -> Result<Option<Engine>, BootstrapError> {
-    match &engines.manager {
-        Some(manager) => remove_host::change_members(pool, engines, manager, managers, None).await,
-        None => Ok(None),
-    }
+pub fn settle_managers<'a>(
+    pool: &'a str,
+    engines: &'a Engines,
+    managers: usize,
+) -> BoxFuture<'a, Result<Option<Engine>, BootstrapError>> {
+    Box::pin(async move {
+        match &engines.manager {
+            Some(manager) => remove_host::change_members(pool, engines, manager, managers, None).await,
+            None => Ok(None),
+        }
+    })
 }
 
 async fn tune(manager: &Engine) -> Result<(), BootstrapError> {

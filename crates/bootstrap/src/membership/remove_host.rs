@@ -8,6 +8,7 @@ use super::during;
 use super::leave::ask_to_leave;
 use super::observe::Participant;
 use crate::BootstrapError;
+use futures_util::future::BoxFuture;
 use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, TaskState};
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
@@ -23,39 +24,41 @@ use hoist_engine::{Engine, EngineError, Engines};
 ///
 /// [`BootstrapError::Cluster`] if the other managers would lose their majority.
 /// [`BootstrapError::Engine`] reports a failed call.
-pub async fn remove_host(
-    pool: &str,
-    host: &str,
-    engines: &Engines,
+pub fn remove_host<'a>(
+    pool: &'a str,
+    host: &'a str,
+    engines: &'a Engines,
     timeout: Duration,
-) -> Result<Option<Engine>, BootstrapError> {
-    let call = |action| during(host, action);
-    let Some(manager) = &engines.manager else {
-        return Ok(None);
-    };
-    let nodes = manager.nodes().await.map_err(call("listing the cluster's nodes"))?;
-    let (leaving, staying): (Vec<&ObservedNode>, Vec<&ObservedNode>) =
-        nodes.iter().partition(|node| node.host_name() == host);
-    if leaving.is_empty() {
-        return Ok(Some(manager.clone()));
-    }
-    if staying.is_empty() {
-        // This is the last host, so the cluster ends.
-        ask_to_leave(pool, host, manager).await?;
-        return Ok(None);
-    }
-    for node in leaving.iter().filter(|node| node.ready) {
-        let drain = NodeChange {
-            availability: Some(Availability::Drain),
-            ..NodeChange::default()
+) -> BoxFuture<'a, Result<Option<Engine>, BootstrapError>> {
+    Box::pin(async move {
+        let call = |action| during(host, action);
+        let Some(manager) = &engines.manager else {
+            return Ok(None);
         };
-        manager.change_node(&node.id, &drain).await.map_err(call("draining"))?;
-        let emptied = wait_until_empty(manager, &node.id, timeout).await;
-        emptied.map_err(call("draining"))?;
-    }
-    // Keep the number of managers if there are enough hosts.
-    let managers = nodes.iter().filter(|node| node.manager).count();
-    change_members(pool, engines, manager, managers, Some(host)).await
+        let nodes = manager.nodes().await.map_err(call("listing the cluster's nodes"))?;
+        let (leaving, staying): (Vec<&ObservedNode>, Vec<&ObservedNode>) =
+            nodes.iter().partition(|node| node.host_name() == host);
+        if leaving.is_empty() {
+            return Ok(Some(manager.clone()));
+        }
+        if staying.is_empty() {
+            // This is the last host, so the cluster ends.
+            ask_to_leave(pool, host, manager).await?;
+            return Ok(None);
+        }
+        for node in leaving.iter().filter(|node| node.ready) {
+            let drain = NodeChange {
+                availability: Some(Availability::Drain),
+                ..NodeChange::default()
+            };
+            manager.change_node(&node.id, &drain).await.map_err(call("draining"))?;
+            let emptied = wait_until_empty(manager, &node.id, timeout).await;
+            emptied.map_err(call("draining"))?;
+        }
+        // Keep the number of managers if there are enough hosts.
+        let managers = nodes.iter().filter(|node| node.manager).count();
+        change_members(pool, engines, manager, managers, Some(host)).await
+    })
 }
 
 /// Changes the number of managers to `managers`, and removes the host `leaving` from the cluster.

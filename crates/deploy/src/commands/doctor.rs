@@ -14,6 +14,7 @@ use crate::error::DeployError;
 use crate::hosts::restart_engine::restart_engine;
 use crate::operator::Operator;
 use crate::state::lock;
+use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_plan::diagnosis::{self, Confirmation, Cure, Finding};
 
@@ -33,24 +34,26 @@ pub struct Diagnosis {
 /// # Errors
 ///
 /// The project has no pool, a provider cannot list the hosts, or they belong to someone else.
-pub async fn diagnose(project: &Project, operator: &Operator) -> Result<Diagnosis, DeployError> {
-    needs_groups(project)?;
-    let (mut confirmation, mut thorough) = (Confirmation::default(), false);
-    loop {
-        let examining = Box::pin(examine::examine(project, operator, thorough));
-        let examined = operator.unless_interrupted("the examination", examining).await??;
-        let Some(pause) = confirmation.add(diagnosis::diagnose(&examined)) else {
-            return Ok(Diagnosis {
-                findings: confirmation.findings(),
-                hosts: examined.hosts.len(),
-                replicas: examined.replicas.len(),
-                probes: examined.probes.len(),
-            });
-        };
-        tracing::debug!(findings = ?confirmation.findings(), "examining again");
-        (operator.unless_interrupted("the examination", tokio::time::sleep(pause))).await?;
-        thorough = true;
-    }
+pub fn diagnose<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<Diagnosis, DeployError>> {
+    Box::pin(async move {
+        needs_groups(project)?;
+        let (mut confirmation, mut thorough) = (Confirmation::default(), false);
+        loop {
+            let examining = Box::pin(examine::examine(project, operator, thorough));
+            let examined = operator.unless_interrupted("the examination", examining).await??;
+            let Some(pause) = confirmation.add(diagnosis::diagnose(&examined)) else {
+                return Ok(Diagnosis {
+                    findings: confirmation.findings(),
+                    hosts: examined.hosts.len(),
+                    replicas: examined.replicas.len(),
+                    probes: examined.probes.len(),
+                });
+            };
+            tracing::debug!(findings = ?confirmation.findings(), "examining again");
+            (operator.unless_interrupted("the examination", tokio::time::sleep(pause))).await?;
+            thorough = true;
+        }
+    })
 }
 
 /// Restarts one service or one engine, with the project's lock.
@@ -58,29 +61,35 @@ pub async fn diagnose(project: &Project, operator: &Operator) -> Result<Diagnosi
 /// # Errors
 ///
 /// The project is locked, the rules of host updates forbid the restart, or it fails.
-pub async fn heal(project: &Arc<Project>, operator: &Operator, cure: &Cure) -> Result<(), DeployError> {
-    match cure {
-        Cure::RestartService(service) => {
-            let selection = Selection {
-                project: Arc::clone(project),
-                by_labels: true,
-                services: vec![service.clone()],
-                hosts: Vec::new(),
-                index: None,
-                one_offs: false,
-            };
-            let options = RestartOptions {
-                no_deps: true,
-                ..RestartOptions::default()
-            };
-            Box::pin(lifecycle::restart(&selection, operator, &options)).await
+pub fn heal<'a>(
+    project: &'a Arc<Project>,
+    operator: &'a Operator,
+    cure: &'a Cure,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        match cure {
+            Cure::RestartService(service) => {
+                let selection = Selection {
+                    project: Arc::clone(project),
+                    by_labels: true,
+                    services: vec![service.clone()],
+                    hosts: Vec::new(),
+                    index: None,
+                    one_offs: false,
+                };
+                let options = RestartOptions {
+                    no_deps: true,
+                    ..RestartOptions::default()
+                };
+                lifecycle::restart(&selection, operator, &options).await
+            }
+            Cure::RestartEngine(host) => {
+                lock::while_holding(&project.name, operator, "doctor --heal", async |lock, operator| {
+                    let _pool = lock.reach(project, operator).await?;
+                    Box::pin(restart_engine(project, operator, host)).await
+                })
+                .await
+            }
         }
-        Cure::RestartEngine(host) => {
-            lock::while_holding(&project.name, operator, "doctor --heal", async |lock, operator| {
-                let _pool = lock.reach(project, operator).await?;
-                Box::pin(restart_engine(project, operator, host)).await
-            })
-            .await
-        }
-    }
+    })
 }

@@ -21,6 +21,7 @@ use crate::state::lock::{self, Lock};
 use crate::state::revisions::Revisions;
 use crate::steps::execute;
 use crate::steps::{hooks, mirror, stop_timeout};
+use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_engine::{Observation, labels, observe};
 use hoist_plan::{self as plan, Action, Note, Plan, Step};
@@ -43,20 +44,26 @@ pub struct DownOptions {
 /// # Errors
 ///
 /// Describes what could not be removed. The next run continues there.
-pub async fn down(project: Arc<Project>, operator: &Operator, options: DownOptions) -> Result<(), DeployError> {
-    let flags = [
-        ("--volumes", options.what.volumes),
-        ("--remove-orphans", options.what.remove_orphans),
-        ("--rmi local", options.images == Some(RemovedImages::Local)),
-        ("--rmi all", options.images == Some(RemovedImages::All)),
-        ("--hosts", options.hosts),
-        ("--force", options.force),
-    ];
-    let words = command_text::of("down", &flags, &options.what.services);
-    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        remove(&project, operator, options, lock).await
+pub fn down(
+    project: Arc<Project>,
+    operator: &Operator,
+    options: DownOptions,
+) -> BoxFuture<'_, Result<(), DeployError>> {
+    Box::pin(async move {
+        let flags = [
+            ("--volumes", options.what.volumes),
+            ("--remove-orphans", options.what.remove_orphans),
+            ("--rmi local", options.images == Some(RemovedImages::Local)),
+            ("--rmi all", options.images == Some(RemovedImages::All)),
+            ("--hosts", options.hosts),
+            ("--force", options.force),
+        ];
+        let words = command_text::of("down", &flags, &options.what.services);
+        lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+            remove(&project, operator, options, lock).await
+        })
+        .await
     })
-    .await
 }
 
 async fn remove(
@@ -135,27 +142,33 @@ async fn remove(
 /// # Errors
 ///
 /// The pool does not answer, or [`down`] would refuse the command.
-pub async fn plan(project: &Project, operator: &Operator, options: &DownOptions) -> Result<Plan, DeployError> {
-    let pool = match pool::reached(project, operator).await {
-        Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
-        other => other?,
-    };
-    let ProjectRemoval { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
-    plan.notes.extend(images.iter().map(|image| Note {
-        message: format!("image `{image}` is removed, unless it is still in use"),
-        path: None,
-        place: None,
-        differences: Vec::new(),
-    }));
-    plan.steps
-        .extend(pool.hosts.iter().filter(|_| options.hosts).map(|host| Step {
-            action: Action::RemoveHost {
-                host: host.name.clone(),
-            },
-            after: Vec::new(),
-            reason: "requested".into(),
+pub fn plan<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    options: &'a DownOptions,
+) -> BoxFuture<'a, Result<Plan, DeployError>> {
+    Box::pin(async move {
+        let pool = match pool::reached(project, operator).await {
+            Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
+            other => other?,
+        };
+        let ProjectRemoval { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
+        plan.notes.extend(images.iter().map(|image| Note {
+            message: format!("image `{image}` is removed, unless it is still in use"),
+            path: None,
+            place: None,
+            differences: Vec::new(),
         }));
-    Ok(plan)
+        plan.steps
+            .extend(pool.hosts.iter().filter(|_| options.hosts).map(|host| Step {
+                action: Action::RemoveHost {
+                    host: host.name.clone(),
+                },
+                after: Vec::new(),
+                reason: "requested".into(),
+            }));
+        Ok(plan)
+    })
 }
 
 /// The resources that `down` removes.

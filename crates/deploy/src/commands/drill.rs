@@ -21,6 +21,7 @@ use crate::event::Event;
 use crate::hosts::pool;
 use crate::operator::Operator;
 use crate::state::lock;
+use futures_util::future::BoxFuture;
 use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::{Engine, SwarmState};
 use hoist_hosts::openstack::CloudInputs;
@@ -128,13 +129,15 @@ pub async fn drill(
 /// # Errors
 ///
 /// A drill uses the twin, or the engine fails.
-pub async fn remove(name: &str, operator: &Operator) -> Result<(), DeployError> {
-    lock::while_holding(name, operator, "drill --remove", async |lock, operator| {
-        let engine = operator.local_engine()?;
-        lock.take(&pool::without_hosts(engine.clone())).await?;
-        remove_twin(name, &engine, operator).await
+pub fn remove<'a>(name: &'a str, operator: &'a Operator) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        lock::while_holding(name, operator, "drill --remove", async |lock, operator| {
+            let engine = operator.local_engine()?;
+            lock.take(&pool::without_hosts(engine.clone())).await?;
+            remove_twin(name, &engine, operator).await
+        })
+        .await
     })
-    .await
 }
 
 /// Returns the engine for the twin's hosts, unless it may be a host of a real pool.

@@ -10,6 +10,7 @@ use crate::operator::Operator;
 use crate::state::contents::{Contents, in_cluster};
 use crate::state::revisions::{self, Revisions};
 use crate::state::{digest_key, lock};
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::model::DeployMode;
 use hoist_compose::model::{FileObject, FileReference, FileSource};
 use hoist_compose::{Project, Service};
@@ -52,24 +53,26 @@ fn redaction<'a>(project: &Project, revisions: impl IntoIterator<Item = &'a Revi
 /// # Errors
 ///
 /// No engine answers, the project is locked, or a revision cannot be read.
-pub async fn prune(
-    project: &Project,
-    operator: &Operator,
+pub fn prune<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
     keep: usize,
     dry_run: bool,
-) -> Result<Obsolete, DeployError> {
-    if dry_run {
-        return obsolete(project, operator, &pool::reached(project, operator).await?, keep).await;
-    }
-    let words = format!("history prune --keep {keep}");
-    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        let pool = lock.reach(project, operator).await?;
-        let obsolete = obsolete(project, operator, &pool, keep).await?;
-        Revisions::of(&project.name, operator, &pool.engines)
-            .prune(obsolete)
-            .await
+) -> BoxFuture<'a, Result<Obsolete, DeployError>> {
+    Box::pin(async move {
+        if dry_run {
+            return obsolete(project, operator, &pool::reached(project, operator).await?, keep).await;
+        }
+        let words = format!("history prune --keep {keep}");
+        lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+            let pool = lock.reach(project, operator).await?;
+            let obsolete = obsolete(project, operator, &pool, keep).await?;
+            Revisions::of(&project.name, operator, &pool.engines)
+                .prune(obsolete)
+                .await
+        })
+        .await
     })
-    .await
 }
 
 async fn obsolete(project: &Project, operator: &Operator, pool: &Pool, keep: usize) -> Result<Obsolete, DeployError> {
@@ -83,11 +86,13 @@ async fn obsolete(project: &Project, operator: &Operator, pool: &Pool, keep: usi
 /// # Errors
 ///
 /// No engine answers, or a revision cannot be read.
-pub async fn history(project: &Project, operator: &Operator) -> Result<History, DeployError> {
-    let pool = pool::reached(project, operator).await?;
-    let kept = Revisions::of(&project.name, operator, &pool.engines);
-    let (revisions, failed) = tokio::try_join!(kept.all(), kept.failed())?;
-    Ok(History { revisions, failed })
+pub fn history<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<History, DeployError>> {
+    Box::pin(async move {
+        let pool = pool::reached(project, operator).await?;
+        let kept = Revisions::of(&project.name, operator, &pool.engines);
+        let (revisions, failed) = tokio::try_join!(kept.all(), kept.failed())?;
+        Ok(History { revisions, failed })
+    })
 }
 
 /// A comparison of two revisions, or of a revision with the current Compose file.
@@ -115,46 +120,48 @@ impl RevisionComparison {
 /// # Errors
 ///
 /// [`DeployError::NoSuchRevision`], or no engine answers.
-pub async fn compare(
-    project: &Project,
-    operator: &Operator,
+pub fn compare<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
     old: Option<u64>,
     new: Option<u64>,
-) -> Result<RevisionComparison, DeployError> {
-    let revisions = history(project, operator).await?.revisions;
-    let last = revisions.last().map_or(0, |last| last.number);
-    let old = find(project, &revisions, old.unwrap_or(last))?.clone();
-    if let Some(new) = new {
-        let new = find(project, &revisions, new)?.clone();
-        let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
-        return Ok(RevisionComparison {
-            old,
-            new: Some(new),
-            sections,
-        });
-    }
-    let (configs, secrets) = match contents_now(project, operator) {
-        Ok(names) => names,
-        Err(error) => {
-            operator.events.emit(Event::Warning {
-                message: format!("contents of configs and secrets are not compared: {error}"),
-                hint: None,
+) -> BoxFuture<'a, Result<RevisionComparison, DeployError>> {
+    Box::pin(async move {
+        let revisions = history(project, operator).await?.revisions;
+        let last = revisions.last().map_or(0, |last| last.number);
+        let old = find(project, &revisions, old.unwrap_or(last))?.clone();
+        if let Some(new) = new {
+            let new = find(project, &revisions, new)?.clone();
+            let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
+            return Ok(RevisionComparison {
+                old,
+                new: Some(new),
+                sections,
             });
-            (old.applied.configs.clone(), old.applied.secrets.clone())
         }
-    };
-    let text = project.canonical.loadable_yaml();
-    let file = Side {
-        project: &text,
-        services: None,
-        configs: &configs,
-        secrets: &secrets,
-    };
-    let sections = differences(&project.name, old.applied.side(), file)?;
-    Ok(RevisionComparison {
-        old,
-        new: None,
-        sections,
+        let (configs, secrets) = match contents_now(project, operator) {
+            Ok(names) => names,
+            Err(error) => {
+                operator.events.emit(Event::Warning {
+                    message: format!("contents of configs and secrets are not compared: {error}"),
+                    hint: None,
+                });
+                (old.applied.configs.clone(), old.applied.secrets.clone())
+            }
+        };
+        let text = project.canonical.loadable_yaml();
+        let file = Side {
+            project: &text,
+            services: None,
+            configs: &configs,
+            secrets: &secrets,
+        };
+        let sections = differences(&project.name, old.applied.side(), file)?;
+        Ok(RevisionComparison {
+            old,
+            new: None,
+            sections,
+        })
     })
 }
 
@@ -166,18 +173,24 @@ pub async fn compare(
 /// # Errors
 ///
 /// [`DeployError::NoSuchRevision`], a revision that cannot be loaded, and all errors of [`up::up`].
-pub async fn roll_back_to(project: Arc<Project>, operator: &Operator, number: u64) -> Result<(), DeployError> {
-    let words = format!("rollback --to {number}");
-    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        let pool = lock.reach(&project, operator).await?;
-        let (former, contents, restore) = former(&project, operator, &pool, number, false).await?;
-        let named = up::CommandName {
-            command: "rollback",
-            words: &words,
-        };
-        up::change_with(&Arc::new(former), contents, operator, &restore, lock, named).await
+pub fn roll_back_to(
+    project: Arc<Project>,
+    operator: &Operator,
+    number: u64,
+) -> LocalBoxFuture<'_, Result<(), DeployError>> {
+    Box::pin(async move {
+        let words = format!("rollback --to {number}");
+        lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+            let pool = lock.reach(&project, operator).await?;
+            let (former, contents, restore) = former(&project, operator, &pool, number, false).await?;
+            let named = up::CommandName {
+                command: "rollback",
+                words: &words,
+            };
+            up::change_with(&Arc::new(former), contents, operator, &restore, lock, named).await
+        })
+        .await
     })
-    .await
 }
 
 /// Plans [`roll_back_to`] without changing anything.
@@ -185,10 +198,16 @@ pub async fn roll_back_to(project: Arc<Project>, operator: &Operator, number: u6
 /// # Errors
 ///
 /// The same as [`roll_back_to`], as far as they occur while reading files and querying engines.
-pub async fn planned(project: &Project, operator: &Operator, number: u64) -> Result<Plan, DeployError> {
-    let pool = pool::reached(project, operator).await?;
-    let (former, contents, restore) = former(project, operator, &pool, number, true).await?;
-    plan_up::plan_with(&former, contents, operator, &restore, |_| ()).await
+pub fn planned<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    number: u64,
+) -> BoxFuture<'a, Result<Plan, DeployError>> {
+    Box::pin(async move {
+        let pool = pool::reached(project, operator).await?;
+        let (former, contents, restore) = former(project, operator, &pool, number, true).await?;
+        plan_up::plan_with(&former, contents, operator, &restore, |_| ()).await
+    })
 }
 
 /// Returns the project of a revision, its contents and the intent to restore it.

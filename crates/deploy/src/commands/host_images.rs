@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{BoxFuture, join_all, try_join_all};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 pub use crate::steps::images::pruning::Pruned;
@@ -49,21 +49,23 @@ fn selected(selection: &Selection, pool: &Pool) -> (Engines, Vec<EngineError>) {
 /// # Errors
 ///
 /// The pool does not answer.
-pub async fn list(
-    selection: &Selection,
-    operator: &Operator,
-) -> Result<(Vec<HostImage>, Vec<EngineError>), DeployError> {
-    let pool = selection.connect(operator).await?;
-    let (engines, mut failures) = selected(selection, &pool);
-    let needed = NeededImages::read(&selection.project, operator, &engines).await?;
-    let mut all = Vec::new();
-    for outcome in join_all(engines.hosts.values().map(|engine| list_on(engine, &needed))).await {
-        match outcome {
-            Ok(images) => all.extend(images),
-            Err(error) => failures.push(error),
+pub fn list<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+) -> BoxFuture<'a, Result<(Vec<HostImage>, Vec<EngineError>), DeployError>> {
+    Box::pin(async move {
+        let pool = selection.connect(operator).await?;
+        let (engines, mut failures) = selected(selection, &pool);
+        let needed = NeededImages::read(&selection.project, operator, &engines).await?;
+        let mut all = Vec::new();
+        for outcome in join_all(engines.hosts.values().map(|engine| list_on(engine, &needed))).await {
+            match outcome {
+                Ok(images) => all.extend(images),
+                Err(error) => failures.push(error),
+            }
         }
-    }
-    Ok((all, failures))
+        Ok((all, failures))
+    })
 }
 
 async fn list_on(engine: &Engine, needed: &NeededImages) -> Result<Vec<HostImage>, EngineError> {
@@ -91,58 +93,60 @@ async fn list_on(engine: &Engine, needed: &NeededImages) -> Result<Vec<HostImage
 ///
 /// This machine lacks an image, or, unless `force` is set, a host has another platform. Nothing is
 /// sent then. Otherwise names the images and hosts that failed.
-pub async fn push(
-    selection: &Selection,
-    names: &[String],
+pub fn push<'a>(
+    selection: &'a Selection,
+    names: &'a [String],
     force: bool,
     dry_run: bool,
-    operator: &Operator,
-) -> Result<Vec<String>, DeployError> {
-    let work = async {
-        let source = operator.local_engine()?;
-        let pool = selection.connect(operator).await?;
-        let (engines, failures) = selected(selection, &pool);
-        let mut sendable = Vec::new();
-        for name in names {
-            let image = ImageName::parse(name);
-            let Some(found) = source.image(name).await? else {
-                return Err(DeployError::Image {
-                    image: name.clone(),
-                    reason: "this machine does not have it".to_owned(),
-                    hint: "build or pull it first; `docker image ls` lists the images of this machine",
-                });
-            };
-            if !force {
-                check_platform(&source, &image, &pool, &engines).await?;
+    operator: &'a Operator,
+) -> BoxFuture<'a, Result<Vec<String>, DeployError>> {
+    Box::pin(async move {
+        let work = async {
+            let source = operator.local_engine()?;
+            let pool = selection.connect(operator).await?;
+            let (engines, failures) = selected(selection, &pool);
+            let mut sendable = Vec::new();
+            for name in names {
+                let image = ImageName::parse(name);
+                let Some(found) = source.image(name).await? else {
+                    return Err(DeployError::Image {
+                        image: name.clone(),
+                        reason: "this machine does not have it".to_owned(),
+                        hint: "build or pull it first; `docker image ls` lists the images of this machine",
+                    });
+                };
+                if !force {
+                    check_platform(&source, &image, &pool, &engines).await?;
+                }
+                sendable.push((image, found.id));
             }
-            sendable.push((image, found.id));
-        }
-        let hosts: Vec<String> = engines.hosts.keys().cloned().collect();
+            let hosts: Vec<String> = engines.hosts.keys().cloned().collect();
+            if dry_run {
+                return Ok(hosts);
+            }
+            let deployment = Deployment::new(Arc::clone(&selection.project), operator, engines, None, Arc::default());
+            let mut failed = Vec::new();
+            for (image, id) in sendable {
+                let subject = format!("image `{image}`");
+                let error = images::send(&deployment, &source, &image, &id, &hosts).await.err();
+                if operator.interrupt.is_cancelled() {
+                    let unfinished = vec![subject];
+                    return Err(DeployError::Interrupted { unfinished });
+                }
+                failed.extend(error.map(|error| StepFailure { subject, error }));
+            }
+            if !failed.is_empty() {
+                let skipped = Vec::new();
+                return Err(DeployError::Steps { failed, skipped });
+            }
+            unless_failed(failures).map(|()| hosts)
+        };
         if dry_run {
-            return Ok(hosts);
+            return Box::pin(work).await;
         }
-        let deployment = Deployment::new(Arc::clone(&selection.project), operator, engines, None, Arc::default());
-        let mut failed = Vec::new();
-        for (image, id) in sendable {
-            let subject = format!("image `{image}`");
-            let error = images::send(&deployment, &source, &image, &id, &hosts).await.err();
-            if operator.interrupt.is_cancelled() {
-                let unfinished = vec![subject];
-                return Err(DeployError::Interrupted { unfinished });
-            }
-            failed.extend(error.map(|error| StepFailure { subject, error }));
-        }
-        if !failed.is_empty() {
-            let skipped = Vec::new();
-            return Err(DeployError::Steps { failed, skipped });
-        }
-        unless_failed(failures).map(|()| hosts)
-    };
-    if dry_run {
-        return Box::pin(work).await;
-    }
-    let words = command_text::of("image push", &[("--force", force)], names);
-    audit::recorded(&selection.project.name, operator, &words, work).await
+        let words = command_text::of("image push", &[("--force", force)], names);
+        audit::recorded(&selection.project.name, operator, &words, work).await
+    })
 }
 
 async fn check_platform(source: &Engine, image: &ImageName, pool: &Pool, engines: &Engines) -> Result<(), DeployError> {
@@ -262,24 +266,26 @@ pub async fn remove(
 /// # Errors
 ///
 /// The pool does not answer, or the images that must stay are unknown.
-pub async fn prune(
-    selection: &Selection,
+pub fn prune<'a>(
+    selection: &'a Selection,
     rule: ImagePruning,
     dry_run: bool,
-    operator: &Operator,
-) -> Result<Pruned, DeployError> {
-    changing(
-        selection,
-        operator,
-        "image prune",
-        dry_run,
-        async |engines, failures, operator| {
-            let mut pruned = pruning::prune(&selection.project, operator, engines, rule, dry_run).await?;
-            pruned.failures.extend(failures);
-            Ok(pruned)
-        },
-    )
-    .await
+    operator: &'a Operator,
+) -> BoxFuture<'a, Result<Pruned, DeployError>> {
+    Box::pin(async move {
+        changing(
+            selection,
+            operator,
+            "image prune",
+            dry_run,
+            async |engines, failures, operator| {
+                let mut pruned = pruning::prune(&selection.project, operator, engines, rule, dry_run).await?;
+                pruned.failures.extend(failures);
+                Ok(pruned)
+            },
+        )
+        .await
+    })
 }
 
 /// Runs `work` with the result of [`selected`]. Holds the project's lock, except in a dry run.

@@ -21,6 +21,7 @@ use crate::state::audit;
 use crate::state::contents::Contents;
 use crate::state::lock;
 use crate::steps::{ingress, previous_containers, previous_version};
+use futures_util::future::LocalBoxFuture;
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, Observation, labels, observe};
@@ -35,28 +36,30 @@ use hoist_plan::swarm::runtime::{self, Runtime};
 /// [`DeployError::NotUpgraded`] if the state of a named service does not allow the decision.
 /// Nothing is changed then. Otherwise, the failures of single services, and of hosts that may have
 /// containers of them but do not answer.
-pub async fn decide(
+pub fn decide<'a>(
     project: Arc<Project>,
-    operator: &Operator,
+    operator: &'a Operator,
     decision: Decision,
-    services: &[String],
-) -> Result<(), DeployError> {
-    let words = [decision.as_str()]
-        .into_iter()
-        .chain(services.iter().map(String::as_str));
-    let words = words.collect::<Vec<_>>().join(" ");
-    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        let pool = match decision {
-            // The command to be cancelled holds the lock.
-            Decision::Cancel => {
-                audit::begin(operator).await;
-                pool::reached(&project, operator).await?
-            }
-            _ => lock.reach(&project, operator).await?,
-        };
-        carry_out(&project, operator, &pool, decision, services).await
+    services: &'a [String],
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let words = [decision.as_str()]
+            .into_iter()
+            .chain(services.iter().map(String::as_str));
+        let words = words.collect::<Vec<_>>().join(" ");
+        lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+            let pool = match decision {
+                // The command to be cancelled holds the lock.
+                Decision::Cancel => {
+                    audit::begin(operator).await;
+                    pool::reached(&project, operator).await?
+                }
+                _ => lock.reach(&project, operator).await?,
+            };
+            carry_out(&project, operator, &pool, decision, services).await
+        })
+        .await
     })
-    .await
 }
 
 async fn carry_out(

@@ -19,6 +19,7 @@ use crate::commands::selection::Selection;
 use crate::error::{DeployError, StepError};
 use crate::operator::Operator;
 use crate::steps::dependencies;
+use futures_util::future::BoxFuture;
 use hoist_compose::model::{Dependency, DependencyCondition};
 
 /// Options of `stop`.
@@ -44,31 +45,37 @@ pub struct RestartOptions {
 /// # Errors
 ///
 /// A service has no replica, or does not start. Services that do not need it still start.
-pub async fn start(selection: &Selection, operator: &Operator, dry_run: bool) -> Result<(), DeployError> {
-    Targets::change("start", selection, operator, dry_run, async |mut targets| {
-        let mut services = targets.selected();
-        for service in services.clone() {
-            services.extend(targets.dependencies.reachable(&service, |_| true));
-        }
-        targets.check_created(&services)?;
-        targets.leave_out_swarm_services(&mut services, |_| true)?;
-        targets.read_secrets(operator);
-        let targets = &targets;
-        let start = |service: String| async move {
-            if targets.swarm.contains_key(&service) || targets.containers(&service).any(containers::is_stopped) {
-                await_dependencies(targets, &service, |_, _| true).await?;
+pub fn start<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+    dry_run: bool,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        Targets::change("start", selection, operator, dry_run, async |mut targets| {
+            let mut services = targets.selected();
+            for service in services.clone() {
+                services.extend(targets.dependencies.reachable(&service, |_| true));
             }
-            swarm::start(targets, &service).await?;
-            let stopped = targets
-                .containers(&service)
-                .filter(|replica| containers::is_stopped(replica));
-            targets
-                .each(stopped, |replica| containers::start(targets, replica))
-                .await
-        };
-        targets.in_order(&services, Order::DependenciesFirst, start).await
+            targets.check_created(&services)?;
+            targets.leave_out_swarm_services(&mut services, |_| true)?;
+            targets.read_secrets(operator);
+            let targets = &targets;
+            let start = |service: String| async move {
+                if targets.swarm.contains_key(&service) || targets.containers(&service).any(containers::is_stopped) {
+                    await_dependencies(targets, &service, |_, _| true).await?;
+                }
+                swarm::start(targets, &service).await?;
+                let stopped = targets
+                    .containers(&service)
+                    .filter(|replica| containers::is_stopped(replica));
+                targets
+                    .each(stopped, |replica| containers::start(targets, replica))
+                    .await
+            };
+            targets.in_order(&services, Order::DependenciesFirst, start).await
+        })
+        .await
     })
-    .await
 }
 
 /// Stops services, each before its dependencies.
@@ -76,19 +83,25 @@ pub async fn start(selection: &Selection, operator: &Operator, dry_run: bool) ->
 /// # Errors
 ///
 /// Names the replicas that did not stop, after all others have stopped.
-pub async fn stop(selection: &Selection, operator: &Operator, options: &StopOptions) -> Result<(), DeployError> {
-    Targets::change("stop", selection, operator, options.dry_run, async |targets| {
-        let targets = &targets;
-        let mut services = targets.selected();
-        targets.leave_out_swarm_services(&mut services, |_| true)?;
-        let stop = |service: String| async move {
-            swarm::stop(targets, &service, options.timeout).await?;
-            let stop = |replica| containers::stop(targets, replica, options.timeout);
-            targets.each(targets.containers(&service), stop).await
-        };
-        targets.in_order(&services, Order::DependentsFirst, stop).await
+pub fn stop<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+    options: &'a StopOptions,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        Targets::change("stop", selection, operator, options.dry_run, async |targets| {
+            let targets = &targets;
+            let mut services = targets.selected();
+            targets.leave_out_swarm_services(&mut services, |_| true)?;
+            let stop = |service: String| async move {
+                swarm::stop(targets, &service, options.timeout).await?;
+                let stop = |replica| containers::stop(targets, replica, options.timeout);
+                targets.each(targets.containers(&service), stop).await
+            };
+            targets.in_order(&services, Order::DependentsFirst, stop).await
+        })
+        .await
     })
-    .await
 }
 
 /// Restarts services, and those that restart with them. On a pool, follows their `update_config`.
@@ -96,28 +109,34 @@ pub async fn stop(selection: &Selection, operator: &Operator, options: &StopOpti
 /// # Errors
 ///
 /// A replica does not start again. Services that do not need it still restart.
-pub async fn restart(selection: &Selection, operator: &Operator, options: &RestartOptions) -> Result<(), DeployError> {
-    Targets::change("restart", selection, operator, options.dry_run, async |mut targets| {
-        let named = targets.selected();
-        let mut services = targets.existing();
-        services.retain(|service| {
-            let follows = targets.dependencies.reachable(service, |entry| entry.restart);
-            named.contains(service) || !(options.no_deps || follows.is_disjoint(&named))
-        });
-        targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
-        targets.read_secrets(operator);
-        let (targets, services): (_, &BTreeSet<String>) = (&targets, &services);
-        let restart = |service: String| async move {
-            await_dependencies(targets, &service, |name, entry| {
-                entry.restart && services.contains(name)
-            })
-            .await?;
-            swarm::restart(targets, &service, options.timeout).await?;
-            containers::restart_all(targets, &service, options.timeout).await
-        };
-        targets.in_order(services, Order::DependenciesFirst, restart).await
+pub fn restart<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+    options: &'a RestartOptions,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        Targets::change("restart", selection, operator, options.dry_run, async |mut targets| {
+            let named = targets.selected();
+            let mut services = targets.existing();
+            services.retain(|service| {
+                let follows = targets.dependencies.reachable(service, |entry| entry.restart);
+                named.contains(service) || !(options.no_deps || follows.is_disjoint(&named))
+            });
+            targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
+            targets.read_secrets(operator);
+            let (targets, services): (_, &BTreeSet<String>) = (&targets, &services);
+            let restart = |service: String| async move {
+                await_dependencies(targets, &service, |name, entry| {
+                    entry.restart && services.contains(name)
+                })
+                .await?;
+                swarm::restart(targets, &service, options.timeout).await?;
+                containers::restart_all(targets, &service, options.timeout).await
+            };
+            targets.in_order(services, Order::DependenciesFirst, restart).await
+        })
+        .await
     })
-    .await
 }
 
 /// Waits until dependencies meet their `depends_on` conditions. Waits only for those for which

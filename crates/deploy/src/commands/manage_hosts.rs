@@ -15,6 +15,7 @@ use crate::hosts::pool::{PoolSurvey, machines, survey};
 use crate::hosts::{engine_warnings, firewall, host_data, make_ready, remove_hosts, serving};
 use crate::operator::Operator;
 use crate::state::lock::{self, Lock};
+use futures_util::future::BoxFuture;
 use hoist_bootstrap as bootstrap;
 use hoist_compose::Project;
 use hoist_engine::nodes::NodeChange;
@@ -28,17 +29,23 @@ use hoist_hosts::{Host, ProviderKind};
 /// # Errors
 ///
 /// Describes what failed. Completed changes stay, and the next run continues there.
-pub async fn up(project: &Project, operator: &Operator, options: HostOptions) -> Result<(), DeployError> {
-    let started = Instant::now();
-    needs_groups(project)?;
-    let pool = make_ready::make_ready(project, operator, options).await?;
-    let total = pool.host_count();
-    ended(pool.failed, total)?;
-    if pool.changed > 0 {
-        engine_warnings::warn(operator, &pool.nodes);
-    }
-    finished("hosts up", project, operator, pool.changed, started);
-    Ok(())
+pub fn up<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    options: HostOptions,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        needs_groups(project)?;
+        let pool = make_ready::make_ready(project, operator, options).await?;
+        let total = pool.host_count();
+        ended(pool.failed, total)?;
+        if pool.changed > 0 {
+            engine_warnings::warn(operator, &pool.nodes);
+        }
+        finished("hosts up", project, operator, pool.changed, started);
+        Ok(())
+    })
 }
 
 /// Removes the whole pool. Without `force`, only if no project runs on it.
@@ -46,12 +53,14 @@ pub async fn up(project: &Project, operator: &Operator, options: HostOptions) ->
 /// # Errors
 ///
 /// [`DeployError::PoolInUse`], or the failures of single hosts.
-pub async fn down(project: &Project, operator: &Operator, force: bool) -> Result<(), DeployError> {
-    let started = Instant::now();
-    needs_groups(project)?;
-    let removed = remove_hosts::remove_hosts(project, operator, force, None).await?;
-    finished("hosts down", project, operator, removed, started);
-    Ok(())
+pub fn down<'a>(project: &'a Project, operator: &'a Operator, force: bool) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        needs_groups(project)?;
+        let removed = remove_hosts::remove_hosts(project, operator, force, None).await?;
+        finished("hosts down", project, operator, removed, started);
+        Ok(())
+    })
 }
 
 /// Decommissions single hosts, one after another. Without `force`, only if they hold no data.
@@ -60,13 +69,21 @@ pub async fn down(project: &Project, operator: &Operator, force: bool) -> Result
 ///
 /// [`DeployError::NoSuchHost`], [`DeployError::WholePool`] and [`DeployError::HostsHoldData`],
 /// before anything is changed; later, the failures of single hosts.
-pub async fn remove(project: &Project, operator: &Operator, names: &[String], force: bool) -> Result<(), DeployError> {
-    let started = Instant::now();
-    needs_groups(project)?;
-    let work = async |lock: &Lock, operator: &Operator| remove_with_lock(project, operator, names, force, lock).await;
-    let removed = lock::while_holding_pool(operator, work).await?;
-    finished("hosts rm", project, operator, removed, started);
-    Ok(())
+pub fn remove<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+    force: bool,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        needs_groups(project)?;
+        let work =
+            async |lock: &Lock, operator: &Operator| remove_with_lock(project, operator, names, force, lock).await;
+        let removed = lock::while_holding_pool(operator, work).await?;
+        finished("hosts rm", project, operator, removed, started);
+        Ok(())
+    })
 }
 
 /// Returns the number of removed hosts.
@@ -145,33 +162,39 @@ fn warn_if_still_in_file(project: &Project, operator: &Operator, left: &[Host]) 
 ///
 /// [`DeployError::NoSuchHost`]; [`DeployError::NotReady`] if no manager answers or a host is not in
 /// the cluster; the failures of single hosts.
-pub async fn drain(project: &Project, operator: &Operator, names: &[String]) -> Result<(), DeployError> {
-    let started = Instant::now();
-    let (survey, manager, nodes) = members(project, operator, names).await?;
-    let closed = match nodes.len() {
-        1 => Vec::new(),
-        _ => drain_host::close(&manager, nodes.iter().map(|(_, node)| node)).await?,
-    };
-    let (mut failed, mut changed) = (Vec::new(), 0);
-    for (turn, (host, _)) in nodes.iter().enumerate() {
-        match drain_host::drain(host, &survey.engines, operator, Purpose::Leave).await {
-            Ok(drained) => changed += usize::from(drained),
-            Err(HostFailureCause::Interrupted) => {
-                let later = |node: &&&ObservedNode| nodes[turn + 1..].iter().any(|(_, other)| other.id == node.id);
-                for node in closed.iter().filter(later) {
-                    drain_host::activate(&manager, &node.id).await?;
+pub fn drain<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        let (survey, manager, nodes) = members(project, operator, names).await?;
+        let closed = match nodes.len() {
+            1 => Vec::new(),
+            _ => drain_host::close(&manager, nodes.iter().map(|(_, node)| node)).await?,
+        };
+        let (mut failed, mut changed) = (Vec::new(), 0);
+        for (turn, (host, _)) in nodes.iter().enumerate() {
+            match drain_host::drain(host, &survey.engines, operator, Purpose::Leave).await {
+                Ok(drained) => changed += usize::from(drained),
+                Err(HostFailureCause::Interrupted) => {
+                    let later = |node: &&&ObservedNode| nodes[turn + 1..].iter().any(|(_, other)| other.id == node.id);
+                    for node in closed.iter().filter(later) {
+                        drain_host::activate(&manager, &node.id).await?;
+                    }
+                    return Err(interrupted());
                 }
-                return Err(interrupted());
+                Err(error) => failed.push(HostFailure {
+                    host: host.clone(),
+                    error,
+                }),
             }
-            Err(error) => failed.push(HostFailure {
-                host: host.clone(),
-                error,
-            }),
         }
-    }
-    ended(failed, nodes.len())?;
-    finished("hosts drain", project, operator, changed, started);
-    Ok(())
+        ended(failed, nodes.len())?;
+        finished("hosts drain", project, operator, changed, started);
+        Ok(())
+    })
 }
 
 /// Activates hosts, so that they take replicas again.
@@ -179,19 +202,25 @@ pub async fn drain(project: &Project, operator: &Operator, names: &[String]) -> 
 /// # Errors
 ///
 /// The same as [`drain`], or a failed call to the manager.
-pub async fn activate(project: &Project, operator: &Operator, names: &[String]) -> Result<(), DeployError> {
-    let started = Instant::now();
-    let (_survey, manager, nodes) = members(project, operator, names).await?;
-    let mut changed = 0;
-    for (_, node) in &nodes {
-        changed += usize::from(drain_host::activate(&manager, &node.id).await?);
-    }
-    for (host, node) in &nodes {
-        serving::wait(host, &node.id, &manager, operator).await?;
-        operator.report_host(host, HostProgress::Activated);
-    }
-    finished("hosts activate", project, operator, changed, started);
-    Ok(())
+pub fn activate<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        let (_survey, manager, nodes) = members(project, operator, names).await?;
+        let mut changed = 0;
+        for (_, node) in &nodes {
+            changed += usize::from(drain_host::activate(&manager, &node.id).await?);
+        }
+        for (host, node) in &nodes {
+            serving::wait(host, &node.id, &manager, operator).await?;
+            operator.report_host(host, HostProgress::Activated);
+        }
+        finished("hosts activate", project, operator, changed, started);
+        Ok(())
+    })
 }
 
 /// Labels to set and to remove on a host's node.
@@ -207,40 +236,42 @@ pub struct LabelChange {
 ///
 /// The same as [`drain`]; [`DeployError::LabelReserved`] for labels from the Compose file and for
 /// Hoist's own labels.
-pub async fn label(
-    project: &Project,
-    operator: &Operator,
-    name: &str,
-    wanted: &LabelChange,
-) -> Result<(), DeployError> {
-    let started = Instant::now();
-    let (_survey, manager, nodes) = members(project, operator, std::slice::from_ref(&name.to_owned())).await?;
-    let mut changed = 0;
-    for (host, node) in &nodes {
-        for key in wanted.set.keys().chain(&wanted.remove) {
-            if let Some(reason) = not_free(project, node, key) {
-                return Err(DeployError::LabelReserved {
-                    host: host.clone(),
-                    key: key.clone(),
-                    reason,
-                });
+pub fn label<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    name: &'a str,
+    wanted: &'a LabelChange,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        let (_survey, manager, nodes) = members(project, operator, std::slice::from_ref(&name.to_owned())).await?;
+        let mut changed = 0;
+        for (host, node) in &nodes {
+            for key in wanted.set.keys().chain(&wanted.remove) {
+                if let Some(reason) = not_free(project, node, key) {
+                    return Err(DeployError::LabelReserved {
+                        host: host.clone(),
+                        key: key.clone(),
+                        reason,
+                    });
+                }
             }
+            let change = NodeChange {
+                set_labels: wanted.set.clone(),
+                remove_labels: wanted.remove.clone(),
+                ..NodeChange::default()
+            };
+            let differs = manager.change_node(&node.id, &change).await?;
+            changed += usize::from(differs);
+            let progress = match differs {
+                true => HostProgress::Labelled,
+                false => HostProgress::UpToDate,
+            };
+            operator.report_host(host, progress);
         }
-        let change = NodeChange {
-            set_labels: wanted.set.clone(),
-            remove_labels: wanted.remove.clone(),
-            ..NodeChange::default()
-        };
-        let differs = manager.change_node(&node.id, &change).await?;
-        changed += usize::from(differs);
-        let progress = match differs {
-            true => HostProgress::Labelled,
-            false => HostProgress::UpToDate,
-        };
-        operator.report_host(host, progress);
-    }
-    finished("hosts label", project, operator, changed, started);
-    Ok(())
+        finished("hosts label", project, operator, changed, started);
+        Ok(())
+    })
 }
 
 fn not_free(project: &Project, node: &ObservedNode, key: &str) -> Option<String> {

@@ -26,6 +26,7 @@ use crate::state::lock;
 use crate::steps::container_files;
 use crate::steps::{hooks, remove_resource};
 use crate::wait::condition::at_most;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedObject, ObservedService};
@@ -40,27 +41,29 @@ use hoist_plan::swarm::replicas::Replicas;
 ///
 /// - [`DeployError::VolumeMove`] if the move is impossible or the copy differs from the source.
 /// - An engine refuses a call. If the copy is not complete yet, the data stays on the old host.
-pub async fn move_volume(
+pub fn move_volume<'a>(
     project: Arc<Project>,
-    operator: &Operator,
-    volume: &str,
-    to: &str,
-) -> Result<(), DeployError> {
-    let started = Instant::now();
-    check(&project)?;
-    let words = format!("volumes move {volume} {to}");
-    let changes = lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        let pool = lock.reach(&project, operator).await?;
-        change(&project, operator, &pool, volume, to).await
-    });
-    let changes = changes.await?;
-    operator.events.emit(Event::Finished {
-        command: "volumes move",
-        project: project.name.clone(),
-        changes,
-        took: started.elapsed(),
-    });
-    Ok(())
+    operator: &'a Operator,
+    volume: &'a str,
+    to: &'a str,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        check(&project)?;
+        let words = format!("volumes move {volume} {to}");
+        let changes = lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+            let pool = lock.reach(&project, operator).await?;
+            change(&project, operator, &pool, volume, to).await
+        });
+        let changes = changes.await?;
+        operator.events.emit(Event::Finished {
+            command: "volumes move",
+            project: project.name.clone(),
+            changes,
+            took: started.elapsed(),
+        });
+        Ok(())
+    })
 }
 
 /// Plans [`move_volume`] without changing anything.
@@ -68,19 +71,21 @@ pub async fn move_volume(
 /// # Errors
 ///
 /// The same as [`move_volume`], as far as they occur while querying engines.
-pub async fn planned(
-    project: &Arc<Project>,
-    operator: &Operator,
-    volume: &str,
-    to: &str,
-) -> Result<VolumeMove, DeployError> {
-    check(project)?;
-    let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::without_builder(project, operator, &pool)?;
-    let (observed, marks) = observe(&session).await?;
-    let planned = plan(project, &observed, &marks, volume, to)?;
-    check_no_other_user(&session.deployment(), &planned).await?;
-    Ok(planned)
+pub fn planned<'a>(
+    project: &'a Arc<Project>,
+    operator: &'a Operator,
+    volume: &'a str,
+    to: &'a str,
+) -> BoxFuture<'a, Result<VolumeMove, DeployError>> {
+    Box::pin(async move {
+        check(project)?;
+        let pool = pool::reached(project, operator).await?;
+        let session = DeploymentSession::without_builder(project, operator, &pool)?;
+        let (observed, marks) = observe(&session).await?;
+        let planned = plan(project, &observed, &marks, volume, to)?;
+        check_no_other_user(&session.deployment(), &planned).await?;
+        Ok(planned)
+    })
 }
 
 fn check(project: &Project) -> Result<(), DeployError> {

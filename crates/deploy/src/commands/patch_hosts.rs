@@ -7,7 +7,7 @@ mod reboot_record;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 
 use self::reboot_record::RebootRecord;
 use super::manage_hosts::{ended, finished, interrupted, named, needs_groups};
@@ -55,10 +55,16 @@ impl Due {
 /// # Errors
 ///
 /// [`DeployError::NoSuchHost`], or the pool has no hosts.
-pub async fn check(project: &Project, operator: &Operator, names: &[String]) -> Result<Due, DeployError> {
-    needs_groups(project)?;
-    let hosts = chosen(project, &survey(project, operator).await?, names)?;
-    ask(project, operator, &hosts, true).await
+pub fn check<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+) -> BoxFuture<'a, Result<Due, DeployError>> {
+    Box::pin(async move {
+        needs_groups(project)?;
+        let hosts = chosen(project, &survey(project, operator).await?, names)?;
+        ask(project, operator, &hosts, true).await
+    })
 }
 
 /// Patches the named hosts, or all. Skips those that need nothing.
@@ -67,45 +73,47 @@ pub async fn check(project: &Project, operator: &Operator, names: &[String]) -> 
 ///
 /// [`DeployError::EngineRefused`] or the failures of hosts that cannot be asked, before any host
 /// changes. Later, the failure that stopped the turns.
-pub async fn patch(
-    project: &Project,
-    operator: &Operator,
-    names: &[String],
-    request: &PatchRequest,
-) -> Result<(), DeployError> {
-    let started = Instant::now();
-    needs_groups(project)?;
-    check_file(project, request)?;
-    let engine = format!("--engine {}", request.engine.as_deref().unwrap_or_default());
-    let flags = [
-        ("--os", request.os),
-        (engine.as_str(), request.engine.is_some()),
-        ("--allow-downgrade", request.allow_downgrade),
-        ("--reboot", request.reboot),
-    ];
-    let words = command_text::of("hosts patch", &flags, names);
-    let work = async {
-        let (hosts, first) = first_survey(project, operator, names).await?;
-        // Each turn waits for the replicas that ran before it, so no project may change them.
-        let mut projects = lock::projects_in_cluster(&first.engines).await?;
-        projects.insert(project.name.clone());
-        lock::while_holding_all(&projects, operator, &words, &first, async |locks, operator| {
-            lock::while_holding_pool(operator, async |lock, operator| {
-                lock.take(&first).await?;
-                let locks: Vec<&Lock> = locks.values().chain([lock]).collect();
-                patch_with_locks(project, operator, &locks, &hosts, request).await
+pub fn patch<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+    request: &'a PatchRequest,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        needs_groups(project)?;
+        check_file(project, request)?;
+        let engine = format!("--engine {}", request.engine.as_deref().unwrap_or_default());
+        let flags = [
+            ("--os", request.os),
+            (engine.as_str(), request.engine.is_some()),
+            ("--allow-downgrade", request.allow_downgrade),
+            ("--reboot", request.reboot),
+        ];
+        let words = command_text::of("hosts patch", &flags, names);
+        let work = async {
+            let (hosts, first) = first_survey(project, operator, names).await?;
+            // Each turn waits for the replicas that ran before it, so no project may change them.
+            let mut projects = lock::projects_in_cluster(&first.engines).await?;
+            projects.insert(project.name.clone());
+            lock::while_holding_all(&projects, operator, &words, &first, async |locks, operator| {
+                lock::while_holding_pool(operator, async |lock, operator| {
+                    lock.take(&first).await?;
+                    let locks: Vec<&Lock> = locks.values().chain([lock]).collect();
+                    patch_with_locks(project, operator, &locks, &hosts, request).await
+                })
+                .await
             })
             .await
-        })
-        .await
-    };
-    let (pool, record) = audit::recorded(&project.name, operator, &words, work).await?;
-    // This is the very last change, because a repeated command reboots all hosts from here on.
-    if let Some(manager) = pool.engines.manager.as_ref().filter(|_| request.reboot) {
-        record.write(manager).await?;
-    }
-    finished("hosts patch", project, operator, pool.changed, started);
-    Ok(())
+        };
+        let (pool, record) = audit::recorded(&project.name, operator, &words, work).await?;
+        // This is the very last change, because a repeated command reboots all hosts from here on.
+        if let Some(manager) = pool.engines.manager.as_ref().filter(|_| request.reboot) {
+            record.write(manager).await?;
+        }
+        finished("hosts patch", project, operator, pool.changed, started);
+        Ok(())
+    })
 }
 
 /// Refuses an engine version that contradicts the Compose file.

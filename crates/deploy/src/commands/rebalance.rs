@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::Instant;
 
 use super::up;
@@ -42,13 +43,19 @@ const FAILURES: usize = 3;
 ///
 /// [`DeployError::NoGroups`], or a replica does not come up on its new host. It keeps running on
 /// the old one.
-pub async fn rebalance(project: Arc<Project>, operator: &Operator, services: &[String]) -> Result<(), DeployError> {
-    check(&project, services)?;
-    lock::while_holding(&project.name, operator, "rebalance", async |lock, operator| {
-        let pool = lock.reach(&project, operator).await?;
-        spread(&project, operator, &pool, services).await
+pub fn rebalance<'a>(
+    project: Arc<Project>,
+    operator: &'a Operator,
+    services: &'a [String],
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        check(&project, services)?;
+        lock::while_holding(&project.name, operator, "rebalance", async |lock, operator| {
+            let pool = lock.reach(&project, operator).await?;
+            spread(&project, operator, &pool, services).await
+        })
+        .await
     })
-    .await
 }
 
 async fn spread(
@@ -122,17 +129,19 @@ async fn spread(
 /// # Errors
 ///
 /// The errors of [`rebalance()`] that occur while it queries the engines.
-pub async fn moves(
-    project: &Arc<Project>,
-    operator: &Operator,
-    services: &[String],
-) -> Result<Vec<ReplicaMove>, DeployError> {
-    check(project, services)?;
-    let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::without_builder(project, operator, &pool)?;
-    let observed = session.observe().await?;
-    let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
-    Ok(moves)
+pub fn moves<'a>(
+    project: &'a Arc<Project>,
+    operator: &'a Operator,
+    services: &'a [String],
+) -> BoxFuture<'a, Result<Vec<ReplicaMove>, DeployError>> {
+    Box::pin(async move {
+        check(project, services)?;
+        let pool = pool::reached(project, operator).await?;
+        let session = DeploymentSession::without_builder(project, operator, &pool)?;
+        let observed = session.observe().await?;
+        let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
+        Ok(moves)
+    })
 }
 
 fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, LocalBoxFuture, join_all};
 
 use super::manage_hosts::needs_groups;
 use super::up::{CommandName, change};
@@ -39,14 +39,16 @@ pub struct LeaderlessCluster {
 /// # Errors
 ///
 /// [`DeployError::NoRecovery`], or the hosts cannot be listed.
-pub async fn leaderless(
-    project: &Project,
-    operator: &Operator,
-    from: Option<&str>,
-) -> Result<Option<LeaderlessCluster>, DeployError> {
-    needs_groups(project)?;
-    let survey = survey(project, operator).await?;
-    assess(project, operator, &survey, from).await
+pub fn leaderless<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    from: Option<&'a str>,
+) -> BoxFuture<'a, Result<Option<LeaderlessCluster>, DeployError>> {
+    Box::pin(async move {
+        needs_groups(project)?;
+        let survey = survey(project, operator).await?;
+        assess(project, operator, &survey, from).await
+    })
 }
 
 async fn assess(
@@ -111,61 +113,67 @@ async fn assess(
 /// # Errors
 ///
 /// The same as [`leaderless`] and [`super::up::up`], or an engine cannot use its stored state.
-pub async fn recover(project: Arc<Project>, operator: &Operator, from: Option<&str>) -> Result<bool, DeployError> {
-    needs_groups(&project)?;
-    let survey = survey(&project, operator).await?;
-    let Some(leaderless) = assess(&project, operator, &survey, from).await? else {
-        return Ok(false);
-    };
-    let report_progress = |message: String| operator.events.emit(Event::Note { message, place: None });
-    match &leaderless.recovery {
-        Recovery::RestoreFrom { host, expired } => {
-            let found = survey.existing.iter().find(|found| found.name == *host);
-            let (Some(found), Some(engine)) = (found, survey.engines.hosts.get(host)) else {
-                return Err(leaderless.situation);
-            };
-            let copy = bootstrap::restore_from(found, engine, &operator.runtime, *expired);
-            let copy = copy.await.map_err(DeployError::Cluster)?;
-            report_progress(format!(
-                "`{host}` is the leader of the cluster; it keeps a backup of the former cluster state in {copy}"
-            ));
-        }
-        Recovery::CreateCluster { leave } => {
-            for host in survey.existing.iter().filter(|host| leave.contains(&host.name)) {
-                if let Some(engine) = survey.engines.hosts.get(&host.name) {
-                    let left = bootstrap::leave(host, engine, &operator.runtime);
-                    left.await.map_err(DeployError::Cluster)?;
-                    report_progress(format!("`{}` has left the former cluster", host.name));
-                }
+pub fn recover<'a>(
+    project: Arc<Project>,
+    operator: &'a Operator,
+    from: Option<&'a str>,
+) -> LocalBoxFuture<'a, Result<bool, DeployError>> {
+    Box::pin(async move {
+        needs_groups(&project)?;
+        let survey = survey(&project, operator).await?;
+        let Some(leaderless) = assess(&project, operator, &survey, from).await? else {
+            return Ok(false);
+        };
+        let report_progress = |message: String| operator.events.emit(Event::Note { message, place: None });
+        match &leaderless.recovery {
+            Recovery::RestoreFrom { host, expired } => {
+                let found = survey.existing.iter().find(|found| found.name == *host);
+                let (Some(found), Some(engine)) = (found, survey.engines.hosts.get(host)) else {
+                    return Err(leaderless.situation);
+                };
+                let copy = bootstrap::restore_from(found, engine, &operator.runtime, *expired);
+                let copy = copy.await.map_err(DeployError::Cluster)?;
+                report_progress(format!(
+                    "`{host}` is the leader of the cluster; it keeps a backup of the former cluster state in {copy}"
+                ));
             }
-            let folder = survey.certificate_store.folder();
-            known_cluster::forget_cluster(folder).map_err(|source| {
-                DeployError::Provider(HostError::State {
-                    action: "removing",
-                    path: folder.to_owned(),
-                    source,
-                })
-            })?;
+            Recovery::CreateCluster { leave } => {
+                for host in survey.existing.iter().filter(|host| leave.contains(&host.name)) {
+                    if let Some(engine) = survey.engines.hosts.get(&host.name) {
+                        let left = bootstrap::leave(host, engine, &operator.runtime);
+                        left.await.map_err(DeployError::Cluster)?;
+                        report_progress(format!("`{}` has left the former cluster", host.name));
+                    }
+                }
+                let folder = survey.certificate_store.folder();
+                known_cluster::forget_cluster(folder).map_err(|source| {
+                    DeployError::Provider(HostError::State {
+                        action: "removing",
+                        path: folder.to_owned(),
+                        source,
+                    })
+                })?;
+            }
         }
-    }
-    // The final message is about the services, because the recovery is already reported.
-    let named = CommandName {
-        command: "up",
-        words: "recover",
-    };
-    lock::while_holding(&project.name, operator, named.words, async |lock, operator| {
-        change(
-            &project,
-            operator,
-            &Intent::Apply(UpOptions {
-                rejoin: true,
-                ..UpOptions::default()
-            }),
-            lock,
-            named,
-        )
-        .await
+        // The final message is about the services, because the recovery is already reported.
+        let named = CommandName {
+            command: "up",
+            words: "recover",
+        };
+        lock::while_holding(&project.name, operator, named.words, async |lock, operator| {
+            change(
+                &project,
+                operator,
+                &Intent::Apply(UpOptions {
+                    rejoin: true,
+                    ..UpOptions::default()
+                }),
+                lock,
+                named,
+            )
+            .await
+        })
+        .await?;
+        Ok(true)
     })
-    .await?;
-    Ok(true)
 }

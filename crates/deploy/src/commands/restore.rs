@@ -27,6 +27,7 @@ use crate::state::backup_file::{self, BackupReader, Identities};
 use crate::state::lock::{self, Lock};
 use crate::state::revisions::Revisions;
 use crate::state::{audit, digest_key};
+use futures_util::future::LocalBoxFuture;
 use hoist_compose::Project;
 use hoist_engine::Engine;
 use hoist_plan::operations::backup::{BackupError, Inventory};
@@ -46,55 +47,57 @@ pub async fn check(path: &Path, identities: &Identities) -> Result<Inventory, De
 ///
 /// The errors of [`check`], before anything changes; [`BackupError::Occupied`] before any data is
 /// written; and all errors of `up`.
-pub async fn restore(
-    target: &Project,
-    operator: &Operator,
-    path: &Path,
-    identities: &Identities,
-) -> Result<Inventory, DeployError> {
-    needs_groups(target)?;
-    let verifying = operator.unless_interrupted("verifying the file", check(path, identities));
-    let inventory = verifying.await??;
-    let load = |saved| {
-        RestoredProject::load(saved, target).map_err(|reason| BackupError::Damaged {
-            path: path.display().to_string(),
-            reason,
-        })
-    };
-    let mut projects = inventory.projects.iter().map(load).collect::<Result<Vec<_>, _>>()?;
-    // Another project may create an external network.
-    projects.sort_by_key(|restored| restored.project.networks.values().any(|network| network.external));
-    let words = format!("restore {}", inventory.id);
-    let work = async {
-        // On a cloud, the ports of a project's services decide which rules it keeps.
-        let same = projects.iter().find(|restored| restored.project.name == target.name);
-        let owner = same.map_or(target, |restored| &restored.project);
-        let mut pool = Box::pin(make_ready::make_ready(owner, operator, HostOptions::default())).await?;
-        if !pool.failed.is_empty() {
-            let (total, failed, then) = (pool.host_count(), std::mem::take(&mut pool.failed), None);
-            return Err(DeployError::Hosts { failed, total, then });
-        }
-        let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
-            pool: target.pool.name.clone(),
-        })?;
-        let names: BTreeSet<String> = inventory.projects.iter().map(|saved| saved.name.clone()).collect();
-        lock::while_holding_all(&names, operator, &words, &pool, async |locks, operator| {
-            let restoring = Restoring {
-                target,
-                operator,
-                pool: &pool,
-                manager,
-                inventory: &inventory,
-                key: digest_key::of_pool(target, operator)?,
-                words: &words,
-            };
-            let reader = BackupReader::open(path, identities, &inventory);
-            Box::pin(restoring.restore_all(projects, locks, reader)).await
-        })
-        .await
-    };
-    audit::recorded(&target.name, operator, &words, work).await?;
-    Ok(inventory)
+pub fn restore<'a>(
+    target: &'a Project,
+    operator: &'a Operator,
+    path: &'a Path,
+    identities: &'a Identities,
+) -> LocalBoxFuture<'a, Result<Inventory, DeployError>> {
+    Box::pin(async move {
+        needs_groups(target)?;
+        let verifying = operator.unless_interrupted("verifying the file", check(path, identities));
+        let inventory = verifying.await??;
+        let load = |saved| {
+            RestoredProject::load(saved, target).map_err(|reason| BackupError::Damaged {
+                path: path.display().to_string(),
+                reason,
+            })
+        };
+        let mut projects = inventory.projects.iter().map(load).collect::<Result<Vec<_>, _>>()?;
+        // Another project may create an external network.
+        projects.sort_by_key(|restored| restored.project.networks.values().any(|network| network.external));
+        let words = format!("restore {}", inventory.id);
+        let work = async {
+            // On a cloud, the ports of a project's services decide which rules it keeps.
+            let same = projects.iter().find(|restored| restored.project.name == target.name);
+            let owner = same.map_or(target, |restored| &restored.project);
+            let mut pool = make_ready::make_ready(owner, operator, HostOptions::default()).await?;
+            if !pool.failed.is_empty() {
+                let (total, failed, then) = (pool.host_count(), std::mem::take(&mut pool.failed), None);
+                return Err(DeployError::Hosts { failed, total, then });
+            }
+            let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
+                pool: target.pool.name.clone(),
+            })?;
+            let names: BTreeSet<String> = inventory.projects.iter().map(|saved| saved.name.clone()).collect();
+            lock::while_holding_all(&names, operator, &words, &pool, async |locks, operator| {
+                let restoring = Restoring {
+                    target,
+                    operator,
+                    pool: &pool,
+                    manager,
+                    inventory: &inventory,
+                    key: digest_key::of_pool(target, operator)?,
+                    words: &words,
+                };
+                let reader = BackupReader::open(path, identities, &inventory);
+                Box::pin(restoring.restore_all(projects, locks, reader)).await
+            })
+            .await
+        };
+        audit::recorded(&target.name, operator, &words, work).await?;
+        Ok(inventory)
+    })
 }
 
 /// A restore in progress.

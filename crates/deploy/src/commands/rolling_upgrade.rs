@@ -9,6 +9,7 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::Instant;
 
 use super::needed_builds;
@@ -60,19 +61,21 @@ pub enum OnBatchFailure {
 /// - [`DeployError::Upgrade`] if the upgrade is impossible. Nothing is changed then.
 /// - [`DeployError::UpgradeStopped`] if a batch does not come up, with the current replicas.
 /// - [`DeployError::Interrupted`] if the operator interrupts.
-pub async fn rolling_upgrade(
+pub fn rolling_upgrade<'a>(
     project: Arc<Project>,
-    operator: &Operator,
-    request: &RollingUpgrade,
-) -> Result<(), DeployError> {
-    let UpgradeRequest { old, new, scale, .. } = &request.upgrade;
-    let scale = scale.map_or_else(String::new, |scale| format!(" --scale {scale}"));
-    let cleanup = if request.cleanup { " --cleanup" } else { "" };
-    let words = format!("upgrade {old} {new}{scale}{cleanup}");
-    lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-        change(&project, operator, request, lock, &words).await
+    operator: &'a Operator,
+    request: &'a RollingUpgrade,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let UpgradeRequest { old, new, scale, .. } = &request.upgrade;
+        let scale = scale.map_or_else(String::new, |scale| format!(" --scale {scale}"));
+        let cleanup = if request.cleanup { " --cleanup" } else { "" };
+        let words = format!("upgrade {old} {new}{scale}{cleanup}");
+        lock::while_holding(&project.name, operator, &words, async |lock, operator| {
+            change(&project, operator, request, lock, &words).await
+        })
+        .await
     })
-    .await
 }
 
 async fn change(
@@ -138,16 +141,18 @@ async fn change(
 /// # Errors
 ///
 /// [`DeployError::Upgrade`], or no engine answers.
-pub async fn steps(
-    project: &Arc<Project>,
-    operator: &Operator,
-    upgrade: &UpgradeRequest,
-) -> Result<Vec<Scales>, DeployError> {
-    up::check_named(project, [&upgrade.new])?;
-    let pool = pool::reached(project, operator).await?;
-    let session = DeploymentSession::without_builder(project, operator, &pool)?;
-    let begun = begin(&session, &session.observe().await?, upgrade)?;
-    Ok(begun.now.steps(begun.last, upgrade.batch).collect())
+pub fn steps<'a>(
+    project: &'a Arc<Project>,
+    operator: &'a Operator,
+    upgrade: &'a UpgradeRequest,
+) -> BoxFuture<'a, Result<Vec<Scales>, DeployError>> {
+    Box::pin(async move {
+        up::check_named(project, [&upgrade.new])?;
+        let pool = pool::reached(project, operator).await?;
+        let session = DeploymentSession::without_builder(project, operator, &pool)?;
+        let begun = begin(&session, &session.observe().await?, upgrade)?;
+        Ok(begun.now.steps(begun.last, upgrade.batch).collect())
+    })
 }
 
 fn begin(

@@ -15,6 +15,7 @@ use crate::state::lock::{self, Lock};
 use crate::state::{audit, command_text, known_projects};
 use crate::steps::containers;
 use crate::steps::execute;
+use futures_util::future::LocalBoxFuture;
 use hoist_compose::{Project, Service};
 use hoist_plan::operations::rolling;
 use hoist_plan::{ContainerPlan, Intent, UpOptions};
@@ -27,64 +28,67 @@ use hoist_plan::{ContainerPlan, Intent, UpOptions};
 /// # Errors
 ///
 /// The same as [`up::up`]. Missing hosts are an error too.
-pub async fn create(
-    project: &Arc<Project>,
-    operator: &Operator,
-    options: &UpOptions,
-) -> Result<OneOffContainer, DeployError> {
-    up::check_named(project, &options.services)?;
-    let flags = [
-        ("--no-deps", options.no_deps),
-        ("--remove-orphans", options.remove_orphans),
-    ];
-    let words = command_text::of("run", &flags, &options.services);
-    let selection = Selection {
-        project: Arc::clone(project),
-        by_labels: false,
-        services: options.services.clone(),
-        hosts: options
-            .one_off
-            .iter()
-            .flat_map(|one_off| one_off.hosts.clone())
-            .collect(),
-        index: None,
-        one_offs: true,
-    };
-    let operator = Operator {
-        wait_for_lock: true,
-        ..operator.with_image_progress(options.images)
-    };
-    lock::while_holding(&project.name, &operator, &words, async |lock, operator| {
-        let intent = Intent::from(options);
-        let contents = read_contents(project, &intent)?.with_sources(project, true)?;
-        let pool = selection.connect(operator).await?;
-        let builder = operator.builder().await;
-        up::build(project, operator, builder.as_ref(), &intent).await?;
-        let images_before = ImagesBefore::list(project, &pool.engines).await;
-        let (builders, _) = needed_builds::on_builders(project, operator, &pool.engines, &intent, Vec::new()).await?;
-        known_projects::remember(&operator.state, project)?;
-        audit::begin(operator).await;
-        let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
-            .with_builders(builders)
-            .with_pull_policies(&intent)
-            .await?;
-        let planned = Box::pin(prepare(&session, &intent, lock, &words)).await?;
-        images_before.mark_new(project, operator, &pool.engines).await;
-        let planned = planned.ok_or_else(|| selection.not_running())?;
-        let deployment = session.deployment();
-        let engine = deployment.engine(&planned.host)?.clone();
-        let created = containers::create_unstarted(&deployment, &engine, &planned, &planned.name, None).await;
-        let id = created.map_err(|error| error.of_service(&planned.service))?;
-        Ok(OneOffContainer {
-            details: engine.inspect_container(&id).await?,
-            deployment,
-            engine,
-            service: planned.service,
-            has_hooks: true,
-            _tunnels: pool.tunnels.clone(),
+pub fn create<'a>(
+    project: &'a Arc<Project>,
+    operator: &'a Operator,
+    options: &'a UpOptions,
+) -> LocalBoxFuture<'a, Result<OneOffContainer, DeployError>> {
+    Box::pin(async move {
+        up::check_named(project, &options.services)?;
+        let flags = [
+            ("--no-deps", options.no_deps),
+            ("--remove-orphans", options.remove_orphans),
+        ];
+        let words = command_text::of("run", &flags, &options.services);
+        let selection = Selection {
+            project: Arc::clone(project),
+            by_labels: false,
+            services: options.services.clone(),
+            hosts: options
+                .one_off
+                .iter()
+                .flat_map(|one_off| one_off.hosts.clone())
+                .collect(),
+            index: None,
+            one_offs: true,
+        };
+        let operator = Operator {
+            wait_for_lock: true,
+            ..operator.with_image_progress(options.images)
+        };
+        lock::while_holding(&project.name, &operator, &words, async |lock, operator| {
+            let intent = Intent::from(options);
+            let contents = read_contents(project, &intent)?.with_sources(project, true)?;
+            let pool = selection.connect(operator).await?;
+            let builder = operator.builder().await;
+            up::build(project, operator, builder.as_ref(), &intent).await?;
+            let images_before = ImagesBefore::list(project, &pool.engines).await;
+            let (builders, _) =
+                needed_builds::on_builders(project, operator, &pool.engines, &intent, Vec::new()).await?;
+            known_projects::remember(&operator.state, project)?;
+            audit::begin(operator).await;
+            let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
+                .with_builders(builders)
+                .with_pull_policies(&intent)
+                .await?;
+            let planned = Box::pin(prepare(&session, &intent, lock, &words)).await?;
+            images_before.mark_new(project, operator, &pool.engines).await;
+            let planned = planned.ok_or_else(|| selection.not_running())?;
+            let deployment = session.deployment();
+            let engine = deployment.engine(&planned.host)?.clone();
+            let created = containers::create_unstarted(&deployment, &engine, &planned, &planned.name, None).await;
+            let id = created.map_err(|error| error.of_service(&planned.service))?;
+            Ok(OneOffContainer {
+                details: engine.inspect_container(&id).await?,
+                deployment,
+                engine,
+                service: planned.service,
+                has_hooks: true,
+                _tunnels: pool.tunnels.clone(),
+            })
         })
+        .await
     })
-    .await
 }
 
 /// Reads the configs and secrets. Those of services that the command does not involve may be

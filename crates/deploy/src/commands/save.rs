@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::BoxStream;
 use tokio::sync::mpsc;
 
@@ -49,48 +49,50 @@ pub struct SaveOptions {
 ///
 /// A project is locked, a host does not answer, or the file cannot be written. An existing file then
 /// stays as it was.
-pub async fn save(
-    member: &Project,
-    operator: &Operator,
-    path: &Path,
+pub fn save<'a>(
+    member: &'a Project,
+    operator: &'a Operator,
+    path: &'a Path,
     recipients: Recipients,
     options: SaveOptions,
-) -> Result<Inventory, DeployError> {
-    needs_groups(member)?;
-    let writer = BackupWriter::create(path, recipients)?;
-    let work = async {
-        let pool = pool::reached(member, operator).await?;
-        let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
-            pool: member.pool.name.clone(),
-        })?;
-        let (engines, missing) = answering(&pool).await;
-        if !missing.is_empty() && !options.skip_unreachable {
-            return Err(BackupError::HostsMissing { hosts: missing }.into());
-        }
-        let names = project_names(&engines).await?;
-        let mut locked = names.clone();
-        locked.insert(member.name.clone());
-        lock::while_holding_all(&locked, operator, "save", &pool, async |_, operator| {
-            let mut saving = Saving {
-                member,
-                operator,
-                manager,
-                engines: &engines,
-                skips_hosts: !missing.is_empty(),
-                nodes: &pool.nodes,
-                writer,
-                inventory: empty_inventory(member, operator, options),
-            };
-            for host in missing {
-                saving.leave_out(format!("volumes, files and images on {host}: the host does not answer"));
+) -> BoxFuture<'a, Result<Inventory, DeployError>> {
+    Box::pin(async move {
+        needs_groups(member)?;
+        let writer = BackupWriter::create(path, recipients)?;
+        let work = async {
+            let pool = pool::reached(member, operator).await?;
+            let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
+                pool: member.pool.name.clone(),
+            })?;
+            let (engines, missing) = answering(&pool).await;
+            if !missing.is_empty() && !options.skip_unreachable {
+                return Err(BackupError::HostsMissing { hosts: missing }.into());
             }
-            Box::pin(saving.save_all(&names)).await?;
-            saving.writer.finish(&mut saving.inventory).await?;
-            Ok(saving.inventory)
-        })
-        .await
-    };
-    audit::recorded(&member.name, operator, "save", work).await
+            let names = project_names(&engines).await?;
+            let mut locked = names.clone();
+            locked.insert(member.name.clone());
+            lock::while_holding_all(&locked, operator, "save", &pool, async |_, operator| {
+                let mut saving = Saving {
+                    member,
+                    operator,
+                    manager,
+                    engines: &engines,
+                    skips_hosts: !missing.is_empty(),
+                    nodes: &pool.nodes,
+                    writer,
+                    inventory: empty_inventory(member, operator, options),
+                };
+                for host in missing {
+                    saving.leave_out(format!("volumes, files and images on {host}: the host does not answer"));
+                }
+                Box::pin(saving.save_all(&names)).await?;
+                saving.writer.finish(&mut saving.inventory).await?;
+                Ok(saving.inventory)
+            })
+            .await
+        };
+        audit::recorded(&member.name, operator, "save", work).await
+    })
 }
 
 /// Returns the engines of the hosts that are up, and the names of the other hosts.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use futures_util::{StreamExt, stream};
 
 use super::up::check_named;
@@ -59,25 +60,31 @@ pub fn to_build<'a>(project: &'a Project, services: &[&Service]) -> Vec<&'a Serv
 /// # Errors
 ///
 /// Names the builds that failed, and those that were skipped because of them.
-pub async fn build(project: &Arc<Project>, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
-    Builders::check(project, operator)?;
-    let (elsewhere, here): (Vec<&Service>, Vec<&Service>) =
-        (services.iter()).partition(|service| builders::has_builder(project, service));
-    let builder = operator.builder().await;
-    builds::in_order(project, operator, builder.as_ref(), &here).await?;
-    if elsewhere.is_empty() {
-        return Ok(());
-    }
-    let work = async {
-        let pool = pool::reached(project, operator).await?;
-        let found = Builders::find(project, operator, &pool.engines).await?;
-        let images_before = ImagesBefore::list(project, &pool.engines).await;
-        let built = per_platform::build(project, operator, &found, &elsewhere).await;
-        images_before.mark_new(project, operator, &pool.engines).await;
-        built.map(drop)
-    };
-    let names: Vec<String> = elsewhere.iter().map(|service| service.name.clone()).collect();
-    audit::recorded(&project.name, operator, &command_text::of("build", &[], &names), work).await
+pub fn build<'a>(
+    project: &'a Arc<Project>,
+    services: &'a [&'a Service],
+    operator: &'a Operator,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        Builders::check(project, operator)?;
+        let (elsewhere, here): (Vec<&Service>, Vec<&Service>) =
+            (services.iter()).partition(|service| builders::has_builder(project, service));
+        let builder = operator.builder().await;
+        builds::in_order(project, operator, builder.as_ref(), &here).await?;
+        if elsewhere.is_empty() {
+            return Ok(());
+        }
+        let work = async {
+            let pool = pool::reached(project, operator).await?;
+            let found = Builders::find(project, operator, &pool.engines).await?;
+            let images_before = ImagesBefore::list(project, &pool.engines).await;
+            let built = per_platform::build(project, operator, &found, &elsewhere).await;
+            images_before.mark_new(project, operator, &pool.engines).await;
+            built.map(drop)
+        };
+        let names: Vec<String> = elsewhere.iter().map(|service| service.name.clone()).collect();
+        audit::recorded(&project.name, operator, &command_text::of("build", &[], &names), work).await
+    })
 }
 
 /// Returns the builds of the images with `x-build`, by the names that are pushed. Their engines
@@ -115,20 +122,26 @@ async fn builds_to_push(
 /// # Errors
 ///
 /// Names the images whose Dockerfiles do not pass.
-pub async fn check(project: &Project, services: &[&Service], operator: &Operator) -> Result<(), DeployError> {
-    let engine = &operator.local_engine()?;
-    let checks = services.iter().map(|service| async move {
-        let (image, build) = (images::name(project, service), inputs::settings(project, service)?);
-        let checking = async {
-            let (logins, environment) = (&operator.credentials, &operator.build_environment);
-            let inputs = inputs::read(project, &image, &build, logins, environment).await?;
-            let report = inputs::reporter(&operator.events, &image);
-            engine.check_build(image.as_str(), &build, &inputs, report).await
-        };
-        let error = checking.await.err()?;
-        failure(operator, &image, error.into(), false)
-    });
-    run_all(operator, checks).await
+pub fn check<'a>(
+    project: &'a Project,
+    services: &'a [&'a Service],
+    operator: &'a Operator,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let engine = &operator.local_engine()?;
+        let checks = services.iter().map(|service| async move {
+            let (image, build) = (images::name(project, service), inputs::settings(project, service)?);
+            let checking = async {
+                let (logins, environment) = (&operator.credentials, &operator.build_environment);
+                let inputs = inputs::read(project, &image, &build, logins, environment).await?;
+                let report = inputs::reporter(&operator.events, &image);
+                engine.check_build(image.as_str(), &build, &inputs, report).await
+            };
+            let error = checking.await.err()?;
+            failure(operator, &image, error.into(), false)
+        });
+        run_all(operator, checks).await
+    })
 }
 
 /// Returns the names under which built images are pushed. A service without `image` has none.
@@ -148,28 +161,30 @@ pub fn to_push(services: &[&Service]) -> BTreeSet<ImageName> {
 /// # Errors
 ///
 /// Names the images that were not pushed, unless failures are ignored.
-pub async fn push(
-    project: &Project,
-    images: &BTreeSet<ImageName>,
+pub fn push<'a>(
+    project: &'a Project,
+    images: &'a BTreeSet<ImageName>,
     ignore_failures: bool,
-    operator: &Operator,
-) -> Result<(), DeployError> {
-    let (builds, _pool) = &builds_to_push(project, images, operator).await?;
-    let here = &operator.local_engine()?;
-    let pushes = images.iter().map(|image| async move {
-        let credentials = operator.credentials.for_image(image).await;
-        let progress = |status| report_progress(operator, image, ImageProgress::Pushing { status });
-        let pushed = match builds.get(image).map(Vec::as_slice).unwrap_or_default() {
-            [] => here.push(image, &credentials, progress).await,
-            [only] => only.engine.push(image, &credentials, progress).await,
-            several => image_index::push(image, several, &credentials, &operator.docker_config, progress).await,
-        };
-        let error = pushed
-            .map(|()| report_progress(operator, image, ImageProgress::Pushed))
-            .err()?;
-        failure(operator, image, error.into(), ignore_failures)
-    });
-    run_all(operator, pushes).await
+    operator: &'a Operator,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let (builds, _pool) = &builds_to_push(project, images, operator).await?;
+        let here = &operator.local_engine()?;
+        let pushes = images.iter().map(|image| async move {
+            let credentials = operator.credentials.for_image(image).await;
+            let progress = |status| report_progress(operator, image, ImageProgress::Pushing { status });
+            let pushed = match builds.get(image).map(Vec::as_slice).unwrap_or_default() {
+                [] => here.push(image, &credentials, progress).await,
+                [only] => only.engine.push(image, &credentials, progress).await,
+                several => image_index::push(image, several, &credentials, &operator.docker_config, progress).await,
+            };
+            let error = pushed
+                .map(|()| report_progress(operator, image, ImageProgress::Pushed))
+                .err()?;
+            failure(operator, image, error.into(), ignore_failures)
+        });
+        run_all(operator, pushes).await
+    })
 }
 
 /// Options of `pull`.
@@ -199,64 +214,66 @@ impl PullOptions {
 /// # Errors
 ///
 /// Names each image and host that failed. An image that can be built causes only a warning.
-pub async fn pull(
-    selection: &Selection,
-    services: &[&Service],
+pub fn pull<'a>(
+    selection: &'a Selection,
+    services: &'a [&'a Service],
     options: PullOptions,
-    operator: &Operator,
-) -> Result<(), DeployError> {
-    let project = &selection.project;
-    let work = async {
-        let pool = selection.connect(operator).await?;
-        let builder = operator.builder().await;
-        let deployment = &Deployment::new(
-            Arc::clone(project),
-            operator,
-            pool.engines.clone(),
-            None,
-            Arc::default(),
-        )
-        .with_hosts(&pool.hosts);
-        let mut wanted = BTreeMap::new();
-        for service in services {
-            let is_buildable = images::source(project, service).build.is_some();
-            let mut engines = deployment.engines_for(service).await?;
-            engines.retain(|engine| selection.has_host(&engine.name));
-            // `up` takes such an image from the operator's engine.
-            engines.extend(builder.as_ref().filter(|_| is_buildable && selection.hosts.is_empty()));
-            for engine in engines {
-                let key = (images::name(project, service), engine.name.clone());
-                wanted.insert(key, (engine, *service, is_buildable));
-            }
-        }
-        let pulls = wanted
-            .into_iter()
-            .map(|((image, host), (engine, service, is_buildable))| async move {
-                let only_missing = options.policy.or(service.pull_policy) == Some(PullPolicy::Missing);
-                if only_missing && matches!(engine.image(image.as_str()).await, Ok(Some(_))) {
-                    report_progress(operator, &image, ImageProgress::Provided { host });
-                    return None;
+    operator: &'a Operator,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let project = &selection.project;
+        let work = async {
+            let pool = selection.connect(operator).await?;
+            let builder = operator.builder().await;
+            let deployment = &Deployment::new(
+                Arc::clone(project),
+                operator,
+                pool.engines.clone(),
+                None,
+                Arc::default(),
+            )
+            .with_hosts(&pool.hosts);
+            let mut wanted = BTreeMap::new();
+            for service in services {
+                let is_buildable = images::source(project, service).build.is_some();
+                let mut engines = deployment.engines_for(service).await?;
+                engines.retain(|engine| selection.has_host(&engine.name));
+                // `up` takes such an image from the operator's engine.
+                engines.extend(builder.as_ref().filter(|_| is_buildable && selection.hosts.is_empty()));
+                for engine in engines {
+                    let key = (images::name(project, service), engine.name.clone());
+                    wanted.insert(key, (engine, *service, is_buildable));
                 }
-                let pulled = match service.glance_image() {
-                    Some(_) => steps::images::glance::provide(deployment, service, &[engine], true)
-                        .await
-                        .map(drop),
-                    None => {
-                        let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine);
-                        pulled.await.map_err(StepError::from)
+            }
+            let pulls = wanted
+                .into_iter()
+                .map(|((image, host), (engine, service, is_buildable))| async move {
+                    let only_missing = options.policy.or(service.pull_policy) == Some(PullPolicy::Missing);
+                    if only_missing && matches!(engine.image(image.as_str()).await, Ok(Some(_))) {
+                        report_progress(operator, &image, ImageProgress::Provided { host });
+                        return None;
                     }
-                };
-                failure(operator, &image, pulled.err()?, options.ignore_failures || is_buildable)
-            });
-        run_all(operator, pulls).await
-    };
-    audit::recorded(
-        &project.name,
-        operator,
-        &command_text::of("pull", &[], &selection.services),
-        work,
-    )
-    .await
+                    let pulled = match service.glance_image() {
+                        Some(_) => steps::images::glance::provide(deployment, service, &[engine], true)
+                            .await
+                            .map(drop),
+                        None => {
+                            let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine);
+                            pulled.await.map_err(StepError::from)
+                        }
+                    };
+                    failure(operator, &image, pulled.err()?, options.ignore_failures || is_buildable)
+                });
+            run_all(operator, pulls).await
+        };
+        audit::recorded(
+            &project.name,
+            operator,
+            &command_text::of("pull", &[], &selection.services),
+            work,
+        )
+        .await
+    })
 }
 
 fn report_progress(operator: &Operator, image: &ImageName, progress: ImageProgress) {

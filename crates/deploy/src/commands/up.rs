@@ -21,6 +21,7 @@ use crate::state::{command_text, first_reads, known_projects, paused_for_save};
 use crate::steps::builds;
 use crate::steps::execute;
 use crate::steps::images::pruning;
+use futures_util::future::LocalBoxFuture;
 use hoist_bootstrap::BootstrapError;
 use hoist_compose::model::{GroupProvider, HostGroup};
 use hoist_compose::{Project, Service};
@@ -36,13 +37,19 @@ use hoist_plan::{self as plan, Intent, Plan, UpOptions};
 ///
 /// Describes the steps that failed. Completed steps stay in effect, and the next run continues from
 /// there.
-pub async fn up(project: Arc<Project>, operator: &Operator, options: &UpOptions) -> Result<(), DeployError> {
-    let words = command_text::of_up(options);
-    let named = CommandName {
-        command: if options.no_start { "create" } else { "up" },
-        words: &words,
-    };
-    run(project, operator, &options.into(), named).await
+pub fn up<'a>(
+    project: Arc<Project>,
+    operator: &'a Operator,
+    options: &'a UpOptions,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let words = command_text::of_up(options);
+        let named = CommandName {
+            command: if options.no_start { "create" } else { "up" },
+            words: &words,
+        };
+        run(project, operator, &options.into(), named).await
+    })
 }
 
 /// Sets the number of replicas of services, by service name: `intent` is the whole change.
@@ -50,18 +57,20 @@ pub async fn up(project: Arc<Project>, operator: &Operator, options: &UpOptions)
 /// # Errors
 ///
 /// The same as [`up`].
-pub async fn scale(
+pub fn scale<'a>(
     project: Arc<Project>,
-    operator: &Operator,
-    replicas: &BTreeMap<String, u64>,
-    intent: &Intent,
-) -> Result<(), DeployError> {
-    let words = command_text::of_scale(replicas);
-    let named = CommandName {
-        command: "scale",
-        words: &words,
-    };
-    run(project, operator, intent, named).await
+    operator: &'a Operator,
+    replicas: &'a BTreeMap<String, u64>,
+    intent: &'a Intent,
+) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let words = command_text::of_scale(replicas);
+        let named = CommandName {
+            command: "scale",
+            words: &words,
+        };
+        run(project, operator, intent, named).await
+    })
 }
 
 async fn run(

@@ -10,6 +10,7 @@ use super::trust;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::operator::Operator;
+use futures_util::future::BoxFuture;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
 use hoist_engine::error::cause_chain;
 use hoist_engine::nodes::NodeChange;
@@ -36,51 +37,53 @@ pub enum ProviderRemoval {
 /// # Errors
 ///
 /// A call to a manager failed, or the operator interrupted.
-pub async fn decommission(
-    operator: &Operator,
-    providers: &Providers,
-    hosts: &[&Host],
-    engines: &mut Engines,
+pub fn decommission<'a>(
+    operator: &'a Operator,
+    providers: &'a Providers,
+    hosts: &'a [&'a Host],
+    engines: &'a mut Engines,
     removal: ProviderRemoval,
-) -> Result<Vec<HostFailure>, DeployError> {
-    let mut failed = Vec::new();
-    let nodes = match &engines.manager {
-        Some(manager) => manager.nodes().await?,
-        None => Vec::new(),
-    };
-    let leaving = hosts
-        .iter()
-        .filter_map(|host| ObservedNode::of_host(&nodes, &host.name));
-    let closed = match &engines.manager {
-        Some(manager) if hosts.len() > 1 => close(manager, leaving).await?,
-        _ => Vec::new(),
-    };
-    for (turn, host) in hosts.iter().enumerate() {
-        let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
-        let taken = one(operator, providers, host, &nodes, engines, removal).await;
-        if taken.is_err() && was_open {
-            reopen(&host.name, engines).await;
-        }
-        match taken {
-            Ok(()) => {}
-            Err(failure) if matches!(failure.error, HostFailureCause::Interrupted) => {
-                let later = |node: &&&ObservedNode| {
-                    let name = node.host_name();
-                    hosts[turn + 1..].iter().any(|host| host.name == name)
-                };
-                if let Some(manager) = &engines.manager {
-                    for node in closed.iter().filter(later) {
-                        activate(manager, &node.id).await?;
-                    }
-                }
-                return Err(DeployError::Interrupted {
-                    unfinished: vec!["the hosts".into()],
-                });
+) -> BoxFuture<'a, Result<Vec<HostFailure>, DeployError>> {
+    Box::pin(async move {
+        let mut failed = Vec::new();
+        let nodes = match &engines.manager {
+            Some(manager) => manager.nodes().await?,
+            None => Vec::new(),
+        };
+        let leaving = hosts
+            .iter()
+            .filter_map(|host| ObservedNode::of_host(&nodes, &host.name));
+        let closed = match &engines.manager {
+            Some(manager) if hosts.len() > 1 => close(manager, leaving).await?,
+            _ => Vec::new(),
+        };
+        for (turn, host) in hosts.iter().enumerate() {
+            let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
+            let taken = one(operator, providers, host, &nodes, engines, removal).await;
+            if taken.is_err() && was_open {
+                reopen(&host.name, engines).await;
             }
-            Err(failure) => failed.push(failure),
+            match taken {
+                Ok(()) => {}
+                Err(failure) if matches!(failure.error, HostFailureCause::Interrupted) => {
+                    let later = |node: &&&ObservedNode| {
+                        let name = node.host_name();
+                        hosts[turn + 1..].iter().any(|host| host.name == name)
+                    };
+                    if let Some(manager) = &engines.manager {
+                        for node in closed.iter().filter(later) {
+                            activate(manager, &node.id).await?;
+                        }
+                    }
+                    return Err(DeployError::Interrupted {
+                        unfinished: vec!["the hosts".into()],
+                    });
+                }
+                Err(failure) => failed.push(failure),
+            }
         }
-    }
-    Ok(failed)
+        Ok(failed)
+    })
 }
 
 async fn one(
@@ -209,8 +212,14 @@ async fn reopen(host: &str, engines: &Engines) {
 /// # Errors
 ///
 /// A call to a manager failed, or a host does not change its role.
-pub async fn settle_managers(pool: &str, engines: &mut Engines, count: usize) -> Result<(), DeployError> {
-    let settled = bootstrap::settle_managers(pool, engines, count).await;
-    engines.manager = settled.map_err(DeployError::Cluster)?;
-    Ok(())
+pub fn settle_managers<'a>(
+    pool: &'a str,
+    engines: &'a mut Engines,
+    count: usize,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let settled = bootstrap::settle_managers(pool, engines, count).await;
+        engines.manager = settled.map_err(DeployError::Cluster)?;
+        Ok(())
+    })
 }

@@ -17,7 +17,7 @@ mod replicas;
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 pub use replicas::lower;
 use replicas::{change_replicas, put_numbers_back};
 use tokio::time::Instant;
@@ -94,121 +94,123 @@ pub(crate) async fn reported_nodes(
 /// - Replacements do not come up on other hosts. The host stays active then.
 /// - Replicas still run on the host after `operator.service_timeout`.
 /// - With [`Purpose::Leave`], some replicas fit on no other host.
-pub async fn drain(
-    host: &str,
-    engines: &Engines,
-    operator: &Operator,
+pub fn drain<'a>(
+    host: &'a str,
+    engines: &'a Engines,
+    operator: &'a Operator,
     purpose: Purpose,
-) -> Result<bool, HostFailureCause> {
-    let Some(manager) = &engines.manager else {
-        return Ok(false);
-    };
-    let draining_it = |source| during(host, source);
-    let nodes = reported_nodes(host, engines, manager).await.map_err(draining_it)?;
-    let Some(node) = ObservedNode::of_host(&nodes, host) else {
-        return Ok(false);
-    };
-    if !node.ready {
-        // It runs no replicas that could move. Drain it, so that it stays empty when it is back.
-        return match purpose {
-            Purpose::Leave => set(manager, &node.id, Availability::Drain).await.map_err(draining_it),
-            Purpose::Update => Ok(false),
+) -> BoxFuture<'a, Result<bool, HostFailureCause>> {
+    Box::pin(async move {
+        let Some(manager) = &engines.manager else {
+            return Ok(false);
         };
-    }
-    replicas::undo_killed_drain(manager).await.map_err(draining_it)?;
-    let found = plan_drain(host, &nodes, engines, manager).await.map_err(draining_it)?;
-    announce(host, &found, operator);
-    serving::announce_ports(
-        host,
-        &serving::ports(manager, &node.id).await.map_err(draining_it)?,
-        operator,
-    );
-    let moves: Vec<&ServiceMove> = found.moves.iter().filter(|one| one.overlap.is_ok()).collect();
-    provide_images(host, &found.moves, engines).await.map_err(draining_it)?;
-    if !moves.is_empty() {
-        set(manager, &node.id, Availability::Pause).await.map_err(draining_it)?;
-    }
-    let replacements = join_all(
-        moves
-            .iter()
-            .map(|one| start_replacements(manager, &node.id, one, operator)),
-    );
-    let (mut ahead, mut broken) = (Vec::new(), Vec::new());
-    let interrupted = tokio::select! {
-        () = operator.interrupt.cancelled(), if !moves.is_empty() => true,
-        outcomes = replacements => {
-            for (&one, outcome) in moves.iter().zip(outcomes) {
-                match outcome {
-                    Ok(()) => ahead.push(one),
-                    Err(StartFailure::Unschedulable(reason)) => warn_of_gap(host, &one.service, &reason, operator),
-                    Err(StartFailure::Broken(reason)) => broken.push(format!("service {}: {reason}", one.service)),
-                }
-            }
-            false
+        let draining_it = |source| during(host, source);
+        let nodes = reported_nodes(host, engines, manager).await.map_err(draining_it)?;
+        let Some(node) = ObservedNode::of_host(&nodes, host) else {
+            return Ok(false);
+        };
+        if !node.ready {
+            // It runs no replicas that could move. Drain it, so that it stays empty when it is back.
+            return match purpose {
+                Purpose::Leave => set(manager, &node.id, Availability::Drain).await.map_err(draining_it),
+                Purpose::Update => Ok(false),
+            };
         }
-    };
-    if interrupted {
-        // When the service is scaled back down, Swarm removes replicas from the hosts that have the
-        // most, whether they run or not. Wait for the new replicas first, or fewer than before
-        // might run.
-        let come = moves
-            .iter()
-            .map(|one| wait_elsewhere(manager, &node.id, one, one.running, operator));
-        let _ = tokio::time::timeout(LAST_MOMENT, join_all(come)).await;
-    }
-    if interrupted || !broken.is_empty() {
-        // Keep the host active: its replicas may be the only ones that run.
-        activate(manager, &node.id).await.map_err(draining_it)?;
-        return Err(match interrupted {
-            true => HostFailureCause::Interrupted,
-            false => HostFailureCause::NotEmpty {
-                host: host.to_owned(),
-                reason: format!("its replicas do not start on other hosts ({})", broken.join("; ")),
-            },
-        });
-    }
-    let close = NodeChange {
-        availability: Some(Availability::Drain),
-        // A permanent drain overrides the temporary one of an update.
-        remove_labels: (purpose == Purpose::Leave)
-            .then(|| labels::UPDATING.to_owned())
-            .into_iter()
-            .collect(),
-        ..NodeChange::default()
-    };
-    let drains = manager.change_node(&node.id, &close).await;
-    let changed = drains.map_err(draining_it)?;
-    // Swarm now replaces the stopped replicas. Wait until all run: scaling back down removes
-    // replicas from the hosts that have the most, whether they run or not.
-    let all_run = ahead
-        .iter()
-        .map(|one| wait_elsewhere(manager, &node.id, one, one.running + one.here, operator));
-    tokio::select! {
-        () = operator.interrupt.cancelled() => {}
-        _ = join_all(all_run) => {}
-    }
-    put_numbers_back(manager).await.map_err(draining_it)?;
-    wait_until_empty(host, manager, &node.id, operator).await?;
-    let awaited = found
-        .moves
-        .iter()
-        .filter(|one| purpose == Purpose::Leave || one.overlap.is_ok());
-    for one in awaited {
-        let missing = wait_for_all_replicas(manager, one, operator)
-            .await
-            .map_err(draining_it)?;
-        if let Some((running, reason)) = missing.filter(|_| purpose == Purpose::Leave) {
-            return Err(HostFailureCause::ReplicasDoNotFit {
-                host: host.to_owned(),
-                service: one.service.clone(),
-                running,
-                wanted: one.replicas,
-                reason,
+        replicas::undo_killed_drain(manager).await.map_err(draining_it)?;
+        let found = plan_drain(host, &nodes, engines, manager).await.map_err(draining_it)?;
+        announce(host, &found, operator);
+        serving::announce_ports(
+            host,
+            &serving::ports(manager, &node.id).await.map_err(draining_it)?,
+            operator,
+        );
+        let moves: Vec<&ServiceMove> = found.moves.iter().filter(|one| one.overlap.is_ok()).collect();
+        provide_images(host, &found.moves, engines).await.map_err(draining_it)?;
+        if !moves.is_empty() {
+            set(manager, &node.id, Availability::Pause).await.map_err(draining_it)?;
+        }
+        let replacements = join_all(
+            moves
+                .iter()
+                .map(|one| start_replacements(manager, &node.id, one, operator)),
+        );
+        let (mut ahead, mut broken) = (Vec::new(), Vec::new());
+        let interrupted = tokio::select! {
+            () = operator.interrupt.cancelled(), if !moves.is_empty() => true,
+            outcomes = replacements => {
+                for (&one, outcome) in moves.iter().zip(outcomes) {
+                    match outcome {
+                        Ok(()) => ahead.push(one),
+                        Err(StartFailure::Unschedulable(reason)) => warn_of_gap(host, &one.service, &reason, operator),
+                        Err(StartFailure::Broken(reason)) => broken.push(format!("service {}: {reason}", one.service)),
+                    }
+                }
+                false
+            }
+        };
+        if interrupted {
+            // When the service is scaled back down, Swarm removes replicas from the hosts that have the
+            // most, whether they run or not. Wait for the new replicas first, or fewer than before
+            // might run.
+            let come = moves
+                .iter()
+                .map(|one| wait_elsewhere(manager, &node.id, one, one.running, operator));
+            let _ = tokio::time::timeout(LAST_MOMENT, join_all(come)).await;
+        }
+        if interrupted || !broken.is_empty() {
+            // Keep the host active: its replicas may be the only ones that run.
+            activate(manager, &node.id).await.map_err(draining_it)?;
+            return Err(match interrupted {
+                true => HostFailureCause::Interrupted,
+                false => HostFailureCause::NotEmpty {
+                    host: host.to_owned(),
+                    reason: format!("its replicas do not start on other hosts ({})", broken.join("; ")),
+                },
             });
         }
-    }
-    operator.report_host(host, HostProgress::Drained);
-    Ok(changed)
+        let close = NodeChange {
+            availability: Some(Availability::Drain),
+            // A permanent drain overrides the temporary one of an update.
+            remove_labels: (purpose == Purpose::Leave)
+                .then(|| labels::UPDATING.to_owned())
+                .into_iter()
+                .collect(),
+            ..NodeChange::default()
+        };
+        let drains = manager.change_node(&node.id, &close).await;
+        let changed = drains.map_err(draining_it)?;
+        // Swarm now replaces the stopped replicas. Wait until all run: scaling back down removes
+        // replicas from the hosts that have the most, whether they run or not.
+        let all_run = ahead
+            .iter()
+            .map(|one| wait_elsewhere(manager, &node.id, one, one.running + one.here, operator));
+        tokio::select! {
+            () = operator.interrupt.cancelled() => {}
+            _ = join_all(all_run) => {}
+        }
+        put_numbers_back(manager).await.map_err(draining_it)?;
+        wait_until_empty(host, manager, &node.id, operator).await?;
+        let awaited = found
+            .moves
+            .iter()
+            .filter(|one| purpose == Purpose::Leave || one.overlap.is_ok());
+        for one in awaited {
+            let missing = wait_for_all_replicas(manager, one, operator)
+                .await
+                .map_err(draining_it)?;
+            if let Some((running, reason)) = missing.filter(|_| purpose == Purpose::Leave) {
+                return Err(HostFailureCause::ReplicasDoNotFit {
+                    host: host.to_owned(),
+                    service: one.service.clone(),
+                    running,
+                    wanted: one.replicas,
+                    reason,
+                });
+            }
+        }
+        operator.report_host(host, HostProgress::Drained);
+        Ok(changed)
+    })
 }
 
 /// Pauses hosts that will be drained one after another, so that none of them takes replicas of

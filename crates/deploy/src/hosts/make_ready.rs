@@ -12,6 +12,7 @@ use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
 use crate::state::lock::{self, Acquisition, Lock};
+use futures_util::future::BoxFuture;
 use hoist_base::difference::Reason;
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
@@ -44,12 +45,18 @@ pub struct HostOptions {
 ///
 /// [`DeployError::Hosts`] if no host could be prepared. If only some failed, they are in
 /// [`Pool::failed`].
-pub async fn make_ready(project: &Project, operator: &Operator, options: HostOptions) -> Result<Pool, DeployError> {
-    let survey = match project.hosts.is_empty() {
-        true => None,
-        false => Some(survey(project, operator).await?),
-    };
-    make_ready_from(project, operator, survey.as_ref(), &options).await
+pub fn make_ready<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    options: HostOptions,
+) -> BoxFuture<'a, Result<Pool, DeployError>> {
+    Box::pin(async move {
+        let survey = match project.hosts.is_empty() {
+            true => None,
+            false => Some(survey(project, operator).await?),
+        };
+        make_ready_from(project, operator, survey.as_ref(), &options).await
+    })
 }
 
 /// Does the same as [`make_ready`], based on an existing survey. `None` if the project has no pool.
@@ -57,25 +64,27 @@ pub async fn make_ready(project: &Project, operator: &Operator, options: HostOpt
 /// # Errors
 ///
 /// The same as [`make_ready`].
-pub async fn make_ready_from(
-    project: &Project,
-    operator: &Operator,
-    survey: Option<&PoolSurvey>,
-    options: &HostOptions,
-) -> Result<Pool, DeployError> {
-    let Some(survey) = survey else {
-        return Ok(without_hosts(operator.local_engine()?));
-    };
-    if project.pool.docker.api == DockerApi::Tls {
-        trust::maintain(&survey.existing, &survey.nodes, &survey.certificate_store, operator).await?;
-        let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
-        let changes = survey.host_changes(options.replace);
-        if !changes.replace.is_empty() || changes.create.iter().any(|request| is_new(&request.name)) {
-            // A new machine needs a certificate, so check first that this operator can sign one.
-            (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
+pub fn make_ready_from<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    survey: Option<&'a PoolSurvey>,
+    options: &'a HostOptions,
+) -> BoxFuture<'a, Result<Pool, DeployError>> {
+    Box::pin(async move {
+        let Some(survey) = survey else {
+            return Ok(without_hosts(operator.local_engine()?));
+        };
+        if project.pool.docker.api == DockerApi::Tls {
+            trust::maintain(&survey.existing, &survey.nodes, &survey.certificate_store, operator).await?;
+            let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
+            let changes = survey.host_changes(options.replace);
+            if !changes.replace.is_empty() || changes.create.iter().any(|request| is_new(&request.name)) {
+                // A new machine needs a certificate, so check first that this operator can sign one.
+                (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
+            }
         }
-    }
-    change_hosts(project, operator, survey, options).await
+        change_hosts(project, operator, survey, options).await
+    })
 }
 
 /// Makes the changes that a survey has found, with the pool's lock.

@@ -8,7 +8,7 @@ pub(crate) mod machines;
 
 use std::sync::Arc;
 
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use indexmap::IndexMap;
 
 use super::settings::settings;
@@ -336,10 +336,12 @@ pub(crate) fn providers(project: &Project, operator: &Operator) -> Result<Provid
 /// # Errors
 ///
 /// A provider cannot list its hosts, or this machine may not use the pool.
-pub async fn survey(project: &Project, operator: &Operator) -> Result<PoolSurvey, DeployError> {
-    let survey = survey_unchecked(project, operator).await?;
-    survey.check_access(operator)?;
-    Ok(survey)
+pub fn survey<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<PoolSurvey, DeployError>> {
+    Box::pin(async move {
+        let survey = survey_unchecked(project, operator).await?;
+        survey.check_access(operator)?;
+        Ok(survey)
+    })
 }
 
 /// Surveys the pool, also if this machine may not use it: see [`PoolSurvey::access`].
@@ -454,11 +456,13 @@ fn why_unready(
 /// - [`DeployError::NoHosts`] if the pool has no hosts yet.
 /// - [`DeployError::NotReady`] if no manager answers. Repairing that would change hosts.
 /// - [`DeployError::NoLeader`] if too few managers answer.
-pub async fn reached(project: &Project, operator: &Operator) -> Result<Pool, DeployError> {
-    if project.hosts.is_empty() {
-        return Ok(without_hosts(operator.local_engine()?));
-    }
-    survey(project, operator).await?.to_pool(project)
+pub fn reached<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<Pool, DeployError>> {
+    Box::pin(async move {
+        if project.hosts.is_empty() {
+            return Ok(without_hosts(operator.local_engine()?));
+        }
+        survey(project, operator).await?.to_pool(project)
+    })
 }
 
 pub(crate) fn without_hosts(engine: Engine) -> Pool {

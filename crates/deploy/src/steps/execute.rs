@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
@@ -27,135 +28,143 @@ use hoist_plan::{Action, ObjectKind, Plan};
 /// - [`DeployError::Plan`] if a path is missing on a host. Nothing is changed then.
 /// - [`DeployError::Steps`] with each failure and the steps that were skipped because of it.
 /// - [`DeployError::Interrupted`] if the operator interrupts.
-pub async fn execute(plan: &Plan, deployment: &Deployment) -> Result<usize, DeployError> {
-    for note in &plan.notes {
-        deployment.events.emit(Event::Note {
-            message: note.message.clone(),
-            place: note.place.clone(),
-        });
-    }
-    for step in plan.steps.iter().filter(|step| !step.reason.differences.is_empty()) {
-        deployment.events.emit(Event::Differences {
-            subject: subject(&step.action),
-            differences: step.reason.differences.clone(),
-        });
-    }
-    host_paths::prepare(plan, deployment).await?;
-    for service in &plan.unchanged {
-        deployment.report_progress(service, ServiceProgress::UpToDate);
-    }
-    for (name, host) in &plan.running {
-        deployment.events.container(name, host, ContainerProgress::Running);
-    }
-    let is_optional = |index: usize, before: usize| {
-        optional_dependency(deployment, &plan.steps[index].action, &plan.steps[before].action).is_some()
-    };
-    let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
-    let mut done: BTreeSet<usize> = BTreeSet::new();
-    let mut failed: Vec<StepFailure> = Vec::new();
-    let mut lost: BTreeSet<usize> = BTreeSet::new();
-    let mut skipped: Vec<String> = Vec::new();
-    // Services with at least one started step. Those steps report the result, so the service is
-    // never reported as skipped.
-    let mut begun: BTreeSet<String> = BTreeSet::new();
-    let mut running = FuturesUnordered::new();
-    // One entry for each step that counts towards the limit.
-    let mut working = FuturesUnordered::new();
-    report_waiting_services(plan, deployment);
-    loop {
-        let unreachable: Vec<usize> = waiting
-            .iter()
-            .copied()
-            .filter(|index| {
-                plan.steps[*index]
-                    .after
-                    .iter()
-                    .any(|before| lost.contains(before) && !is_optional(*index, *before))
-            })
-            .collect();
-        for index in &unreachable {
-            waiting.remove(index);
-            lost.insert(*index);
-            let action = &plan.steps[*index].action;
-            skipped.push(subject(action));
-            if let Some(service) = service_of(action)
-                && !begun.contains(service)
-            {
-                deployment.report_progress(service, ServiceProgress::Skipped);
-            }
+pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, Result<usize, DeployError>> {
+    Box::pin(async move {
+        for note in &plan.notes {
+            deployment.events.emit(Event::Note {
+                message: note.message.clone(),
+                place: note.place.clone(),
+            });
         }
-        if !unreachable.is_empty() {
-            continue;
+        for step in plan.steps.iter().filter(|step| !step.reason.differences.is_empty()) {
+            deployment.events.emit(Event::Differences {
+                subject: subject(&step.action),
+                differences: step.reason.differences.clone(),
+            });
         }
-        let ready: Vec<usize> = waiting
-            .iter()
-            .copied()
-            .filter(|index| {
-                plan.steps[*index]
-                    .after
-                    .iter()
-                    .all(|before| done.contains(before) || lost.contains(before))
-            })
-            .take(deployment.parallel.saturating_sub(working.len()))
-            .collect();
-        if !deployment.interrupt.is_cancelled() {
-            for index in ready {
-                waiting.remove(&index);
-                begun.extend(service_of(&plan.steps[index].action).map(str::to_owned));
-                let (action, mut deployment) = (plan.steps[index].action.clone(), deployment.clone());
-                deployment.working = CancellationToken::new();
-                working.push(deployment.working.clone().cancelled_owned());
-                let until_the_end = deployment.working.clone().drop_guard();
-                let name = subject(&action);
-                let step = async move { deployment.events.step(&name, carry_out(action, &deployment)).await };
-                let step = tokio::spawn(step.in_current_span());
-                running.push(async move {
-                    let _until_the_end = until_the_end;
-                    (index, step.await)
-                });
-            }
+        host_paths::prepare(plan, deployment).await?;
+        for service in &plan.unchanged {
+            deployment.report_progress(service, ServiceProgress::UpToDate);
         }
-        let (index, outcome) = tokio::select! {
-            biased;
-            Some(()) = working.next() => continue,
-            Some(ended) = running.next() => ended,
-            else => break,
+        for (name, host) in &plan.running {
+            deployment.events.container(name, host, ContainerProgress::Running);
+        }
+        let is_optional = |index: usize, before: usize| {
+            optional_dependency(deployment, &plan.steps[index].action, &plan.steps[before].action).is_some()
         };
-        let action = &plan.steps[index].action;
-        match outcome {
-            Ok(Ok(())) => {
-                done.insert(index);
-            }
-            Ok(Err(StepError::Interrupted)) => {
-                waiting.insert(index);
-            }
-            Ok(Err(error)) => {
-                lost.insert(index);
-                report_failure(action, &error, deployment);
-                let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
-                if let Some(service) = later.find_map(|step| optional_dependency(deployment, &step.action, action)) {
-                    dependencies::warn_of_optional(deployment, service, &error.reason());
+        let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
+        let mut done: BTreeSet<usize> = BTreeSet::new();
+        let mut failed: Vec<StepFailure> = Vec::new();
+        let mut lost: BTreeSet<usize> = BTreeSet::new();
+        let mut skipped: Vec<String> = Vec::new();
+        // Services with at least one started step. Those steps report the result, so the service is
+        // never reported as skipped.
+        let mut begun: BTreeSet<String> = BTreeSet::new();
+        let mut running = FuturesUnordered::new();
+        // One entry for each step that counts towards the limit.
+        let mut working = FuturesUnordered::new();
+        report_waiting_services(plan, deployment);
+        loop {
+            let unreachable: Vec<usize> = waiting
+                .iter()
+                .copied()
+                .filter(|index| {
+                    plan.steps[*index]
+                        .after
+                        .iter()
+                        .any(|before| lost.contains(before) && !is_optional(*index, *before))
+                })
+                .collect();
+            for index in &unreachable {
+                waiting.remove(index);
+                lost.insert(*index);
+                let action = &plan.steps[*index].action;
+                skipped.push(subject(action));
+                if let Some(service) = service_of(action)
+                    && !begun.contains(service)
+                {
+                    deployment.report_progress(service, ServiceProgress::Skipped);
                 }
-                failed.push(StepFailure {
-                    subject: subject(action),
-                    error,
-                });
             }
-            Err(panic) => std::panic::resume_unwind(panic.into_panic()),
+            if !unreachable.is_empty() {
+                continue;
+            }
+            let ready: Vec<usize> = waiting
+                .iter()
+                .copied()
+                .filter(|index| {
+                    plan.steps[*index]
+                        .after
+                        .iter()
+                        .all(|before| done.contains(before) || lost.contains(before))
+                })
+                .take(deployment.parallel.saturating_sub(working.len()))
+                .collect();
+            if !deployment.interrupt.is_cancelled() {
+                for index in ready {
+                    waiting.remove(&index);
+                    begun.extend(service_of(&plan.steps[index].action).map(str::to_owned));
+                    let (action, mut deployment) = (plan.steps[index].action.clone(), deployment.clone());
+                    deployment.working = CancellationToken::new();
+                    working.push(deployment.working.clone().cancelled_owned());
+                    let until_the_end = deployment.working.clone().drop_guard();
+                    let name = subject(&action);
+                    let step = async move {
+                        deployment
+                            .events
+                            .step(&name, Box::pin(carry_out(action, &deployment)))
+                            .await
+                    };
+                    let step = tokio::spawn(step.in_current_span());
+                    running.push(async move {
+                        let _until_the_end = until_the_end;
+                        (index, step.await)
+                    });
+                }
+            }
+            let (index, outcome) = tokio::select! {
+                biased;
+                Some(()) = working.next() => continue,
+                Some(ended) = running.next() => ended,
+                else => break,
+            };
+            let action = &plan.steps[index].action;
+            match outcome {
+                Ok(Ok(())) => {
+                    done.insert(index);
+                }
+                Ok(Err(StepError::Interrupted)) => {
+                    waiting.insert(index);
+                }
+                Ok(Err(error)) => {
+                    lost.insert(index);
+                    report_failure(action, &error, deployment);
+                    let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
+                    if let Some(service) = later.find_map(|step| optional_dependency(deployment, &step.action, action))
+                    {
+                        dependencies::warn_of_optional(deployment, service, &error.reason());
+                    }
+                    failed.push(StepFailure {
+                        subject: subject(action),
+                        error,
+                    });
+                }
+                Err(panic) => std::panic::resume_unwind(panic.into_panic()),
+            }
         }
-    }
-    if !failed.is_empty() {
-        return Err(DeployError::Steps { failed, skipped });
-    }
-    if deployment.interrupt.is_cancelled() && !waiting.is_empty() {
-        let mut unfinished: Vec<String> = waiting
-            .iter()
-            .map(|index| subject(&plan.steps[*index].action))
-            .collect();
-        unfinished.dedup();
-        return Err(DeployError::Interrupted { unfinished });
-    }
-    Ok(plan.changes())
+        if !failed.is_empty() {
+            return Err(DeployError::Steps { failed, skipped });
+        }
+        if deployment.interrupt.is_cancelled() && !waiting.is_empty() {
+            let mut unfinished: Vec<String> = waiting
+                .iter()
+                .map(|index| subject(&plan.steps[*index].action))
+                .collect();
+            unfinished.dedup();
+            return Err(DeployError::Interrupted { unfinished });
+        }
+        Ok(plan.changes())
+    })
 }
 
 /// Returns the service of the step `before` if it is an optional dependency (`required: false`) of

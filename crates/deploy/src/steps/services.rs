@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::{object_ids, previous_version};
@@ -26,86 +27,95 @@ use hoist_plan::swarm::replicas;
 const UPDATE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Creates a service and waits until it is up.
-pub(crate) async fn create(deployment: &Deployment, planned: &ServicePlan) -> Result<(), StepError> {
-    deployment.report_progress(&planned.service, ServiceProgress::Creating);
-    let manager = deployment.manager()?;
-    let mut spec = with_image(deployment, planned);
-    object_ids::fill_in(manager, &planned.service, &mut spec).await?;
-    let credentials = deployment.credentials.for_service(&spec).await;
-    // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
-    deployment.check_interrupt()?;
-    let id = match manager.create_service(spec.clone(), &credentials).await {
-        Ok(id) => id,
-        Err(error) if error.is_conflict() => {
-            // An interrupted run or another operator created it in the meantime. Update it to the
-            // same state.
-            let name = spec.name.clone().unwrap_or_default();
-            let found = manager.service(&name).await?.ok_or(error)?;
-            // Service `b_c` of project `a` has the same name as service `c` of project `a_b`.
-            let project = spec.labels.as_ref().and_then(|own| own.get(labels::PROJECT));
-            if let Some(owner) = found
-                .labels
-                .get(labels::PROJECT)
-                .filter(|owner| Some(*owner) != project)
-            {
-                return Err(StepError::ServiceFailed {
-                    service: planned.service.clone(),
-                    reason: format!("project `{owner}` already has a service named `{name}`; rename one of them"),
-                    log: Vec::new(),
-                });
+pub(crate) fn create<'a>(deployment: &'a Deployment, planned: &'a ServicePlan) -> BoxFuture<'a, Result<(), StepError>> {
+    Box::pin(async move {
+        deployment.report_progress(&planned.service, ServiceProgress::Creating);
+        let manager = deployment.manager()?;
+        let mut spec = with_image(deployment, planned);
+        object_ids::fill_in(manager, &planned.service, &mut spec).await?;
+        let credentials = deployment.credentials.for_service(&spec).await;
+        // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
+        deployment.check_interrupt()?;
+        let id = match manager.create_service(spec.clone(), &credentials).await {
+            Ok(id) => id,
+            Err(error) if error.is_conflict() => {
+                // An interrupted run or another operator created it in the meantime. Update it to the
+                // same state.
+                let name = spec.name.clone().unwrap_or_default();
+                let found = manager.service(&name).await?.ok_or(error)?;
+                // Service `b_c` of project `a` has the same name as service `c` of project `a_b`.
+                let project = spec.labels.as_ref().and_then(|own| own.get(labels::PROJECT));
+                if let Some(owner) = found
+                    .labels
+                    .get(labels::PROJECT)
+                    .filter(|owner| Some(*owner) != project)
+                {
+                    return Err(StepError::ServiceFailed {
+                        service: planned.service.clone(),
+                        reason: format!("project `{owner}` already has a service named `{name}`; rename one of them"),
+                        log: Vec::new(),
+                    });
+                }
+                return update(deployment, planned, &found.id).await;
             }
-            return update(deployment, planned, &found.id).await;
-        }
-        Err(error) => return Err(error.into()),
-    };
-    converge_new(deployment, planned, &id).await
+            Err(error) => return Err(error.into()),
+        };
+        converge_new(deployment, planned, &id).await
+    })
 }
 
 /// Updates a service and waits until the new replicas are up and the old ones have stopped.
-pub(crate) async fn update(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
-    deployment.report_progress(&planned.service, ServiceProgress::Updating);
-    let manager = deployment.manager()?;
-    let mut spec = with_image(deployment, planned);
-    object_ids::fill_in(manager, &planned.service, &mut spec).await?;
-    let credentials = deployment.credentials.for_service(&spec).await;
-    let before = match manager.tasks_of(&[id]).await {
-        // An earlier step removed the service, or someone else did. It is created again.
-        Err(error) if error.is_not_found() => Vec::new(),
-        tasks => tasks?,
-    };
-    if !planned.force
-        && before
-            .iter()
-            .any(|task| is_alive(task) && task.state < TaskState::Running)
-    {
-        wait_before_scaling(deployment, planned, &spec, id).await?;
-    }
-    let change = |current| new_definition(manager, planned, &spec, current);
-    let changed = manager.try_modify_service(id, &credentials, change).await?;
-    let ServiceChange::Changed(former) = changed else {
-        if matches!(changed, ServiceChange::Unchanged) {
-            deployment.check_interrupt()?;
-            // Swarm cannot change the mode of a service.
-            remove(deployment, &planned.service, id).await?;
+pub(crate) fn update<'a>(
+    deployment: &'a Deployment,
+    planned: &'a ServicePlan,
+    id: &'a str,
+) -> BoxFuture<'a, Result<(), StepError>> {
+    Box::pin(async move {
+        deployment.report_progress(&planned.service, ServiceProgress::Updating);
+        let manager = deployment.manager()?;
+        let mut spec = with_image(deployment, planned);
+        object_ids::fill_in(manager, &planned.service, &mut spec).await?;
+        let credentials = deployment.credentials.for_service(&spec).await;
+        let before = match manager.tasks_of(&[id]).await {
+            // An earlier step removed the service, or someone else did. It is created again.
+            Err(error) if error.is_not_found() => Vec::new(),
+            tasks => tasks?,
+        };
+        if !planned.force
+            && before
+                .iter()
+                .any(|task| is_alive(task) && task.state < TaskState::Running)
+        {
+            wait_before_scaling(deployment, planned, &spec, id).await?;
         }
-        return Box::pin(create(deployment, planned)).await;
-    };
-    let replaces = planned.force || replicas::is_job(&spec) || differs(former.spec.task_template, spec.task_template);
-    let old: BTreeSet<String> = match replaces {
-        true => before.into_iter().map(|task| task.id).collect(),
-        false => left_over(deployment, id).await?,
-    };
-    converge(deployment, planned, id, &old).await?;
-    if planned.in_service.is_some() {
-        // A replica that exits during the monitoring period counts as failed, so wait for its end.
-        let finished = swarm_update::finished(deployment, &planned.service, id).await?;
-        if let Some(found) = finished.filter(swarm_update::is_rolled_back) {
-            return Err(swarm_update::explain(deployment, &planned.service, &found, None).await?);
+        let change = |current| new_definition(manager, planned, &spec, current);
+        let changed = manager.try_modify_service(id, &credentials, change).await?;
+        let ServiceChange::Changed(former) = changed else {
+            if matches!(changed, ServiceChange::Unchanged) {
+                deployment.check_interrupt()?;
+                // Swarm cannot change the mode of a service.
+                remove(deployment, &planned.service, id).await?;
+            }
+            return create(deployment, planned).await;
+        };
+        let replaces =
+            planned.force || replicas::is_job(&spec) || differs(former.spec.task_template, spec.task_template);
+        let old: BTreeSet<String> = match replaces {
+            true => before.into_iter().map(|task| task.id).collect(),
+            false => left_over(deployment, id).await?,
+        };
+        converge(deployment, planned, id, &old).await?;
+        if planned.in_service.is_some() {
+            // A replica that exits during the monitoring period counts as failed, so wait for its end.
+            let finished = swarm_update::finished(deployment, &planned.service, id).await?;
+            if let Some(found) = finished.filter(swarm_update::is_rolled_back) {
+                return Err(swarm_update::explain(deployment, &planned.service, &found, None).await?);
+            }
+            // Not earlier: a rollback by the cluster restores the label that names an older config.
+            previous_version::remove_unused(manager, &deployment.project.name, Some(&planned.service)).await?;
         }
-        // Not earlier: a rollback by the cluster restores the label that names an older config.
-        previous_version::remove_unused(manager, &deployment.project.name, Some(&planned.service)).await?;
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Lets a `start-first` update finish if the change keeps its version and only scales the service.
@@ -203,18 +213,24 @@ async fn left_over(deployment: &Deployment, id: &str) -> Result<BTreeSet<String>
 }
 
 /// Waits until an unchanged service is up. Continues an update that the cluster has abandoned.
-pub(crate) async fn wait_for(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
-    let old = left_over(deployment, id).await?;
-    converge(deployment, planned, id, &old).await?;
-    if old.is_empty() || left_over(deployment, id).await?.is_empty() {
-        return Ok(());
-    }
-    // A change that keeps the specification erases the state of a running update. If that update
-    // then fails, it stops without being marked as paused (*swarmkit, updater*: `pauseUpdate`).
-    match deployment.manager()?.service(id).await? {
-        Some(found) if found.update_state.is_none() => update(deployment, planned, id).await,
-        _ => Ok(()),
-    }
+pub(crate) fn wait_for<'a>(
+    deployment: &'a Deployment,
+    planned: &'a ServicePlan,
+    id: &'a str,
+) -> BoxFuture<'a, Result<(), StepError>> {
+    Box::pin(async move {
+        let old = left_over(deployment, id).await?;
+        converge(deployment, planned, id, &old).await?;
+        if old.is_empty() || left_over(deployment, id).await?.is_empty() {
+            return Ok(());
+        }
+        // A change that keeps the specification erases the state of a running update. If that update
+        // then fails, it stops without being marked as paused (*swarmkit, updater*: `pauseUpdate`).
+        match deployment.manager()?.service(id).await? {
+            Some(found) if found.update_state.is_none() => update(deployment, planned, id).await,
+            _ => Ok(()),
+        }
+    })
 }
 
 /// Returns the specification with the exact image that an earlier step provided.

@@ -83,7 +83,8 @@ where
             1 => Span::none(),
             _ => tracing::debug_span!("attempt", number),
         };
-        span.in_scope(&mut operation).instrument(span)
+        // The box keeps the state of an attempt out of the futures of all callers.
+        Box::pin(span.in_scope(&mut operation)).instrument(span)
     };
     attempt
         .retry(policy.delays())

@@ -71,7 +71,7 @@ pub async fn patch(
     };
     let progress = settings.progress(output);
     let operator = (arguments.lock).apply(settings.operator(progress.events(), arguments.timeout));
-    let outcome = Box::pin(patch_hosts::patch(project, &operator, &arguments.names, &request)).await;
+    let outcome = patch_hosts::patch(project, &operator, &arguments.names, &request).await;
     progress.finish();
     Ok(outcome?)
 }

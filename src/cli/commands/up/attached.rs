@@ -265,7 +265,7 @@ impl AttachedUp<'_> {
     async fn apply(&self) -> Result<(), DeployError> {
         let progress = self.settings.timed_progress(self.timings, self.output);
         let operator = self.operator(progress.events(), &self.stopping);
-        let applying = Box::pin(up::up(Arc::clone(&self.selection.project), &operator, self.options));
+        let applying = up::up(Arc::clone(&self.selection.project), &operator, self.options);
         self.killing.run_until_cancelled(applying).await.unwrap_or_else(|| {
             Err(DeployError::Interrupted {
                 unfinished: vec!["`up`".to_owned()],
@@ -369,7 +369,7 @@ impl AttachedUp<'_> {
             timeout: self.options.stop_timeout,
             dry_run: false,
         };
-        let mut stopping = Box::pin(lifecycle::stop(&self.selection, &operator, &options));
+        let mut stopping = lifecycle::stop(&self.selection, &operator, &options);
         if !self.selection.project.hosts.is_empty() {
             return stopping.await;
         }
@@ -378,7 +378,7 @@ impl AttachedUp<'_> {
             return stopped.unwrap_or(Ok(()));
         }
         let killer = self.operator(progress.events(), &CancellationToken::new());
-        Box::pin(lifecycle::kill(&self.selection, &killer, "KILL", false)).await?;
+        lifecycle::kill(&self.selection, &killer, "KILL", false).await?;
         if stopped.is_none() {
             // The interrupted command still has to release its lock.
             let _interrupted = stopping.await;

@@ -241,15 +241,15 @@ impl HostCommand {
 
     async fn call(self, project: &Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
         match self {
-            HostCommand::Up => Box::pin(up::up(Arc::clone(project), operator, &UpOptions::default())).await,
-            HostCommand::HostsUp => Box::pin(manage_hosts::up(project, operator, HostOptions::default())).await,
-            HostCommand::HostsDown => Box::pin(manage_hosts::down(project, operator, true)).await,
+            HostCommand::Up => up::up(Arc::clone(project), operator, &UpOptions::default()).await,
+            HostCommand::HostsUp => manage_hosts::up(project, operator, HostOptions::default()).await,
+            HostCommand::HostsDown => manage_hosts::down(project, operator, true).await,
             HostCommand::Reboot => {
                 let request = PatchRequest {
                     reboot: true,
                     ..PatchRequest::default()
                 };
-                Box::pin(patch_hosts::patch(project, operator, &[], &request)).await
+                patch_hosts::patch(project, operator, &[], &request).await
             }
         }
     }

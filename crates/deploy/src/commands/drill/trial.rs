@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{LocalBoxFuture, join_all};
 use tokio::time::{Instant, sleep};
 
 use super::faults::{self, FaultAction, FaultInjector};
@@ -48,78 +48,80 @@ struct Trial<'a> {
 /// # Errors
 ///
 /// No replica runs, a host does not answer between two faults, or a fault cannot be caused.
-pub async fn run_faults(
-    twin: &Twin,
-    project: &Arc<Project>,
-    injector: &dyn FaultInjector,
-    operator: &Operator,
+pub fn run_faults<'a>(
+    twin: &'a Twin,
+    project: &'a Arc<Project>,
+    injector: &'a dyn FaultInjector,
+    operator: &'a Operator,
     options: DrillOptions,
-) -> Result<DrillReport, DeployError> {
-    let pool = pool::reached(project, operator).await?;
-    let baseline = ReadyReplicas::list(&pool.engines, &project.name, None).await;
-    if !baseline.is_complete || baseline.by_service.is_empty() {
-        let reason = "no replica runs in the twin, or one of its hosts does not answer".to_owned();
-        return Err(DeployError::Drill { reason });
-    }
-    let note = |message| operator.events.emit(Event::Note { message, place: None });
-    for name in project.services.keys().filter(|name| baseline.of(name).is_empty()) {
-        note(format!("service `{name}` has no running replica, and gets no verdict"));
-    }
-    let addresses = addresses(&pool, None);
-    let all = load::targets(project);
-    let answering = join_all(all.iter().map(|target| target.clone().answering(&addresses))).await;
-    for (target, _) in all.iter().zip(&answering).filter(|(_, found)| found.is_none()) {
-        note(format!(
-            "port {} of service `{}` gives no usable answer before any fault, and gets no requests",
-            target.port, target.service
-        ));
-    }
-    let services: Vec<String> = baseline.by_service.keys().cloned().collect();
-    let hosts: Vec<String> = pool.hosts.iter().map(|host| host.name.clone()).collect();
-    let faults = schedule(options.seed, &hosts, &services);
-    let mut trial = Trial {
-        measured: services
-            .into_iter()
-            .map(|name| (name, Measurements::default()))
-            .collect(),
-        load: Load::start(answering.into_iter().flatten().collect(), addresses),
-        twin,
-        project,
-        injector,
-        operator,
-        options,
-        pool,
-        baseline,
-    };
-    let (total, mut reports) = (faults.len(), Vec::<FaultReport>::new());
-    let mut was_overloaded = false;
-    for (number, fault) in (1..).zip(faults) {
-        let recovery = match reports.last().map(|last| last.recovery) {
-            Some(FaultRecovery::Never | FaultRecovery::Skipped) => FaultRecovery::Skipped,
-            _ => {
-                note(format!("fault {number} of {total}: {fault}"));
-                trial.endure(&fault).await?
-            }
+) -> LocalBoxFuture<'a, Result<DrillReport, DeployError>> {
+    Box::pin(async move {
+        let pool = pool::reached(project, operator).await?;
+        let baseline = ReadyReplicas::list(&pool.engines, &project.name, None).await;
+        if !baseline.is_complete || baseline.by_service.is_empty() {
+            let reason = "no replica runs in the twin, or one of its hosts does not answer".to_owned();
+            return Err(DeployError::Drill { reason });
+        }
+        let note = |message| operator.events.emit(Event::Note { message, place: None });
+        for name in project.services.keys().filter(|name| baseline.of(name).is_empty()) {
+            note(format!("service `{name}` has no running replica, and gets no verdict"));
+        }
+        let addresses = addresses(&pool, None);
+        let all = load::targets(project);
+        let answering = join_all(all.iter().map(|target| target.clone().answering(&addresses))).await;
+        for (target, _) in all.iter().zip(&answering).filter(|(_, found)| found.is_none()) {
+            note(format!(
+                "port {} of service `{}` gives no usable answer before any fault, and gets no requests",
+                target.port, target.service
+            ));
+        }
+        let services: Vec<String> = baseline.by_service.keys().cloned().collect();
+        let hosts: Vec<String> = pool.hosts.iter().map(|host| host.name.clone()).collect();
+        let faults = schedule(options.seed, &hosts, &services);
+        let mut trial = Trial {
+            measured: services
+                .into_iter()
+                .map(|name| (name, Measurements::default()))
+                .collect(),
+            load: Load::start(answering.into_iter().flatten().collect(), addresses),
+            twin,
+            project,
+            injector,
+            operator,
+            options,
+            pool,
+            baseline,
         };
-        reports.push(FaultReport { fault, recovery });
-        was_overloaded |= is_overloaded();
-    }
-    if was_overloaded {
-        operator.events.emit(Event::Warning {
-            message: "this machine was overloaded during the drill, so the verdicts may be too bad".to_owned(),
-            hint: Some("stop other work, or use fewer hosts with `--max-hosts`".to_owned()),
-        });
-    }
-    let Trial { load, mut measured, .. } = trial;
-    for (service, samples) in load.end() {
-        measured.entry(service).or_default().requests.push(samples);
-    }
-    Ok(DrillReport {
-        seed: options.seed,
-        faults: reports,
-        verdicts: (measured.iter())
-            .map(|(service, measured)| Verdict::of(service, measured))
-            .collect(),
+        let (total, mut reports) = (faults.len(), Vec::<FaultReport>::new());
+        let mut was_overloaded = false;
+        for (number, fault) in (1..).zip(faults) {
+            let recovery = match reports.last().map(|last| last.recovery) {
+                Some(FaultRecovery::Never | FaultRecovery::Skipped) => FaultRecovery::Skipped,
+                _ => {
+                    note(format!("fault {number} of {total}: {fault}"));
+                    trial.endure(&fault).await?
+                }
+            };
+            reports.push(FaultReport { fault, recovery });
+            was_overloaded |= is_overloaded();
+        }
+        if was_overloaded {
+            operator.events.emit(Event::Warning {
+                message: "this machine was overloaded during the drill, so the verdicts may be too bad".to_owned(),
+                hint: Some("stop other work, or use fewer hosts with `--max-hosts`".to_owned()),
+            });
+        }
+        let Trial { load, mut measured, .. } = trial;
+        for (service, samples) in load.end() {
+            measured.entry(service).or_default().requests.push(samples);
+        }
+        Ok(DrillReport {
+            seed: options.seed,
+            faults: reports,
+            verdicts: (measured.iter())
+                .map(|(service, measured)| Verdict::of(service, measured))
+                .collect(),
+        })
     })
 }
 
@@ -167,7 +169,7 @@ impl Trial<'_> {
         let is_gathered = |name: &&String| replicas.hosts_of(name) == 1 && self.baseline.hosts_of(name) > 1;
         let gathered: Vec<String> = self.measured.keys().filter(is_gathered).cloned().collect();
         if !gathered.is_empty() {
-            Box::pin(rebalance::rebalance(Arc::clone(self.project), &self.quiet(), &gathered)).await?;
+            rebalance::rebalance(Arc::clone(self.project), &self.quiet(), &gathered).await?;
             replicas = self.replicas(None).await;
         }
         if !replicas.is_complete {
@@ -225,7 +227,7 @@ impl Trial<'_> {
             message: "the twin has not recovered by itself, so `up` runs".to_owned(),
             place: None,
         });
-        match Box::pin(up::up(Arc::clone(self.project), &self.quiet(), &UpOptions::default())).await {
+        match up::up(Arc::clone(self.project), &self.quiet(), &UpOptions::default()).await {
             Ok(()) => {}
             Err(error @ DeployError::Interrupted { .. }) => return Err(error),
             Err(error) => self.operator.events.emit(Event::Warning {

@@ -8,6 +8,7 @@ use crate::event::{ContainerProgress, ServiceProgress};
 use crate::operator::Operator;
 use crate::steps::execute;
 use crate::steps::{container_files, remove_resource};
+use futures_util::future::BoxFuture;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observe_reachable;
 use hoist_plan::resources::anonymous_volumes;
@@ -28,20 +29,22 @@ pub struct RemoveOptions {
 /// # Errors
 ///
 /// The pool does not answer, or only a host that does not answer may have such containers.
-pub async fn removable(
-    selection: &Selection,
-    operator: &Operator,
-    options: &RemoveOptions,
-) -> Result<Vec<String>, DeployError> {
-    let targets = Targets::read(selection, operator, false).await?;
-    targets.leave_out_swarm_services(&mut targets.selected(), |_| true)?;
-    let (replicas, services) = stopped(&targets, options).await?;
-    let mut names: Vec<String> = replicas.iter().map(|replica| replica.container.name.clone()).collect();
-    names.extend(services.iter().map(|service| targets.swarm[service].name.clone()));
-    if names.is_empty() {
-        targets.finish(Vec::new())?;
-    }
-    Ok(names)
+pub fn removable<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+    options: &'a RemoveOptions,
+) -> BoxFuture<'a, Result<Vec<String>, DeployError>> {
+    Box::pin(async move {
+        let targets = Targets::read(selection, operator, false).await?;
+        targets.leave_out_swarm_services(&mut targets.selected(), |_| true)?;
+        let (replicas, services) = stopped(&targets, options).await?;
+        let mut names: Vec<String> = replicas.iter().map(|replica| replica.container.name.clone()).collect();
+        names.extend(services.iter().map(|service| targets.swarm[service].name.clone()));
+        if names.is_empty() {
+            targets.finish(Vec::new())?;
+        }
+        Ok(names)
+    })
 }
 
 /// Removes those of the `confirmed` containers and Swarm services that are still stopped.
@@ -49,27 +52,29 @@ pub async fn removable(
 /// # Errors
 ///
 /// Names the hosts and containers that failed. All others are removed.
-pub async fn remove(
-    selection: &Selection,
-    operator: &Operator,
-    confirmed: &[String],
-    options: &RemoveOptions,
-) -> Result<(), DeployError> {
-    let command = if options.volumes { "rm --volumes" } else { "rm" };
-    Targets::change(command, selection, operator, options.dry_run, async |targets| {
-        let (mut replicas, mut services) = stopped(&targets, options).await?;
-        replicas.retain(|replica| confirmed.contains(&replica.container.name));
-        services.retain(|service| confirmed.contains(&targets.swarm[service].name));
-        let states = (Some(ContainerProgress::Removing), ContainerProgress::Removed);
-        let remove = |replica| targets.act(replica, states, remove_container(&targets, replica, options));
-        targets.record(
-            "a container".to_owned(),
-            targets.each(replicas.into_iter(), remove).await,
-        );
-        remove_services(&targets, services).await?;
-        targets.finish(Vec::new())
+pub fn remove<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+    confirmed: &'a [String],
+    options: &'a RemoveOptions,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let command = if options.volumes { "rm --volumes" } else { "rm" };
+        Targets::change(command, selection, operator, options.dry_run, async |targets| {
+            let (mut replicas, mut services) = stopped(&targets, options).await?;
+            replicas.retain(|replica| confirmed.contains(&replica.container.name));
+            services.retain(|service| confirmed.contains(&targets.swarm[service].name));
+            let states = (Some(ContainerProgress::Removing), ContainerProgress::Removed);
+            let remove = |replica| targets.act(replica, states, remove_container(&targets, replica, options));
+            targets.record(
+                "a container".to_owned(),
+                targets.each(replicas.into_iter(), remove).await,
+            );
+            remove_services(&targets, services).await?;
+            targets.finish(Vec::new())
+        })
+        .await
     })
-    .await
 }
 
 async fn stopped<'a>(

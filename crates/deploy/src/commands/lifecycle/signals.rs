@@ -6,6 +6,7 @@ use crate::error::{DeployError, StepError};
 use crate::event::ContainerProgress::{Killed, Killing, Paused, Unpaused};
 use crate::operator::Operator;
 use crate::state::audit;
+use futures_util::future::BoxFuture;
 
 /// Sends a signal to the running containers, and returns their number.
 ///
@@ -14,24 +15,26 @@ use crate::state::audit;
 /// # Errors
 ///
 /// Names the hosts and containers that failed. All others get the signal.
-pub async fn kill(
-    selection: &Selection,
-    operator: &Operator,
-    signal: &str,
+pub fn kill<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
+    signal: &'a str,
     dry_run: bool,
-) -> Result<usize, DeployError> {
-    let work = async {
-        let targets = Targets::read(selection, operator, dry_run).await?;
-        let kill = |replica| targets.act(replica, (Some(Killing), Killed), send(replica, signal));
-        targets.record("a container".to_owned(), targets.each(targets.running(), kill).await);
-        targets.finish(Vec::new())?;
-        Ok(targets.running().count())
-    };
-    if dry_run {
-        return work.await;
-    }
-    let words = targets::words(&format!("kill --signal {signal}"), selection);
-    audit::recorded(&selection.project.name, operator, &words, work).await
+) -> BoxFuture<'a, Result<usize, DeployError>> {
+    Box::pin(async move {
+        let work = async {
+            let targets = Targets::read(selection, operator, dry_run).await?;
+            let kill = |replica| targets.act(replica, (Some(Killing), Killed), send(replica, signal));
+            targets.record("a container".to_owned(), targets.each(targets.running(), kill).await);
+            targets.finish(Vec::new())?;
+            Ok(targets.running().count())
+        };
+        if dry_run {
+            return work.await;
+        }
+        let words = targets::words(&format!("kill --signal {signal}"), selection);
+        audit::recorded(&selection.project.name, operator, &words, work).await
+    })
 }
 
 async fn send(replica: &Replica, signal: &str) -> Result<(), StepError> {
@@ -47,23 +50,25 @@ async fn send(replica: &Replica, signal: &str) -> Result<(), StepError> {
 /// # Errors
 ///
 /// Names the hosts that failed, and the containers that were in this state already.
-pub async fn set_paused(
-    selection: &Selection,
-    operator: &Operator,
+pub fn set_paused<'a>(
+    selection: &'a Selection,
+    operator: &'a Operator,
     paused: bool,
     dry_run: bool,
-) -> Result<(), DeployError> {
-    let (command, state) = if paused {
-        ("pause", Paused)
-    } else {
-        ("unpause", Unpaused)
-    };
-    Targets::change(command, selection, operator, dry_run, async |targets| {
-        let change = |replica| targets.act(replica, (None, state), freeze(replica, paused));
-        targets.record("a container".to_owned(), targets.each(targets.running(), change).await);
-        targets.finish(Vec::new())
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let (command, state) = if paused {
+            ("pause", Paused)
+        } else {
+            ("unpause", Unpaused)
+        };
+        Targets::change(command, selection, operator, dry_run, async |targets| {
+            let change = |replica| targets.act(replica, (None, state), freeze(replica, paused));
+            targets.record("a container".to_owned(), targets.each(targets.running(), change).await);
+            targets.finish(Vec::new())
+        })
+        .await
     })
-    .await
 }
 
 async fn freeze(Replica { container, engine }: &Replica, paused: bool) -> Result<(), StepError> {

@@ -173,7 +173,7 @@ async fn update(
         force: *state != ReplicasState::Stopped || found.replicas.is_none(),
         ..resumed(targets, service, found)
     };
-    Box::pin(services::update(deployment, &planned, &found.id)).await
+    services::update(deployment, &planned, &found.id).await
 }
 
 /// Stops each selected replica, and waits until Swarm has replaced it.

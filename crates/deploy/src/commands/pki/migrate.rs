@@ -9,6 +9,7 @@ use crate::hosts::pool::PoolSurvey;
 use crate::hosts::trust::{HostSessions, of_pool};
 use crate::operator::Operator;
 use crate::state::lock;
+use futures_util::future::BoxFuture;
 use hoist_bootstrap::pki::{HostTrust, TrustError, pool_key};
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
@@ -30,25 +31,27 @@ pub struct Migration {
 /// # Errors
 ///
 /// No host answers, or another operator has migrated the pool.
-pub async fn plan(project: &Project, operator: &Operator) -> Result<Option<Migration>, DeployError> {
-    let (survey, logins) = log_in(project, operator).await?;
-    if survey.access != Err(TrustError::NotMigrated) {
-        return known(&survey).map(|_| None);
-    }
-    let api = project.pool.docker.api;
-    let restarting = survey.existing.iter().filter(|_| api != DockerApi::Ssh);
-    let names: Vec<&str> = restarting.map(|host| host.name.as_str()).collect();
-    let turns = host_updates::turns(&names, &survey.nodes, &project.pool.host_updates);
-    let with_key = logins
-        .reports()
-        .into_iter()
-        .filter(|host| host.unmigrated_ca_key.is_some());
-    Ok(Some(Migration {
-        pool: project.pool.name.clone(),
-        hosts_with_ca_key: with_key.map(|host| host.host.clone()).collect(),
-        restarts: turns.iter().map(|turn| turn.join(" and ")).collect(),
-        digests_change: api != DockerApi::Tls,
-    }))
+pub fn plan<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<Option<Migration>, DeployError>> {
+    Box::pin(async move {
+        let (survey, logins) = log_in(project, operator).await?;
+        if survey.access != Err(TrustError::NotMigrated) {
+            return known(&survey).map(|_| None);
+        }
+        let api = project.pool.docker.api;
+        let restarting = survey.existing.iter().filter(|_| api != DockerApi::Ssh);
+        let names: Vec<&str> = restarting.map(|host| host.name.as_str()).collect();
+        let turns = host_updates::turns(&names, &survey.nodes, &project.pool.host_updates);
+        let with_key = logins
+            .reports()
+            .into_iter()
+            .filter(|host| host.unmigrated_ca_key.is_some());
+        Ok(Some(Migration {
+            pool: project.pool.name.clone(),
+            hosts_with_ca_key: with_key.map(|host| host.host.clone()).collect(),
+            restarts: turns.iter().map(|turn| turn.join(" and ")).collect(),
+            digests_change: api != DockerApi::Tls,
+        }))
+    })
 }
 
 /// Migrates a pool for which [`plan`] has returned steps.
@@ -56,33 +59,35 @@ pub async fn plan(project: &Project, operator: &Operator) -> Result<Option<Migra
 /// # Errors
 ///
 /// The same as [`rotate::rotate`].
-pub async fn migrate(project: &Project, operator: &Operator) -> Result<(), DeployError> {
-    let started = Instant::now();
-    lock::while_holding(&project.name, operator, "pki migrate", async |lock, operator| {
-        let (survey, logins) = log_in(project, operator).await?;
-        let (store, failed) = (&survey.certificate_store, of_pool(&project.pool.name));
-        let has_hosts = !survey.existing.is_empty();
-        if has_hosts {
-            rotate::check_hosts(project, &survey)?;
-        }
-        // If this fails, the former version can still use the pool.
-        add_macs(project, operator, &survey).await?;
-        if store.trust().map_err(failed)?.is_none() && store.unmigrated_ca().map_err(failed)?.is_none() {
-            adopt_ca(project, operator, &survey, &logins)?;
-        }
-        store.start_migration().map_err(failed)?;
-        add_macs(project, operator, &survey.again(project, operator).await?).await?;
-        let changes = match has_hosts {
-            true => rotate::update_hosts(project, operator, &survey, logins, lock).await?,
-            false => store
-                .update(|record| record.finish_rotation())
-                .map(|_| 1)
-                .map_err(failed)?,
-        };
-        finished("pki migrate", project, operator, changes.max(1), started);
-        Ok(())
+pub fn migrate<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        lock::while_holding(&project.name, operator, "pki migrate", async |lock, operator| {
+            let (survey, logins) = log_in(project, operator).await?;
+            let (store, failed) = (&survey.certificate_store, of_pool(&project.pool.name));
+            let has_hosts = !survey.existing.is_empty();
+            if has_hosts {
+                rotate::check_hosts(project, &survey)?;
+            }
+            // If this fails, the former version can still use the pool.
+            add_macs(project, operator, &survey).await?;
+            if store.trust().map_err(failed)?.is_none() && store.unmigrated_ca().map_err(failed)?.is_none() {
+                adopt_ca(project, operator, &survey, &logins)?;
+            }
+            store.start_migration().map_err(failed)?;
+            add_macs(project, operator, &survey.again(project, operator).await?).await?;
+            let changes = match has_hosts {
+                true => rotate::update_hosts(project, operator, &survey, logins, lock).await?,
+                false => store
+                    .update(|record| record.finish_rotation())
+                    .map(|_| 1)
+                    .map_err(failed)?,
+            };
+            finished("pki migrate", project, operator, changes.max(1), started);
+            Ok(())
+        })
+        .await
     })
-    .await
 }
 
 /// Adds MACs to the objects of the cluster, if this machine has the pool key by now.

@@ -15,6 +15,7 @@ use crate::hosts::pool::PoolSurvey;
 use crate::hosts::trust::{HostSessions, of_pool};
 use crate::operator::Operator;
 use crate::state::lock::{self, Lock};
+use futures_util::future::BoxFuture;
 use hoist_bootstrap::pki::{Enrolment, NodeTrust, Trust, TrustError, TrustRecord};
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
@@ -37,47 +38,53 @@ pub enum Rotation {
 /// # Errors
 ///
 /// This machine does not have the CA key, or a host fails. The same command continues there.
-pub async fn rotate(project: &Project, operator: &Operator, rotation: Rotation) -> Result<(), DeployError> {
-    let started = Instant::now();
-    let (command, arguments) = match &rotation {
-        Rotation::Hosts(hosts) => (
-            "pki rotate",
-            hosts.iter().map(|host| format!(" --host {host}")).collect(),
-        ),
-        Rotation::Ca => ("pki rotate", " --ca".to_owned()),
-        Rotation::Revoke(operators) => ("pki revoke", format!(" {}", operators.join(" "))),
-    };
-    if project.pool.docker.api != DockerApi::Tls && !matches!(rotation, Rotation::Ca) {
-        return Err(refused(
-            project,
-            "its engines use no certificates, because `docker.api` is not `tls`",
-            "to end an operator's access, remove the operator's SSH key from the hosts",
-        ));
-    }
-    lock::while_holding(
-        &project.name,
-        operator,
-        &format!("{command}{arguments}"),
-        async |lock, operator| {
-            let (survey, logins) = log_in(project, operator).await?;
-            known(&survey)?;
-            check_hosts(project, &survey)?;
-            lock.take_if_led(&survey.engines, &survey.tunnels).await?;
-            let changes = match start(project, operator, &survey, &logins, &rotation)? {
-                true => update_hosts(project, operator, &survey, logins, lock).await?,
-                false => 0,
-            };
-            if let Rotation::Revoke(_) = rotation {
-                operator.events.emit(Event::Warning {
-                    message: "SSH still gives a revoked operator root on the hosts".to_owned(),
-                    hint: Some("remove the operator's SSH key: docs/operators.md lists all steps".to_owned()),
-                });
-            }
-            finished(command, project, operator, changes, started);
-            Ok(())
-        },
-    )
-    .await
+pub fn rotate<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    rotation: Rotation,
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        let started = Instant::now();
+        let (command, arguments) = match &rotation {
+            Rotation::Hosts(hosts) => (
+                "pki rotate",
+                hosts.iter().map(|host| format!(" --host {host}")).collect(),
+            ),
+            Rotation::Ca => ("pki rotate", " --ca".to_owned()),
+            Rotation::Revoke(operators) => ("pki revoke", format!(" {}", operators.join(" "))),
+        };
+        if project.pool.docker.api != DockerApi::Tls && !matches!(rotation, Rotation::Ca) {
+            return Err(refused(
+                project,
+                "its engines use no certificates, because `docker.api` is not `tls`",
+                "to end an operator's access, remove the operator's SSH key from the hosts",
+            ));
+        }
+        lock::while_holding(
+            &project.name,
+            operator,
+            &format!("{command}{arguments}"),
+            async |lock, operator| {
+                let (survey, logins) = log_in(project, operator).await?;
+                known(&survey)?;
+                check_hosts(project, &survey)?;
+                lock.take_if_led(&survey.engines, &survey.tunnels).await?;
+                let changes = match start(project, operator, &survey, &logins, &rotation)? {
+                    true => update_hosts(project, operator, &survey, logins, lock).await?,
+                    false => 0,
+                };
+                if let Rotation::Revoke(_) = rotation {
+                    operator.events.emit(Event::Warning {
+                        message: "SSH still gives a revoked operator root on the hosts".to_owned(),
+                        hint: Some("remove the operator's SSH key: docs/operators.md lists all steps".to_owned()),
+                    });
+                }
+                finished(command, project, operator, changes, started);
+                Ok(())
+            },
+        )
+        .await
+    })
 }
 
 /// Writes the rotation to this machine's trust record. Returns `false` if there is nothing to do.
