@@ -1,4 +1,4 @@
-# Prometheus, with a node exporter on each of three hosts. docs/examples/monitoring.md explains it.
+# Prometheus, with a node exporter on each of three hosts. README.md explains it.
 name: monitoring
 
 x-hosts:

@@ -1,5 +1,5 @@
 # A Python web service with PostgreSQL, redis, a worker and a migration job, on three hosts.
-# docs/examples/python-worker.md explains it.
+# README.md explains it.
 name: python-worker
 
 x-hosts:

@@ -1,4 +1,4 @@
-# WordPress with MariaDB on three hosts. docs/examples/wordpress.md explains it.
+# WordPress with MariaDB on three hosts. README.md explains it.
 name: wordpress
 
 x-hosts:

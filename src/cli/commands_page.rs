@@ -1,10 +1,10 @@
-//! Generates `docs/commands.md` from the help texts, so that they are reviewed as text.
+//! Generates `docs/reference/commands.md` from the help texts, so that they are reviewed as text.
 
 use clap::{Command, CommandFactory};
 
 use super::Arguments;
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/commands.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/commands.md");
 const HEAD: &str = "# Commands
 
 `make docs` generates this page from the help texts. `hoist COMMAND --help` prints the same text with
@@ -47,5 +47,8 @@ fn page_is_up_to_date() {
         std::fs::write(PAGE, &fresh).expect("the page can be written");
     }
     let current = std::fs::read_to_string(PAGE).unwrap_or_default();
-    assert!(current == fresh, "docs/commands.md is out of date: run `make docs`");
+    assert!(
+        current == fresh,
+        "docs/reference/commands.md is out of date: run `make docs`"
+    );
 }

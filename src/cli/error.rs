@@ -69,7 +69,8 @@ pub enum CliError {
 }
 
 impl CliError {
-    /// Returns the exit code. Each kind of failure has its own, listed in `docs/exit-codes.md`.
+    /// Returns the exit code. Each kind of failure has its own, listed in
+    /// `docs/reference/output.md`.
     pub fn exit_code(&self) -> u8 {
         match self {
             CliError::Usage { .. } => 2,

@@ -14,7 +14,7 @@ pub struct UnsupportedUsage {
     pub hint: &'static str,
 }
 
-/// All refusals. `docs/compose-parity.md` is generated from them.
+/// All refusals. `docs/reference/differences.md` is generated from them.
 pub const REFUSALS: &[UnsupportedUsage] = &[
     UnsupportedUsage {
         command: "bridge",

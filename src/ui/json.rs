@@ -171,7 +171,8 @@ mod tests {
 
     #[test]
     fn each_event_matches_the_schema() {
-        let mut schema: Value = serde_json::from_str(include_str!("../../docs/schemas/progress.json")).unwrap();
+        let mut schema: Value =
+            serde_json::from_str(include_str!("../../docs/reference/schemas/progress.json")).unwrap();
         schema["additionalProperties"] = false.into();
         for event in samples::every_event() {
             assert!(jsonschema::is_valid(&schema, &object(&event, "T")), "{event:?}");

@@ -157,7 +157,8 @@ mod tests {
 
     #[test]
     fn json_matches_the_schema_of_progress() {
-        let mut schema: Value = serde_json::from_str(include_str!("../../docs/schemas/progress.json")).unwrap();
+        let mut schema: Value =
+            serde_json::from_str(include_str!("../../docs/reference/schemas/progress.json")).unwrap();
         schema["additionalProperties"] = false.into();
         let objects = timings().json("T");
         assert!(objects.iter().all(|object| jsonschema::is_valid(&schema, object)));

@@ -15,7 +15,7 @@ pub enum Runtime {
 /// One attribute with two values.
 #[derive(Debug, Clone, Copy)]
 pub struct Case {
-    /// As in `docs/compose-support.md`.
+    /// As in `docs/reference/compose-support.md`.
     pub attribute: &'static str,
     /// The two values as lines of the section that has the attribute.
     pub before: &'static str,

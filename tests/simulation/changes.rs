@@ -250,7 +250,7 @@ async fn changed_attribute_on_one_engine_is_shown_and_applied() {
 /// An attribute is tested itself, or with its own attributes or entries.
 #[test]
 fn every_honoured_attribute_has_two_values() {
-    let page = include_str!("../../docs/compose-support.md");
+    let page = include_str!("../../docs/reference/compose-support.md");
     let rows = page.lines().filter_map(|line| {
         let mut cells = line.strip_prefix("| `")?.splitn(3, " | ");
         let (attribute, support) = (cells.next()?.trim_end_matches('`'), cells.next()?);

@@ -1,5 +1,5 @@
 //! Runs Hoist's commands on a simulated pool, in virtual time and with faults from a seed. See
-//! docs/reliability.md.
+//! docs/internals/simulation.md.
 //!
 //! `SEEDS`, `HOST_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1` prints the trace of
 //! each one.

@@ -146,7 +146,7 @@ async fn compare(seed: u64) -> Outcome {
 }
 
 #[tokio::test]
-#[expect(clippy::print_stdout, reason = "docs/survive.md quotes these numbers")]
+#[expect(clippy::print_stdout, reason = "docs/internals/measurements.md quotes these numbers")]
 async fn cluster_ends_as_predicted_on_random_pools() {
     let mut outcomes: BTreeMap<Outcome, u64> = BTreeMap::new();
     for seed in 0..POOLS {

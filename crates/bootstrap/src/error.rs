@@ -210,7 +210,7 @@ impl BootstrapError {
                     .unwrap_or_default()
             ),
             BootstrapError::Cluster { .. } => {
-                "run `hoist hosts ls` to see the state of each host; docs/recovery.md explains how to fix it"
+                "run `hoist hosts ls` to see the state of each host; docs/manual/recovery.md explains how to fix it"
                     .to_string()
             }
             BootstrapError::AddressOverlap { cluster_exists, .. } => match cluster_exists {

@@ -1,4 +1,4 @@
-//! Loads firewall rules on one host: `docs/firewall.md`.
+//! Loads firewall rules on one host: `docs/manual/networks.md#firewall`.
 //!
 //! The rules are an nftables table of their own, so the engine and its rules stay untouched. New
 //! rules are stored only after a new login has passed them. Until then, a timer on the host is

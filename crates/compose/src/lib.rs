@@ -1,4 +1,4 @@
-// Each stage of the loader has its own file; `docs/compose.md` describes their order.
+// Each stage of the loader has its own file; `docs/internals/loader.md` describes their order.
 #![doc = include_str!("../README.md")]
 #![deny(missing_docs)]
 

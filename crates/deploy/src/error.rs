@@ -60,7 +60,7 @@ impl LeaderLoss {
             }
             LeaderLoss::Locked => {
                 "run `hoist hosts ssh HOST sudo docker swarm unlock` and enter the unlock key of the cluster \
-                 (docs/recovery.md); running replicas are not affected"
+                 (docs/manual/recovery.md); running replicas are not affected"
             }
             LeaderLoss::HostsUnreachable => {
                 "start or reconnect the missing managers: more than half of all managers must answer. Running replicas are not \

@@ -1,5 +1,5 @@
 //! Lists the releases of Docker Engine that have known bugs in their networking or are out of
-//! support. `docs/engines.md` explains each entry.
+//! support. `docs/reference/engines.md` explains each entry.
 //!
 //! If a source names no first affected release, all older releases count as affected.
 
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn page_of_engines_has_each_bug_with_its_source() {
-        let page = include_str!("../../../docs/engines.md");
+        let page = include_str!("../../../docs/reference/engines.md");
         assert!(page.contains(SUPPORT_SOURCE));
         for bug in KNOWN_BUGS {
             let row = page.lines().find(|line| line.contains(bug.summary)).expect(bug.summary);

@@ -1,4 +1,4 @@
-//! Defines and plans the pool's pull-through cache: `docs/images.md`.
+//! Defines and plans the pool's pull-through cache: `docs/manual/images.md`.
 //!
 //! Three Swarm services form it, and none publishes a port:
 //!

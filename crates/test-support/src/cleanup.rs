@@ -95,7 +95,8 @@ impl Drop for Cleanup {
                     names.extend(listed.stdout.lines().map(str::to_owned));
                 }
             }
-            // Engine 20.10 can hang if containers of one network stop together: docs/engines.md.
+            // Engine 20.10 can hang if containers of one network stop together:
+            // docs/reference/engines.md.
             let at_once = if kind == Kind::Container { 1 } else { usize::MAX };
             for names in names.chunks(at_once) {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();

@@ -52,7 +52,7 @@ fn message_list_is_up_to_date() {
 
 #[test]
 fn documentation_lists_all_exit_codes() {
-    let page = include_str!("../../../docs/exit-codes.md");
+    let page = include_str!("../../../docs/reference/output.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| "));
     let listed: Vec<u8> = rows.filter_map(|row| row.split(' ').next()?.parse().ok()).collect();
     assert!(listed.is_sorted(), "{listed:?}");

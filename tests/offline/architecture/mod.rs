@@ -1,4 +1,5 @@
-//! Reads the sources, and checks the rules of `docs/architecture.md` that the compiler cannot check.
+//! Reads the sources, and checks the rules of `docs/internals/architecture.md` that the compiler
+//! cannot check.
 
 mod imports;
 mod names;
@@ -53,7 +54,10 @@ fn files_of_deploy_have_no_import_cycle() {
 #[test]
 fn layers_import_only_lower_layers() {
     let imports = rules::against_layers(&imports::between_files(&read(&["src"])));
-    assert_none(&imports, "these imports contradict the layers of docs/architecture.md");
+    assert_none(
+        &imports,
+        "these imports contradict the layers of docs/internals/architecture.md",
+    );
 }
 
 #[test]

@@ -12,7 +12,7 @@ const LAYERS: [&str; 3] = ["ui", "cli", "main"];
 pub fn against_layers(imports: &Imports) -> Vec<String> {
     let layer = |module| {
         let layer = LAYERS.iter().position(|name| *name == module);
-        layer.unwrap_or_else(|| panic!("add `{module}` to `LAYERS` and to docs/architecture.md"))
+        layer.unwrap_or_else(|| panic!("add `{module}` to `LAYERS` and to docs/internals/architecture.md"))
     };
     let is_allowed = |&(from, to): &(_, _)| match (module_of(from).first(), module_of(to).first()) {
         (Some(&from), Some(&to)) => layer(from) >= layer(to),

@@ -1,5 +1,5 @@
 //! Attacks pools and projects. Each test checks at the engine or on the host that the attacker got
-//! nothing. `docs/security.md` lists the attacks.
+//! nothing. `docs/manual/security.md` lists the attacks.
 
 mod audit_chain;
 mod container_secrets;

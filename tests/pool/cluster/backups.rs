@@ -148,7 +148,7 @@ fn saved_pool_is_restored_onto_other_hosts() {
     assert!(saved["not_saved"].to_string().contains("/etc/hostname"), "{saved}");
     // Two builds, and BusyBox once for three services.
     assert_eq!(saved["images"].as_array().unwrap().len(), 3, "{saved}");
-    let schema = serde_json::from_str(include_str!("../../../docs/schemas/backup.json")).unwrap();
+    let schema = serde_json::from_str(include_str!("../../../docs/reference/schemas/backup.json")).unwrap();
     jsonschema::validate(&schema, &saved).unwrap();
     let restore = [
         "restore",

@@ -1,4 +1,4 @@
-//! Runs the examples of `docs/examples` on one pool.
+//! Runs the larger examples of `compose-examples` on one pool.
 
 use std::fs::File;
 use std::path::Path;

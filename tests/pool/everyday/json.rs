@@ -1,4 +1,4 @@
-//! Validates the JSON output of commands against the schemas in `docs/schemas/`.
+//! Validates the JSON output of commands against the schemas in `docs/reference/schemas/`.
 
 use hoist_test_support::{Project, json};
 use serde_json::Value;
@@ -16,7 +16,7 @@ fn close(schema: &mut Value) {
 /// Validates output that is not empty, and returns its objects.
 #[track_caller]
 pub fn valid(name: &str, output: &str) -> Vec<Value> {
-    let path = format!("{}/docs/schemas/{name}.json", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/docs/reference/schemas/{name}.json", env!("CARGO_MANIFEST_DIR"));
     let mut schema = json(&std::fs::read_to_string(path).unwrap());
     close(&mut schema);
     let documents: Vec<Value> = match schema["title"].as_str().unwrap().starts_with("One line") {

@@ -1,11 +1,11 @@
 //! Walks the help of Docker Compose, and checks that Hoist has or refuses each command and option.
-//! With `HOIST_WRITE_DOCS=1`, writes the table of `docs/compose-parity.md`.
+//! With `HOIST_WRITE_DOCS=1`, writes the table of `docs/reference/differences.md`.
 
 use clap::{Command, CommandFactory};
 use hoist::cli::{Arguments, refusals};
 use hoist_test_support::{Project, run};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/compose-parity.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/differences.md");
 const HEAD: &str = "| command | options that Hoist has | refused |\n|---|---|---|\n";
 
 /// An option of Docker Compose.
@@ -109,7 +109,7 @@ fn every_command_and_option_is_present_or_refused() {
         Some(_) => std::fs::write(PAGE, fresh).unwrap(),
         None => assert!(
             page == fresh,
-            "docs/compose-parity.md is out of date: run `make parity-table`"
+            "docs/reference/differences.md is out of date: run `make parity-table`"
         ),
     }
 }

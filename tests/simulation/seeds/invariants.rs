@@ -1,4 +1,4 @@
-//! The invariants of a seed. docs/reliability.md explains them.
+//! The invariants of a seed. docs/internals/simulation.md explains them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -176,9 +176,9 @@ impl<'a> Checks<'a> {
             .filter(|fault| *fault == Fault::LeaderChange)
             .count();
         let web = match self.scenario {
-            // During a move, it stops both replicas of the excluded host: docs/moving.md.
+            // During a move, it stops both replicas of the excluded host: docs/manual/services.md.
             Scenario::Rebalance => web.saturating_sub(2 * elections as u64),
-            // The unhealthy replica may fail just as the update begins: docs/in-service-upgrade.md.
+            // The unhealthy replica may fail just as the update begins: docs/manual/upgrades.md.
             Scenario::UpAfterPause => {
                 web.saturating_sub(elections as u64 + self.pool.with(|state| state.adopted_restarts()))
             }

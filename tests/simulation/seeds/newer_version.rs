@@ -1,5 +1,5 @@
 //! Runs commands on a pool that a newer version of Hoist has changed. These tests store what
-//! docs/releases.md allows such a version to store.
+//! docs/reference/install.md allows such a version to store.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,7 +1,8 @@
 //! Continues the work of earlier versions of Hoist.
 //!
 //! `recorded_versions/` has the changes that each recorded version sent in the scenarios. A part of
-//! them gives the pool that this version leaves when it is killed. See docs/reliability.md.
+//! them gives the pool that this version leaves when it is killed. See
+//! docs/internals/simulation.md.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -154,7 +154,8 @@ impl Scenario {
             Scenario::ScaleUp | Scenario::Upgrade | Scenario::Confirm | Scenario::Drain => (WEB, WORKERS),
             Scenario::Resume | Scenario::RollbackCancelled | Scenario::RollbackPaused => (WEB, WORKERS),
             Scenario::Rebalance | Scenario::MoveVolume | Scenario::TwentyOperators => (WEB, WORKERS),
-            // A container in a network of the pool stops first in any case: docs/compose-file.md.
+            // A container in a network of the pool stops first in any case:
+            // docs/manual/services.md.
             _ => (WEB, WORKERS - 1),
         }
     }

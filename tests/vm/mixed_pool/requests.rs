@@ -1,5 +1,5 @@
 //! Compares three ways to the replicas under load: the routing mesh, the virtual IP of the service,
-//! and an ingress route. `docs/ingress.md` has the results.
+//! and an ingress route. `docs/internals/measurements.md` has the results.
 
 use std::time::Duration;
 

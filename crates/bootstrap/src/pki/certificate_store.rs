@@ -1,4 +1,5 @@
-//! Stores the keys and certificates of a pool on this machine. `docs/operators.md` lists the files.
+//! Stores the keys and certificates of a pool on this machine. `docs/manual/operators.md` lists the
+//! files.
 //!
 //! Runs on the same machine share a file lock. `trust.json` is written after the keys that it
 //! names. `ca.pem` and `cert.pem` follow from it, for `DOCKER_CERT_PATH`.

@@ -104,8 +104,8 @@ impl TrustError {
             }
             TrustError::Refused { hint, .. } => hint,
             TrustError::Unusable { .. } => {
-                "check the files of the pool in the state directory, or restore them from a backup: docs/operators.md \
-                 lists them"
+                "check the files of the pool in the state directory, or restore them from a backup: \
+                 docs/manual/operators.md lists them"
             }
         }
     }

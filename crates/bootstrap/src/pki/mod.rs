@@ -1,5 +1,5 @@
 //! The identities of a pool: its certificate authority (CA), its operators and its hosts.
-//! `docs/decisions/operator-certificates.md` gives the reasons for the design.
+//! `docs/internals/decisions/operator-certificates.md` gives the reasons for the design.
 
 mod ca_key;
 mod certificate_store;

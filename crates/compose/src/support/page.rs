@@ -1,4 +1,4 @@
-//! Generates the page `docs/compose-support.md`, which a test compares with the file.
+//! Generates the page `docs/reference/compose-support.md`, which a test compares with the file.
 
 use super::table::{SupportRow, table};
 use crate::schema::Support;

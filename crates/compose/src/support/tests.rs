@@ -12,7 +12,7 @@ const SCHEMA: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../tests/compose-specification/schema.json"
 );
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/compose-support.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/compose-support.md");
 
 /// Collects the attribute paths of a JSON schema: `*` for patterns of names, `[]` for list items.
 fn paths_of(schema: &Value, definitions: &Value, path: &str, paths: &mut BTreeSet<String>) {
@@ -88,7 +88,7 @@ fn support_page_is_up_to_date() {
     let committed = std::fs::read_to_string(PAGE).unwrap_or_default();
     assert!(
         committed == fresh,
-        "run `make docs`: docs/compose-support.md is out of date"
+        "run `make docs`: docs/reference/compose-support.md is out of date"
     );
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Format 1 has no marker. Before a later version stores anything that earlier ones would misread or
 //! remove, it must write its number: in a cluster as the label [`labels::FORMAT`] of a signed config,
-//! and in the state directory as the file `format`. See docs/releases.md.
+//! and in the state directory as the file `format`. See docs/reference/install.md.
 
 use std::path::Path;
 

@@ -4,7 +4,7 @@
 //! The protocol is that of `github.com/docker/docker-credential-helpers`: the name of the registry
 //! on stdin, the answer as JSON on stdout, and the text of an error on stdout, too.
 //!
-//! `docs/decisions/credential-helpers.md` says why Hoist uses no crate for this.
+//! `docs/internals/decisions/credential-helpers.md` says why Hoist uses no crate for this.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;

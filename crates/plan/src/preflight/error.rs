@@ -280,7 +280,8 @@ impl PreflightError {
                 "remove unused networks, or give the new ones a `subnet` outside this range in `ipam.config`".into()
             }
             PreflightError::IngressNetworkFull { .. } => {
-                "run fewer replicas, or publish their ports with `mode: host`; docs/networks.md has more options".into()
+                "run fewer replicas, or publish their ports with `mode: host`; docs/manual/networks.md has more options"
+                    .into()
             }
             PreflightError::SubnetOverlaps { .. } => {
                 "choose another `subnet`, or remove `subnet` to have one assigned \

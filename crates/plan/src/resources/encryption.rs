@@ -1,4 +1,5 @@
-//! Decides whether overlay networks are encrypted: `docs/decisions/encrypted-networks.md`.
+//! Decides whether overlay networks are encrypted:
+//! `docs/internals/decisions/encrypted-networks.md`.
 
 use std::collections::BTreeMap;
 

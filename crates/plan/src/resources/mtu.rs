@@ -86,7 +86,7 @@ pub(crate) fn note_oversized(builder: &mut PlanBuilder<'_>, networks: &[Observed
                 || (found.name == crate::registry_mirror::NAME && project.pool.docker.registry_mirror.is_some()) =>
             {
                 (
-                    "docs/networks.md explains how to replace it".to_owned(),
+                    "docs/manual/networks.md explains how to replace it".to_owned(),
                     PATH.to_owned(),
                 )
             }
@@ -114,7 +114,7 @@ fn note_gateway_bridges(builder: &mut PlanBuilder<'_>, nodes: &[ObservedNode]) {
     if !hosts.is_empty() {
         let message = format!(
             "`{GATEWAY_BRIDGE}` has a larger MTU than its host on {}, so large transfers between containers and the \
-             outside can hang; docs/networks.md explains how to replace it",
+             outside can hang; docs/manual/networks.md explains how to replace it",
             hosts.join(", ")
         );
         builder.note(message, None);

@@ -76,7 +76,9 @@ pub fn rotate<'a>(
                 if let Rotation::Revoke(_) = rotation {
                     operator.events.emit(Event::Warning {
                         message: "SSH still gives a revoked operator root on the hosts".to_owned(),
-                        hint: Some("remove the operator's SSH key: docs/operators.md lists all steps".to_owned()),
+                        hint: Some(
+                            "remove the operator's SSH key: docs/manual/operators.md lists all steps".to_owned(),
+                        ),
                     });
                 }
                 finished(command, project, operator, changes, started);

@@ -17,7 +17,7 @@ pub struct PoolIdentity {
     /// Unix time.
     pub expires: Option<i64>,
     pub fingerprint: Option<String>,
-    /// One of the values that `docs/operators.md` lists.
+    /// One of the values that `docs/manual/operators.md` lists.
     pub state: &'static str,
     pub note: String,
 }

@@ -16,7 +16,7 @@ const INTERFACE_SYSCTLS: &str = "com.docker.network.endpoint.sysctls";
 
 /// An attribute that older engines ignore.
 pub struct NewerAttribute {
-    /// The path as `docs/compose-support.md` writes it.
+    /// The path as `docs/reference/compose-support.md` writes it.
     pub attribute: &'static str,
     /// Which values need a newer engine. Empty: all.
     pub values: &'static str,
@@ -370,7 +370,7 @@ mod tests {
 
     #[test]
     fn attributes_are_supported_compose_attributes() {
-        let page = include_str!("../../../../../docs/compose-support.md");
+        let page = include_str!("../../../../../docs/reference/compose-support.md");
         for attribute in SERVICE_ATTRIBUTES.iter().chain(NETWORK_ATTRIBUTES) {
             let row = format!("| `{}` | honoured", attribute.attribute);
             assert!(page.contains(&row), "{row}");

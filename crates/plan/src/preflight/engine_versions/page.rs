@@ -1,8 +1,8 @@
-//! Generates the page `docs/engine-versions.md` and compares it with the file.
+//! Generates the page `docs/reference/engine-versions.md` and compares it with the file.
 
 use super::attributes::{NETWORK_ATTRIBUTES, NewerAttribute, OldEngineEffect, SERVICE_ATTRIBUTES, Since};
 
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/engine-versions.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/engine-versions.md");
 const HEAD: &str = "\
 # Attributes that need a newer Docker Engine
 
@@ -63,6 +63,6 @@ fn page_of_engine_versions_is_up_to_date() {
     let current = std::fs::read_to_string(PAGE).unwrap_or_default();
     assert!(
         current == fresh,
-        "docs/engine-versions.md is out of date: run `make docs`"
+        "docs/reference/engine-versions.md is out of date: run `make docs`"
     );
 }
