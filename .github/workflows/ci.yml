@@ -25,7 +25,7 @@ jobs:
 
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal

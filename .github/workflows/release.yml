@@ -1,4 +1,4 @@
-# Builds and publishes a release when a version tag is pushed: see docs/releases.md.
+# Builds and publishes a release when a version tag is pushed: see docs/internals/releasing.md.
 name: Release
 
 on:

@@ -9,3 +9,4 @@ mod log;
 mod packing;
 mod planning;
 mod silent_cloud;
+mod simulated_engine;

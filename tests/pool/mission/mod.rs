@@ -6,8 +6,9 @@
 mod site;
 
 use std::process::Command;
+use std::time::Duration;
 
-use hoist_test_support::{Part, inside, isolated, run, run_parts};
+use hoist_test_support::{Part, inside, isolated, run, run_parts, wait_for};
 
 use site::Site;
 
@@ -91,7 +92,13 @@ fn scale(site: &Site) {
     assert_eq!(after.len(), 3);
     assert!(before.iter().all(|id| after.contains(id)), "{before:?}, then {after:?}");
     project.hoist(&["scale", "blue=2"]);
-    assert_eq!(site.replicas("blue").len(), 2);
+    // Swarm stops the surplus replica after it has left the route.
+    wait_for("two replicas", Duration::from_secs(60), || {
+        match site.replicas("blue") {
+            replicas if replicas.len() == 2 => Ok(()),
+            replicas => Err(format!("{replicas:?}")),
+        }
+    });
     site.assert_all_hosts_serve("blue");
 }
 
@@ -99,7 +106,7 @@ fn failed_update(site: &Site) {
     let project = site.deployed();
     let before = site.replicas("blue");
     let update = project.run_with(&[("PREPARE", "exit 3")], &["up"]);
-    update.fails(32, &["service `blue`", "code 3"]);
+    update.fails(40, &["service `blue`", "rolled back", "code 3"]);
     assert_eq!(site.replicas("blue"), before);
     site.assert_all_hosts_serve("blue");
 }

@@ -4,7 +4,7 @@ use hoist_simulated_engine::State;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::{HOSTS, cluster, containers, deploy, edit, get, pass, send, states, timed_clusters, web};
+use super::{HOSTS, cluster, containers, deploy, edit, get, pass, send, states, timed_clusters, web};
 
 fn status(state: &mut State, host: &str) -> Value {
     get(state, &format!("/nodes/{host}"))["Status"]["State"].take()

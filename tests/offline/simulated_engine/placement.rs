@@ -3,7 +3,7 @@
 use hoist_simulated_engine::Simulation;
 use serde_json::{Value, json};
 
-use crate::{HOSTS, send};
+use super::{HOSTS, send};
 
 fn service(replicas: u64, placement: &Value) -> Value {
     json!({

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{cluster, deploy, edit, get, pass, send, states, timed_clusters, web};
+use super::{cluster, deploy, edit, get, pass, send, states, timed_clusters, web};
 
 #[tokio::test]
 async fn task_passes_through_its_states_in_order() {

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::{cluster, containers, deploy, edit, get, pass, send, timed_clusters, web};
+use super::{cluster, containers, deploy, edit, get, pass, send, timed_clusters, web};
 
 #[tokio::test]
 async fn host_leaves_and_joins_as_a_new_node() {
