@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use futures_util::future::join_all;
 use serde_json::{Value, json};
 
 use super::image_name::ImageName;
@@ -40,9 +39,12 @@ pub async fn push(
         image: name.to_string(),
         reason: rate_limit::explain(name, reason),
     };
-    // A cancelled push would leave its tag on the engine, so a failure does not end the others.
-    let pushes = images.iter().map(|image| image.push(name, credentials, &progress));
-    let digests: Vec<String> = join_all(pushes).await.into_iter().collect::<Result<_, _>>()?;
+    // One at a time, because platforms can share a layer. While one engine uploads it again, the
+    // registry rewrites its link to that layer, and refuses the manifest of the other engine.
+    let mut digests = Vec::new();
+    for image in images {
+        digests.push(image.push(name, credentials, &progress).await?);
+    }
     let mut is_insecure = true;
     for image in images {
         let config = image.engine.info().await?.registry_config.unwrap_or_default();
