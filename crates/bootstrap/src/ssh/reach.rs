@@ -7,7 +7,6 @@ use std::sync::Arc;
 use super::options::real_address;
 use super::session::SshSession;
 use crate::{Api, BootstrapError, BootstrapSettings, CertificateStore, Tunnel};
-use futures_util::future::BoxFuture;
 use hoist_engine::{Endpoint, Engine};
 use hoist_hosts::Host;
 
@@ -16,48 +15,46 @@ use hoist_hosts::Host;
 ///
 /// With `api: ssh`, this opens an SSH connection. The engine is then reachable until the tunnel is
 /// dropped.
-pub fn reach<'a>(
-    host: &'a Host,
-    settings: &'a BootstrapSettings,
-    certificate_store: &'a CertificateStore,
-    runtime_directory: &'a Path,
-) -> BoxFuture<'a, Result<Option<(Engine, Option<Arc<Tunnel>>)>, BootstrapError>> {
-    Box::pin(async move {
-        let engine = |endpoint: &Endpoint| new_engine(host, endpoint);
-        match settings.api {
-            Api::Ssh => {
-                let session = SshSession::connect(host, runtime_directory, settings.ssh_timeout, &|_| ()).await?;
-                let tunnel = Arc::new(session.forward_docker_socket().await?);
-                let socket = tunnel.socket().to_path_buf();
-                Ok(Some((engine(&Endpoint::Unix { socket })?, Some(tunnel))))
-            }
-            Api::Tls => match certificate_store
-                .client_identity()
-                .map_err(|error| error.of_pool(&settings.pool))?
-            {
-                Some(identity) => {
-                    let address = real_address(host).await;
-                    let port = settings.port;
-                    Ok(Some((
-                        engine(&Endpoint::Tls {
-                            address,
-                            port,
-                            identity,
-                        })?,
-                        None,
-                    )))
-                }
-                None => Ok(None),
-            },
-            Api::InsecureTcp => match &host.private_address {
-                Some(address) => {
-                    let (address, port) = (address.clone(), settings.port);
-                    Ok(Some((engine(&Endpoint::Tcp { address, port })?, None)))
-                }
-                None => Ok(None),
-            },
+pub async fn reach(
+    host: &Host,
+    settings: &BootstrapSettings,
+    certificate_store: &CertificateStore,
+    runtime_directory: &Path,
+) -> Result<Option<(Engine, Option<Arc<Tunnel>>)>, BootstrapError> {
+    let engine = |endpoint: &Endpoint| new_engine(host, endpoint);
+    match settings.api {
+        Api::Ssh => {
+            let session = SshSession::connect(host, runtime_directory, settings.ssh_timeout, &|_| ()).await?;
+            let tunnel = Arc::new(session.forward_docker_socket().await?);
+            let socket = tunnel.socket().to_path_buf();
+            Ok(Some((engine(&Endpoint::Unix { socket })?, Some(tunnel))))
         }
-    })
+        Api::Tls => match certificate_store
+            .client_identity()
+            .map_err(|error| error.of_pool(&settings.pool))?
+        {
+            Some(identity) => {
+                let address = real_address(host).await;
+                let port = settings.port;
+                Ok(Some((
+                    engine(&Endpoint::Tls {
+                        address,
+                        port,
+                        identity,
+                    })?,
+                    None,
+                )))
+            }
+            None => Ok(None),
+        },
+        Api::InsecureTcp => match &host.private_address {
+            Some(address) => {
+                let (address, port) = (address.clone(), settings.port);
+                Ok(Some((engine(&Endpoint::Tcp { address, port })?, None)))
+            }
+            None => Ok(None),
+        },
+    }
 }
 
 pub(crate) fn new_engine(host: &Host, endpoint: &Endpoint) -> Result<Engine, BootstrapError> {

@@ -49,23 +49,21 @@ fn selected(selection: &Selection, pool: &Pool) -> (Engines, Vec<EngineError>) {
 /// # Errors
 ///
 /// The pool does not answer.
-pub fn list<'a>(
-    selection: &'a Selection,
-    operator: &'a Operator,
-) -> BoxFuture<'a, Result<(Vec<HostImage>, Vec<EngineError>), DeployError>> {
-    Box::pin(async move {
-        let pool = selection.connect(operator).await?;
-        let (engines, mut failures) = selected(selection, &pool);
-        let needed = NeededImages::read(&selection.project, operator, &engines).await?;
-        let mut all = Vec::new();
-        for outcome in join_all(engines.hosts.values().map(|engine| list_on(engine, &needed))).await {
-            match outcome {
-                Ok(images) => all.extend(images),
-                Err(error) => failures.push(error),
-            }
+pub async fn list(
+    selection: &Selection,
+    operator: &Operator,
+) -> Result<(Vec<HostImage>, Vec<EngineError>), DeployError> {
+    let pool = selection.connect(operator).await?;
+    let (engines, mut failures) = selected(selection, &pool);
+    let needed = NeededImages::read(&selection.project, operator, &engines).await?;
+    let mut all = Vec::new();
+    for outcome in join_all(engines.hosts.values().map(|engine| list_on(engine, &needed))).await {
+        match outcome {
+            Ok(images) => all.extend(images),
+            Err(error) => failures.push(error),
         }
-        Ok((all, failures))
-    })
+    }
+    Ok((all, failures))
 }
 
 async fn list_on(engine: &Engine, needed: &NeededImages) -> Result<Vec<HostImage>, EngineError> {
