@@ -106,7 +106,11 @@ fn failed_update(site: &Site) {
     let project = site.deployed();
     let before = site.replicas("blue");
     let update = project.run_with(&[("PREPARE", "exit 3")], &["up"]);
-    update.fails(40, &["service `blue`", "rolled back", "code 3"]);
+    let messages = &update.exits(40).stderr;
+    assert!(
+        messages.contains("rolled back: a replica exited with code 3"),
+        "{update}"
+    );
     assert_eq!(site.replicas("blue"), before);
     site.assert_all_hosts_serve("blue");
 }
