@@ -192,9 +192,10 @@ mod tests {
 
     #[test]
     fn signal_and_kill_end_the_program() {
-        let mut running = start("trap 'exit 7' INT; echo ready >&2; while :; do sleep 0.05; done");
+        // Not SIGINT: background jobs ignore it, and a shell cannot trap an ignored signal.
+        let mut running = start("trap 'exit 7' TERM; echo ready >&2; while :; do sleep 0.05; done");
         assert!(running.read_until(|line| line == "ready"));
-        running.signal("-INT");
+        running.signal("-TERM");
         assert_eq!(running.wait().code, Some(7));
 
         let running = start("exec sleep 60");
