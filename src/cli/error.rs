@@ -113,7 +113,7 @@ impl CliError {
                 DeployError::Content { .. } => 9,
                 DeployError::NoHosts { .. } | DeployError::NotReady { .. } => 13,
                 DeployError::PoolInUse { .. } | DeployError::ServicesLeft { .. } => 14,
-                DeployError::HostsHoldData { .. } => 15,
+                DeployError::HostsHoldData { .. } | DeployError::Unchecked { .. } => 15,
                 DeployError::Provider(error) => of_provider(error),
                 DeployError::Cluster(error) => of_bootstrap(error),
                 DeployError::Hosts { failed, .. } => failed.first().map_or(27, |failure| match &failure.error {
@@ -282,7 +282,10 @@ fn hint_of(error: &DeployError) -> Option<String> {
             "use `--remove-orphans` to remove them, or `--force` to remove the hosts anyway".into()
         }
         DeployError::HostsHoldData { .. } => {
-            "save the data that you need, then use `--force` to remove the hosts with their data".into()
+            "move or save the data that you need (`hoist volumes move`, `hoist save`), or use `--force` to remove the hosts with their data".into()
+        }
+        DeployError::Unchecked { .. } => {
+            "run `hoist hosts up` to start the hosts and to apply a changed `allow`, and try again; `--force` continues without the check".into()
         }
         DeployError::NotApplied { .. } => {
             "the services run without these values; remove them from the file, or use hosts that support them".into()
@@ -360,8 +363,8 @@ fn last_log_lines(error: &HostError) -> Vec<String> {
 fn of_backup(error: &BackupError) -> u8 {
     match error {
         BackupError::Unwritable { .. } | BackupError::Sealed { .. } | BackupError::Damaged { .. } => 9,
-        BackupError::NoHost { .. } => 12,
-        BackupError::Occupied { .. } => 15,
+        BackupError::NoHost { .. } | BackupError::NotSaved { .. } => 12,
+        BackupError::Occupied { .. } | BackupError::NotLost { .. } => 15,
         BackupError::HostsMissing { .. } => 35,
         BackupError::NotRead { .. } | BackupError::Differs { .. } => 36,
     }
@@ -417,7 +420,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } => 34,
         StepError::NetworkKept { .. } | StepError::NetworkNotAllocated { .. } => 36,
-        StepError::NoHost { .. } | StepError::NoAddress { .. } => 38,
+        StepError::NoHost { .. } | StepError::WaitsForData(_) | StepError::NoAddress { .. } => 38,
         StepError::TimedOut { .. } => 39,
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,
         StepError::PreviousVersionLost { .. } => 12,

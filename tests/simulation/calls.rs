@@ -57,7 +57,7 @@ async fn calls_of_an_observation_do_not_grow_with_services() {
         ];
         assert_eq!(received(&calls, "lab-2"), of_host);
         assert_eq!(received(&calls, "lab-3"), of_host);
-        assert_eq!(received(&calls, "lab-1").len(), of_host.len() + 10, "{calls:#?}");
+        assert_eq!(received(&calls, "lab-1").len(), of_host.len() + 11, "{calls:#?}");
     }
 }
 

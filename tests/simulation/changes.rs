@@ -150,6 +150,11 @@ fn without_history(mut objects: Value) -> Value {
             for (_, service) in objects["services"].as_object_mut().into_iter().flatten() {
                 remove(service, &["PreviousSpec", "UpdateStatus", "Endpoint"]);
             }
+            // Data keeps its record if the file no longer mounts it.
+            objects["configs"]
+                .as_object_mut()
+                .unwrap()
+                .retain(|name, _| !name.starts_with("hoist-data-"));
             let tasks = objects["tasks"].as_object_mut().unwrap();
             tasks.retain(|_, task| task["DesiredState"] != "shutdown");
             for (_, task) in tasks {

@@ -17,6 +17,7 @@ use hoist::plan::resources::images;
 use hoist::plan::{self, DownPlanOptions, Intent, Plan, PlanError, Situation, UpOptions};
 use hoist_compose::{LoadRequest, Project, Stages};
 use hoist_engine::error::cause_chain;
+use hoist_engine::observation::PathContent;
 use hoist_engine::{Endpoint, Engine, EngineError, Logins, observe};
 use hoist_simulated_engine::Simulation;
 
@@ -146,7 +147,16 @@ async fn try_plan(
     let builder = builder(simulation);
     let names = images::names(project);
     let observed = observe(&simulation.engines(), &project.name, &names, builder.as_ref()).await;
-    let observed = observed.map_err(Failure::Observe)?;
+    let mut observed = observed.map_err(Failure::Observe)?;
+    // The containers of these tests write nothing.
+    for record in observed
+        .data_records
+        .iter()
+        .filter(|record| plan::data::is_path(&record.name))
+    {
+        let empty = record.holders.keys().map(|host| (host.clone(), PathContent::Empty));
+        observed.paths.insert(record.name.clone(), empty.collect());
+    }
     let situation = Situation {
         observed: &observed,
         builder: builder.as_ref().map(|builder| builder.name.as_str()),

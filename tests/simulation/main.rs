@@ -84,7 +84,8 @@ async fn project_runs_on_a_cluster() {
             "{objects:#}"
         );
     }
-    assert_eq!(names(&objects, "/cluster/configs").len(), 1);
+    // One of them records the host of the volume.
+    assert_eq!(names(&objects, "/cluster/configs").len(), 2);
     assert_eq!(names(&objects, "/cluster/secrets").len(), 1);
     let second = plan(&simulation, SHOP).await;
     assert!(second.is_empty(), "{second:#?}");

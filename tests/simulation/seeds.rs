@@ -1,8 +1,8 @@
 //! Runs Hoist's commands on a simulated pool, in virtual time and with faults from a seed. See
 //! docs/internals/simulation.md.
 //!
-//! `SEEDS`, `HOST_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1` prints the trace of
-//! each one.
+//! `SEEDS`, `HOST_SEEDS`, `DATA_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1`
+//! prints the trace of each one.
 
 #![expect(
     clippy::print_stdout,
@@ -40,7 +40,7 @@ use scenarios::Scenario;
 
 /// The number of seeds without `SEEDS`.
 const SEEDS: u64 = 140;
-/// Without `HOST_SEEDS`, the scenarios that change hosts get one seed for this many of the others.
+/// Without `HOST_SEEDS` and `DATA_SEEDS`, their scenarios get one seed for this many of the others.
 const SEEDS_PER_HOST_SEED: u64 = 16;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
@@ -148,6 +148,18 @@ fn invariants_hold_for_bootstrap_restart_and_removal() {
 #[test]
 fn invariants_hold_for_new_host_reload_and_reboot() {
     check_hosts(1);
+}
+
+#[test]
+fn invariants_hold_for_sequences_with_data() {
+    let first = variable("FIRST_SEED").unwrap_or(0);
+    let only = std::env::var("SCENARIO").unwrap_or_default();
+    let is_chosen = |seed: &u64| only.is_empty() || format!("{:?}", hosts::data::DataScenario::of(*seed)) == only;
+    let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_HOST_SEED);
+    check(
+        (first..first + variable("DATA_SEEDS").unwrap_or(share)).filter(is_chosen),
+        hosts::data::run,
+    );
 }
 
 #[test]

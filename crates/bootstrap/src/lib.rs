@@ -33,9 +33,9 @@ pub use docker::install::{image_install_script, install_script, is_version};
 pub use error::BootstrapError;
 pub use interfaces::Interfaces;
 pub use membership::{
-    AbsentHosts, JoinOptions, JoinedCluster, OnHostProgress, check_name, join, known_cluster, label_differences, leave,
-    manager_change, manager_count, nodes_over_ssh, recovery, remove_host, restore_from, settle_managers, stored_state,
-    usual_managers,
+    AbsentHosts, Admission, JoinOptions, JoinedCluster, OnHostProgress, check_name, join, join_with, known_cluster,
+    label_differences, leave, manager_change, manager_count, nodes_over_ssh, recovery, remove_host, restore_from,
+    settle_managers, stored_state, usual_managers,
 };
 pub use pki::CertificateStore;
 pub use ready::{bootstrap, prepare};

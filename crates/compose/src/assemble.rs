@@ -43,6 +43,8 @@ pub struct Assembler<'a> {
     pub findings: &'a mut Findings,
     /// Variables from the `.env` files of included sets that secrets refer to.
     pub outside: BTreeMap<String, String>,
+    /// The absolute sources of the bind mounts that the files name by a relative path.
+    pub relative_sources: Vec<PathBuf>,
 }
 
 /// The state of the stages while they process one set.
@@ -137,6 +139,9 @@ impl Assembler<'_> {
             directory,
             home: set.variables.get("HOME").map(String::as_str),
         };
+        if directory.is_absolute() {
+            self.relative_sources.extend(paths::relative_sources(tree, &base));
+        }
         paths::resolve(tree, &base);
     }
 

@@ -147,6 +147,7 @@ struct MergedFiles {
     variables: BTreeMap<String, String>,
     /// Variables from the `.env` files of included sets that secrets refer to.
     outside: BTreeMap<String, String>,
+    relative_sources: Vec<PathBuf>,
     uses: Vec<UsedAttribute>,
 }
 
@@ -166,9 +167,10 @@ fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFi
         request,
         findings,
         outside: BTreeMap::new(),
+        relative_sources: Vec::new(),
     };
     let mut tree = assembler.assemble(files, &set)?;
-    let outside = assembler.outside;
+    let (outside, relative_sources) = (assembler.outside, assembler.relative_sources);
     if tree.as_map()?.is_empty() {
         empty(request, findings);
         return None;
@@ -191,6 +193,7 @@ fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFi
         name,
         variables: set.variables,
         outside,
+        relative_sources,
         uses,
     })
 }
@@ -208,6 +211,7 @@ fn run(
         name,
         mut variables,
         outside,
+        relative_sources,
         uses,
     } = merged;
     let place = tree.place.clone();
@@ -246,6 +250,12 @@ fn run(
     };
     let mut project = typed::project(Arc::new(tree), frame, findings, unusable);
     project.disabled = disabled.into_keys().collect();
+    for source in relative_sources {
+        let relative = paths::relative(&project.directory, &source);
+        if relative.starts_with("..") && !project.hosts.is_empty() {
+            (project.canonical.outer_sources).insert(source.display().to_string(), relative);
+        }
+    }
     let support = supported(uses, &project, findings);
     Some(Loaded {
         canonical: project.canonical.clone(),

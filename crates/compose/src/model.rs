@@ -153,6 +153,9 @@ pub struct Service {
     pub dns_opt: Vec<String>,
     /// The mounts of `volumes` and `tmpfs`.
     pub mounts: Vec<Mount>,
+    /// The targets of the bind mounts with `x-shared`: the source is the same on all hosts, or need
+    /// not be kept.
+    pub shared_mounts: Vec<String>,
     /// Services and containers whose volumes the containers also mount.
     pub volumes_from: Vec<VolumesFrom>,
     /// The configs that the containers get as files.

@@ -6,6 +6,8 @@
 
 mod order;
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
@@ -19,6 +21,10 @@ use super::values::go_text;
 #[derive(Debug, Clone)]
 pub struct Canonical {
     tree: Arc<Node>,
+    /// In a project with hosts: the relative sources of bind mounts outside the project folder,
+    /// such as `../shared`, by their absolute path. Unlike absolute sources, they are not paths of
+    /// the hosts.
+    pub outer_sources: BTreeMap<String, PathBuf>,
 }
 
 /// Doubles `$` in values, but not in keys, because keys are not interpolated.
@@ -41,7 +47,10 @@ enum CanonicalFormat {
 
 impl Canonical {
     pub(crate) fn new(tree: Arc<Node>) -> Self {
-        Canonical { tree }
+        Canonical {
+            tree,
+            outer_sources: BTreeMap::new(),
+        }
     }
 
     #[cfg(test)]
@@ -65,6 +74,17 @@ impl Canonical {
             ..CanonicalWriter::of(CanonicalFormat::Yaml)
         };
         let mut data = writer.object(&self.tree, &ROOT);
+        let services = data
+            .get_mut("services")
+            .and_then(Json::as_object_mut)
+            .into_iter()
+            .flatten();
+        let mounts = services.filter_map(|(_, service)| service.get_mut("volumes")?.as_array_mut());
+        for source in mounts.flatten().filter_map(|mount| mount.get_mut("source")) {
+            if let Some(relative) = source.as_str().and_then(|path| self.outer_sources.get(path)) {
+                *source = relative.display().to_string().into();
+            }
+        }
         double_dollars(&mut data);
         print::as_loadable_yaml(&data)
     }

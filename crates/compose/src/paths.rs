@@ -68,6 +68,18 @@ fn is_windows_absolute(path: &str) -> bool {
     drive || path.starts_with("\\\\")
 }
 
+/// Returns the sources of bind mounts that are still relative, as [`resolve`] will write them.
+pub fn relative_sources(project: &Node, base: &Base<'_>) -> Vec<PathBuf> {
+    let services = project.get("services").and_then(Node::as_map).into_iter().flatten();
+    let mounts = services.filter_map(|(_, service)| service.value.get("volumes")?.as_list());
+    let binds = mounts
+        .flatten()
+        .filter(|mount| mount.get("type").and_then(Node::as_text) == Some("bind"));
+    let sources = binds.filter_map(|mount| mount.get("source")?.as_text());
+    let relative = sources.filter(|text| !text.starts_with(['/', '~']) && !is_windows_absolute(text));
+    relative.map(|text| base.absolute(text)).collect()
+}
+
 /// Makes the paths of the merged tree absolute.
 pub fn resolve(project: &mut Node, base: &Base<'_>) {
     let services = project.get_mut("services").and_then(Node::as_map_mut);

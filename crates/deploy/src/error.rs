@@ -245,6 +245,9 @@ pub enum DeployError {
     /// Hosts that are to be removed hold data or may hold data. Each has a reason.
     #[error("{}", hosts.iter().map(|(host, blocker)| format!("host `{host}`: {blocker}")).collect::<Vec<_>>().join("; "))]
     HostsHoldData { hosts: Vec<(String, String)> },
+    /// A command would delete what it cannot see. Each host has a reason. Nothing was changed.
+    #[error("cannot check what would be deleted on {}", hosts.iter().map(|(host, why)| format!("host `{host}` ({why})")).collect::<Vec<_>>().join(", "))]
+    Unchecked { hosts: Vec<(String, String)> },
     /// The Compose file defines no hosts, so there is no pool.
     #[error("project `{project}` has no pool of hosts because it does not define `x-hosts`")]
     NoGroups { project: String },
@@ -365,7 +368,7 @@ impl HostFailureCause {
             }
             HostFailureCause::HoldsData { host, .. } => {
                 format!(
-                    "run `hoist hosts rm --force {host}` to remove the host and its data; the next `hoist up` recreates the host"
+                    "move its data away with `hoist volumes move VOLUME HOST`, or delete it with `hoist hosts rm --force {host}`"
                 )
             }
             HostFailureCause::OnlyHost { .. } => {

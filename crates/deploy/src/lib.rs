@@ -6,6 +6,7 @@
 
 mod builders;
 pub mod commands;
+mod data;
 pub mod deployment;
 pub mod error;
 pub mod event;

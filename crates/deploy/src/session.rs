@@ -78,6 +78,8 @@ pub(super) struct DeploymentSession<'a> {
     exact_images: Vec<ImageName>,
     /// See [`Observation::pulled`].
     pulled: BTreeMap<ImageName, ImageName>,
+    /// The change that the observations are for, if it may change the numbers of replicas.
+    intent: Option<&'a Intent>,
 }
 
 impl<'a> DeploymentSession<'a> {
@@ -104,6 +106,7 @@ impl<'a> DeploymentSession<'a> {
             contents,
             exact_images: Vec::new(),
             pulled: BTreeMap::new(),
+            intent: None,
         })
     }
 
@@ -124,6 +127,12 @@ impl<'a> DeploymentSession<'a> {
     /// Queries these images too.
     pub(super) fn with_images<'i>(mut self, images: impl IntoIterator<Item = &'i ImageName>) -> Self {
         self.exact_images = images.into_iter().cloned().collect();
+        self
+    }
+
+    /// Also observes what only this change depends on.
+    pub(super) fn with_intent(mut self, intent: &'a Intent) -> Self {
+        self.intent = Some(intent);
         self
     }
 
@@ -158,6 +167,14 @@ impl<'a> DeploymentSession<'a> {
             observed.builds.extend(self.builders.observed(self.project));
             if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
                 mirror::observe(engines, &self.project.name, &self.contents, &mut observed).await?;
+                Box::pin(crate::data::observe(
+                    self.project,
+                    self.operator,
+                    engines,
+                    self.intent,
+                    &mut observed,
+                ))
+                .await?;
                 return Ok(observed);
             }
             tokio::time::sleep(Duration::from_secs(1)).await;

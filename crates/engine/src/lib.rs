@@ -15,13 +15,13 @@ mod transport;
 pub mod wait;
 
 pub use api::{
-    activity, attach, cluster, containers, exec, file_system, image_index, image_list, images, listing, log_cursor,
-    logs, networks, nodes, objects, pull_record, rate_limit, services,
+    activity, attach, cluster, containers, data_records, exec, file_system, image_index, image_list, images, listing,
+    log_cursor, logs, networks, nodes, objects, pull_record, rate_limit, services,
 };
 /// The data types of the Engine API.
 pub use bollard::models;
 pub use client_config::{context, context_store, credentials, logins};
-pub use copy::{local_files, transfer, volume_copy};
+pub use copy::{host_path, local_files, transfer, volume_copy};
 pub use state::{labels, observation, observe, quorum};
 pub use transport::{in_memory, read_ahead, tls};
 

@@ -214,6 +214,12 @@ pub trait Provider: Send + Sync {
         Box::pin(ready(Ok(())))
     }
 
+    /// Returns the hosts that seem to exist although [`Self::list`] lacks them, each with the
+    /// reason.
+    fn unlisted(&self) -> BoxFuture<'_, Result<Vec<(String, String)>, HostError>> {
+        Box::pin(ready(Ok(Vec::new())))
+    }
+
     /// Removes one host and all resources that belong only to it. Removing a host that no longer
     /// exists is no error. A replacement can then use the same name.
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>>;

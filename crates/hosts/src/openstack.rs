@@ -235,6 +235,19 @@ impl OpenstackProvider {
             .values()
             .try_for_each(|settings| group_inputs::read_user_data(settings).map(drop))?;
         let cloud = self.observe().await?;
+        let unlisted = survey::unlisted(self.creator().await?, &cloud).await?;
+        if let Some((host, reason)) = unlisted
+            .iter()
+            .find(|(host, _)| Server::of_host(&cloud.servers, host).is_none())
+        {
+            return Err(CloudError::Configuration {
+                message: format!("cannot tell whether host `{host}` exists: {reason}"),
+                hint: format!(
+                    "try again when the cloud has recovered; if the server has lost its tag `{}`, set it again",
+                    mark::of_pool(&cloud_spec.pool)
+                ),
+            });
+        }
         let new = difference::new_servers(cloud_spec, &cloud, hosts);
         let key = (!new.is_empty()).then(|| login_key(cloud_spec.first(), &cloud_spec.pool, &self.home()));
         let key = key.transpose()?;
@@ -362,6 +375,10 @@ impl Provider for OpenstackProvider {
         progress: OnProviderProgress<'a>,
     ) -> BoxFuture<'a, Result<Host, HostError>> {
         self.create_host(request, progress).boxed()
+    }
+
+    fn unlisted(&self) -> BoxFuture<'_, Result<Vec<(String, String)>, HostError>> {
+        async { Ok(survey::unlisted(self.creator().await?, &self.observe().await?).await?) }.boxed()
     }
 
     fn exposed_host_key(&self, host: &Host) -> Option<String> {

@@ -50,6 +50,7 @@ impl Severity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Check {
     Host,
+    Data,
     Certificate,
     Clock,
     Disk,
@@ -72,6 +73,7 @@ impl Check {
     pub fn as_str(self) -> &'static str {
         match self {
             Check::Host => "host",
+            Check::Data => "data",
             Check::Certificate => "certificate",
             Check::Clock => "clock",
             Check::Disk => "disk",
@@ -189,6 +191,19 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
     findings.extend(ingress::check(examined));
     findings.extend(leftovers::check(examined));
     findings.extend(probes::not_run(examined));
+    for lost in &examined.lost_data {
+        let name = crate::swarm::service_spec::name(&examined.project, &lost.service);
+        // That finding would advise `hoist up`, which refuses.
+        findings.retain(|finding| finding.check != Check::Task || finding.subject != name);
+        let cause = format!("{lost}; without a backup, run `{}`", lost.start_empty_command());
+        findings.push(Finding::new(
+            Severity::Error,
+            Check::Data,
+            &name,
+            cause,
+            lost.restore_command(),
+        ));
+    }
     sort(&mut findings);
     findings
 }
@@ -214,13 +229,13 @@ pub fn cure(findings: &[Finding]) -> Result<Option<&Cure>, &Finding> {
             finding.severity == Severity::Error
         }
         Check::Overlay | Check::Dns | Check::VirtualIp | Check::Ingress => false,
-        Check::Task | Check::Engine | Check::Updates | Check::Orphan => false,
+        Check::Data | Check::Task | Check::Engine | Check::Updates | Check::Orphan => false,
     };
     findings.iter().find(blocks).map_or(Ok(Some(cure)), Err)
 }
 
 /// Quotes a name for a shell. Names come from labels, and operators copy the commands.
-fn word(name: &str) -> String {
+pub(crate) fn word(name: &str) -> String {
     shlex::try_quote(name).map_or_else(|_| "''".to_owned(), Into::into)
 }
 

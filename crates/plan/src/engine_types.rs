@@ -137,8 +137,8 @@ fn one_mount(project: &Project, mount: &Mount) -> models::Mount {
         } => models::Mount {
             typ: Some(models::MountType::BIND),
             source: Some(
-                project_files::source(project, mount)
-                    .map_or_else(|| source.clone(), |inner| project_files::on_host(&project.name, inner)),
+                project_files::copied(project, mount)
+                    .map_or_else(|| source.clone(), |inner| project_files::on_host(&project.name, &inner)),
             ),
             bind_options: Some(models::MountBindOptions {
                 create_mountpoint: create_host_path.then_some(true),

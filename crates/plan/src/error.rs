@@ -69,6 +69,21 @@ pub enum PlanError {
         host: String,
         rule: String,
     },
+    /// The host with the service's data cannot provide it.
+    #[error("{0}")]
+    DataLost(crate::data::LostData),
+    /// Containers have written to a path on several hosts, and no record says which one counts.
+    #[error("service `{service}`: several hosts have their own data in `{volume}`: {}", hosts.join(", "))]
+    DataAmbiguous {
+        service: String,
+        volume: String,
+        hosts: Vec<String>,
+    },
+    /// Each replica has a volume with its number, and the replicas need several hosts.
+    #[error(
+        "service `{service}` needs several hosts, but Swarm cannot keep each replica with its own volume `{volume}`"
+    )]
+    SlotVolumesApart { service: String, volume: String },
     /// A hard affinity requires containers that are on no host yet.
     #[error("service `{service}` has an affinity to {who}, but no matching container is running")]
     AffinityUnmet { service: String, who: String },
@@ -147,7 +162,10 @@ impl PlanError {
             PlanError::VolumesApart { service, .. }
             | PlanError::VolumeElsewhere { service, .. }
             | PlanError::VolumeMoveInterrupted { service, .. }
+            | PlanError::DataAmbiguous { service, .. }
+            | PlanError::SlotVolumesApart { service, .. }
             | PlanError::PathMissing { service, .. } => (service, "volumes"),
+            PlanError::DataLost(lost) => (&lost.service, "volumes"),
             PlanError::AffinityUnmet { service, .. } => (service, "labels"),
             PlanError::RuntimeImpossible { service, .. } => (service, "x-runtime"),
             PlanError::DependencyCycle { path } => (path.first()?, "depends_on"),
@@ -184,6 +202,11 @@ impl PlanError {
             PlanError::VolumeElsewhere { volume, .. } => {
                 format!("change the constraint, or run `hoist volumes move {volume} HOST` to move the data to a host that meets it")
             }
+            PlanError::DataLost(lost) => lost.hint(),
+            PlanError::DataAmbiguous { .. } => "choose one with the placement constraint \
+                `node.labels.dev.hoist.host == HOST`, or set `x-shared: true` on the mount if any will do".into(),
+            PlanError::SlotVolumesApart { .. } => "remove the placeholder from the name: with \
+                `max_replicas_per_node: 1`, each replica has the volume of its host".into(),
             PlanError::AffinityUnmet { .. } => {
                 "add the other service to `depends_on` and set `x-runtime: container` for it, or start it first".into()
             }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::one_off::OneOff;
 use super::operations::in_service::InService;
 use super::order;
-use super::replacement::Replacement;
+use super::replacement::{self, Replacement};
 use super::resources::images::ImageOptions;
 use hoist_compose::model::{Project, Service};
-use hoist_engine::ImageName;
+use hoist_engine::{ImageName, Observation};
 
 /// The change that a command asks for, with the options that this command has.
 #[derive(Debug, Clone)]
@@ -78,6 +78,8 @@ pub struct UpOptions {
     pub renew_volumes: bool,
     /// Delete volumes that differ from the Compose file, with their data, and create them again.
     pub recreate_volumes: bool,
+    /// Volumes and paths that start empty if their host is lost, by key or name.
+    pub start_empty: Vec<String>,
     /// Remove services that are no longer in the Compose file.
     pub remove_orphans: bool,
     /// Replace hosts whose definition in the Compose file has changed.
@@ -173,6 +175,20 @@ impl Intent {
             } => (replacement.new == service).then_some(*replicas),
             Intent::Move { .. } => None,
         }
+    }
+
+    /// Returns the number of replicas of a selected service after the command. `running`: the
+    /// number that it is set to now.
+    pub(super) fn replicas_after(&self, service: &Service, running: Option<u64>, observed: &Observation) -> u64 {
+        let requested = self.replicas(&service.name);
+        if self.keeps_definitions() && self.up().is_none() {
+            return requested.or(running).or(service.deploy.replicas).unwrap_or(1);
+        }
+        // A service with 0 replicas was stopped by hand or by an upgrade. `up` starts it again.
+        let running = running.filter(|running| *running > 0);
+        let before = || replacement::replicas_before(observed, &service.name);
+        let asked = requested.or(service.deploy.replicas).or(running).or_else(before);
+        asked.unwrap_or(1)
     }
 
     /// Returns whether running services keep their definition, even if the Compose file has

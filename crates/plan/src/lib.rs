@@ -6,6 +6,7 @@
 mod affinity;
 pub mod comparison;
 mod containers;
+pub mod data;
 pub mod dependencies;
 pub mod diagnosis;
 pub mod digest;
@@ -58,6 +59,10 @@ pub struct Plan {
     pub running: Vec<(String, String)>,
     /// Host paths that must exist before the first step runs.
     pub host_paths: Vec<host_paths::HostPath>,
+    /// Records of volumes and paths that must be stored before the first step runs.
+    pub data_records: Vec<hoist_engine::data_records::DataRecord>,
+    /// The data of services that wait for their host.
+    pub waiting: Vec<data::LostData>,
     /// The new requirements of the plan that only the hosts can confirm.
     pub requirements: preflight::requirements::Requirements,
     /// The addresses of the project's networks in a cluster, after the plan.

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::containers::shared_host;
+use super::data::Pins;
 use super::ingress::Claim;
 use super::intent::Intent;
 use super::replacement;
-use super::resources::volumes::Pins;
 use super::resources::{images, project_files};
-use super::{Action, Difference, Note, Plan, Readiness, Reason, Step, order};
+use super::{Action, Difference, Note, Plan, PlanError, Readiness, Reason, Step, order};
 use hoist_compose::model::{DependencyCondition, DeployMode, Project, Service};
-use hoist_engine::observation::ObservedContainer;
+use hoist_engine::observation::{ObservedContainer, ObservedNode};
 use hoist_engine::{ImageName, Observation, labels};
 
 /// The observed state and the digests that the plan is computed from.
@@ -288,18 +288,33 @@ impl PlanBuilder<'_> {
     /// Returns the desired number of replicas of a service. `running`: the number that it is set to
     /// now.
     pub(super) fn replicas(&self, service: &Service, running: Option<u64>) -> u64 {
-        let requested = self.intent.replicas(&service.name);
         if self.detaches() {
-            return requested.or(service.deploy.replicas).unwrap_or(1);
+            return self
+                .intent
+                .replicas(&service.name)
+                .or(service.deploy.replicas)
+                .unwrap_or(1);
         }
-        if self.intent.keeps_definitions() && self.intent.up().is_none() {
-            return requested.or(running).or(service.deploy.replicas).unwrap_or(1);
-        }
-        // A service with 0 replicas was stopped by hand or by an upgrade. `up` starts it again.
-        let running = running.filter(|running| *running > 0);
-        let before = || replacement::replicas_before(self.situation.observed, &service.name);
-        let asked = requested.or(service.deploy.replicas).or(running).or_else(before);
-        asked.unwrap_or(1)
+        self.intent.replicas_after(service, running, self.situation.observed)
+    }
+
+    /// Returns the hosts that data pins the containers of a service to. Unlike Swarm, Hoist cannot
+    /// wait for a host that is down. New data goes to one of `nodes`.
+    pub(super) fn pin_containers(
+        &mut self,
+        service: &Service,
+        nodes: &[ObservedNode],
+    ) -> Result<Vec<String>, PlanError> {
+        let hosts = self
+            .pins
+            .choose(self.project, service, self.situation.observed, nodes)?;
+        self.missing_host(service).map_or(Ok(hosts), Err)
+    }
+
+    /// Returns the error of a service whose data is on a host that is down or drained.
+    pub(super) fn missing_host(&self, service: &Service) -> Option<PlanError> {
+        let waiting = self.pins.waiting.iter().find(|waiting| waiting.service == service.name);
+        waiting.cloned().map(PlanError::DataLost)
     }
 }
 

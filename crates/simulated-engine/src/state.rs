@@ -38,6 +38,7 @@ use networks::SimulatedNetwork;
 use reported::Reported;
 use volumes::SimulatedVolume;
 
+pub use containers::markers::MarkerRead;
 pub use images::ImageConfig;
 
 /// Folders and files that exist on every host.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 
 use crate::cli::error::CliError;
 use crate::cli::options::lifecycle::includes_orphans;
@@ -21,6 +21,7 @@ use hoist_compose::Project;
 /// Volumes and hosts are kept by default. With `-p NAME` and no `-f`, all services of that project
 /// are removed.
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("deletes").args(["volumes", "hosts"]).multiple(true)))]
 pub struct DownArguments {
     /// Limit to these services; their dependencies are kept
     #[arg(value_name = "SERVICE")]
@@ -32,11 +33,13 @@ pub struct DownArguments {
     /// volumes are kept [env: COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
-    /// Also remove the hosts of the pool
+    /// Also remove the hosts of the pool; servers and local hosts are deleted with the project's
+    /// data
     #[arg(long, conflicts_with = "services")]
     hosts: bool,
-    /// Remove hosts even if other projects run on them
-    #[arg(long, requires = "hosts")]
+    /// Continue even if hosts do not answer, or if other projects run or have data on the removed
+    /// hosts
+    #[arg(long, requires = "deletes")]
     force: bool,
     /// Remove images from the hosts: `local` for services without `image`, `all` for all services
     #[arg(long, value_name = "WHICH", value_parser = ["local", "all"])]

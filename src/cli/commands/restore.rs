@@ -17,14 +17,15 @@ use crate::ui::output::Output;
 
 /// Restore all projects of a file from `hoist save` onto the hosts of a Compose file.
 ///
-/// Only `x-hosts`, `x-pool` and `x-openstack` of the Compose file apply. Hoist verifies the whole
-/// backup first, and never replaces existing projects or data. After an interruption, run the same
-/// command again.
+/// Without `--volume`, only `x-hosts`, `x-pool` and `x-openstack` of the Compose file apply. Hoist
+/// verifies the whole backup first, and never replaces existing projects or data. After an
+/// interruption, run the same command again.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("key").required(true)), after_help = "\
 Examples:
   hoist restore pool.age --identity backup.key --check
-  hoist restore pool.age --identity backup.key --file other-hosts.yaml")]
+  hoist restore pool.age --identity backup.key --file other-hosts.yaml
+  hoist restore pool.age --identity backup.key --volume ./data")]
 pub struct RestoreArguments {
     /// File that `hoist save` has written
     #[arg(value_name = "FILE")]
@@ -38,6 +39,9 @@ pub struct RestoreArguments {
     /// Only verify the file and list its content; needs no hosts
     #[arg(long)]
     check: bool,
+    /// Restore only this lost volume or path into the running project, and start its services
+    #[arg(long, value_name = "VOLUME", conflicts_with = "check")]
+    volume: Vec<String>,
     /// Output format; can also be a Go template
     #[arg(long, default_value = "table", value_name = "FORMAT")]
     format: TableFormat,
@@ -53,6 +57,14 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
     };
     let inventory = if arguments.check {
         restore::check(&arguments.backup, &identities).await?
+    } else if !arguments.volume.is_empty() {
+        let project = project::load_to_deploy(settings, output)?;
+        let progress = settings.progress(output);
+        let operator = arguments.waiting.operator(settings, progress.events());
+        let outcome =
+            restore::restore_volumes(&project, &operator, &arguments.backup, &identities, &arguments.volume).await;
+        progress.finish();
+        outcome?
     } else {
         let target = project::load_with(&[], settings, output)?;
         let progress = settings.progress(output);

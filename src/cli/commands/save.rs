@@ -17,9 +17,9 @@ use crate::ui::output::Output;
 
 /// Save all projects of the pool, with their data, in one encrypted file.
 ///
-/// The file has the revisions, configs, secrets, certificates, local volumes, mounted project files
-/// and images. Containers are paused while their volumes are read. The output lists what is not
-/// saved, such as paths of hosts and NFS volumes.
+/// The file has the revisions, configs, secrets, certificates, local volumes, writable bind mounts,
+/// mounted project files and images. Containers are paused while their data is read. The output
+/// lists what is not saved, such as NFS volumes.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("key").required(true)), after_help = "\
 Examples:

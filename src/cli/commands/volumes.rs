@@ -31,7 +31,7 @@ pub struct VolumesArguments {
 
 #[derive(Debug, Subcommand)]
 enum VolumesCommand {
-    /// List named volumes with their keys, hosts and services
+    /// List named volumes and paths with data, with their keys, hosts and services
     Ls(VolumesLsArguments),
     Move(MoveArguments),
 }
@@ -50,7 +50,8 @@ struct VolumesLsArguments {
 /// command to continue an interrupted move.
 #[derive(Debug, Args)]
 struct MoveArguments {
-    /// Key or name of the volume in the Compose files
+    /// Key or name of the volume in the Compose files, or the source of a bind mount such as
+    /// `./data`
     volume: String,
     /// Target host
     host: String,
@@ -66,7 +67,9 @@ pub async fn volumes(arguments: VolumesArguments, settings: &Settings, output: &
     match arguments.command {
         None => {
             let selection = arguments.scope.with_orphans(settings, output)?;
-            let pool = selection.connect(&settings.read_only_operator(output)).await?;
+            let operator = settings.read_only_operator(output);
+            let pool = selection.connect(&operator).await?;
+            pool.warn_of_left_out("volumes", |host| selection.has_host(host), &operator);
             let report = deploy::commands::inspect::volumes(&selection, &pool).await?;
             let (table, json) = lists::volumes(&report.rows, !selection.project.hosts.is_empty());
             output.data(&match arguments.quiet {

@@ -34,6 +34,9 @@ pub struct ChangeOptions {
     /// Delete volumes whose definition in the file changed, with their data, and create them again
     #[arg(long)]
     recreate_volumes: bool,
+    /// Start this volume or path without its data if its host is lost
+    #[arg(long, value_name = "VOLUME")]
+    start_empty: Vec<String>,
     /// Recreate changed volumes without asking, like `--recreate-volumes`; their data is lost
     #[arg(short, long)]
     yes: bool,
@@ -82,6 +85,7 @@ impl ChangeOptions {
             force_recreate: self.force_recreate,
             no_recreate: self.no_recreate,
             recreate_volumes: self.recreate_volumes || self.yes,
+            start_empty: self.start_empty.clone(),
             ..self.orphans.resolve(settings)?
         })
     }

@@ -252,6 +252,7 @@ fn plan_lists_bind_sources_to_create_or_check() {
 services:
   web:
     image: web:1
+    deploy: {replicas: 2}
     volumes:
       - /srv/new:/new
       - {type: bind, source: /srv/old, target: /old, bind: {create_host_path: false}}

@@ -5,6 +5,7 @@ mod anonymous_volumes;
 mod builders;
 mod changes;
 mod containers;
+mod data;
 mod doctor;
 mod down;
 mod drill;

@@ -1,9 +1,7 @@
 //! Runs `save` and `restore` for the scenarios, and checks what is special about them.
 
-#![expect(deprecated, reason = "`age-keygen` creates X25519 keys by default")]
-
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use age::secrecy::ExposeSecret;
 use hoist::deploy::commands::restore;
@@ -21,9 +19,14 @@ use super::observed::{self, Summary};
 use super::scenarios::Scenario;
 
 /// The name of the backup in the state directory of an operator.
-const FILE: &str = "pool.age";
+pub const FILE: &str = "pool.age";
 
-static KEY: LazyLock<age::x25519::Identity> = LazyLock::new(age::x25519::Identity::generate);
+/// Each byte of this key is 0x42. The recorded backups are encrypted for it.
+static KEY: LazyLock<age::x25519::Identity> = LazyLock::new(|| {
+    "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX"
+        .parse()
+        .unwrap()
+});
 
 /// A backup of [`WITH_SHOP`] that has met no faults.
 pub static REFERENCE: LazyLock<Backup> = LazyLock::new(|| {
@@ -41,7 +44,7 @@ pub struct Backup {
     summary: Summary,
 }
 
-fn identities() -> Identities {
+pub fn identities() -> Identities {
     Identities::of_file(KEY.to_string().expose_secret()).unwrap()
 }
 
@@ -54,8 +57,24 @@ pub async fn save(project: &Project, operator: &Operator) -> Result<(), DeployEr
 
 /// Restores [`REFERENCE`].
 pub async fn restore(project: &Project, operator: &Operator) -> Result<(), DeployError> {
+    std::fs::write(operator.state.join(FILE), &REFERENCE.bytes).unwrap();
+    restore_own(project, operator).await
+}
+
+/// Restores some volumes of the operator's last backup.
+pub async fn restore_volumes(
+    project: &Arc<Project>,
+    operator: &Operator,
+    volumes: &[String],
+) -> Result<(), DeployError> {
     let (path, identities) = (operator.state.join(FILE), identities());
-    std::fs::write(&path, &REFERENCE.bytes).unwrap();
+    let restoring = restore::restore_volumes(project, operator, &path, &identities, volumes);
+    restoring.await.map(drop)
+}
+
+/// Restores the operator's last backup.
+pub async fn restore_own(project: &Project, operator: &Operator) -> Result<(), DeployError> {
+    let (path, identities) = (operator.state.join(FILE), identities());
     let restoring = restore::restore(project, operator, &path, &identities);
     restoring.await.map(drop)
 }

@@ -1,6 +1,7 @@
 //! Runs the commands that change hosts on simulated machines, which they reach over simulated SSH.
 
 mod connections;
+pub mod data;
 mod machine;
 mod regressions;
 mod run;

@@ -37,6 +37,8 @@ pub enum Invariant {
     WholeBackup,
     /// Only a killed `save` leaves containers paused.
     NothingPaused,
+    /// A replica starts on the data of its predecessor, unless the operator has given that up.
+    KeepsData,
 }
 
 pub type Violation = (Invariant, String);

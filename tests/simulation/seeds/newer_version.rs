@@ -81,6 +81,8 @@ fn changed_file() -> File {
 #[test]
 fn unknown_labels_and_objects_of_a_newer_version_stay() {
     on_pool(async |pool, file, state| {
+        // The recorded pool lacks the record of its volume.
+        run_all_in(pool, state, &[(file, Command::Up)]).await;
         as_hoist(pool, state, async |manager| {
             let own = [(labels::PROJECT, "shop"), (UNKNOWN, "1")];
             store(manager, "hoist-later-shop", &own, b"-").await;
@@ -163,6 +165,8 @@ async fn append_audit_record(manager: &Engine) {
 #[test]
 fn no_command_changes_a_pool_with_a_newer_format() {
     on_pool(async |pool, file, state| {
+        // The recorded pool lacks the record of its volume.
+        run_all_in(pool, state, &[(file, Command::Up)]).await;
         as_hoist(pool, state, async |manager| {
             // A killed command has left its lock, and has not stored its revision.
             store_lock(manager).await;

@@ -97,9 +97,11 @@ impl Recording {
             let left = pool.with(Objects::of);
             run_all_in(pool, state.path(), &[(file, command)]).await;
             let mut found = pool.with(Objects::of);
-            // A later version may add labels and settings to the services that it changes.
+            // A later version may add labels and settings to the services that it changes, and
+            // records of data.
             let is_known = |title: &String| left.summary.contains_key(title) || after.summary.contains_key(title);
-            (found.summary).retain(|title, _| !title.starts_with("service ") || is_known(title));
+            let may_be_new = |title: &str| title.starts_with("service ") || title.starts_with("config hoist-data-");
+            (found.summary).retain(|title, _| !may_be_new(title) || is_known(title));
             assert_eq!(observed::difference(&found.summary, &after.summary), None, "{context}");
             assert_eq!(found.revisions, after.revisions, "{context}");
             let (kept, needless) = (found.kept_of(&left), after.kept_of(&left));

@@ -70,10 +70,12 @@ fn confirm_and_rollback_fail_for_a_host_that_is_down() {
 #[test]
 fn down_waits_until_a_host_is_down_and_names_it() {
     for state in [DeadHost::Unknown, DeadHost::Down] {
-        let Outcome { ending, warnings, .. } = outcome(Scenario::Down, dead_host(state));
-        assert_eq!(ending, Ending::Succeeded);
-        let tells = |warning: &String| warning.contains("its containers and volumes stay");
-        assert!(warnings.iter().any(tells), "{warnings:?}");
+        let Outcome { ending, .. } = outcome(Scenario::Down, dead_host(state));
+        let refusal = "cannot check what would be deleted on host `lab-";
+        assert!(
+            matches!(&ending, Ending::Failed(error) if error.contains(refusal)),
+            "{ending:?}"
+        );
     }
 }
 

@@ -105,6 +105,28 @@ pub fn join<'a>(
     options: JoinOptions<'a>,
     progress: OnHostProgress<'a>,
 ) -> BoxFuture<'a, Result<JoinedCluster, BootstrapError>> {
+    join_with(pool, ready, options, progress, None)
+}
+
+/// Prepares the cluster for a new node before it gets the labels that placement constraints select.
+pub trait Admission: Sync {
+    /// `engine` is that of the host, and `id` that of its node.
+    fn admit<'a>(
+        &'a self,
+        manager: &'a Engine,
+        engine: &'a Engine,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<(), EngineError>>;
+}
+
+/// Does the same as [`join`], with the same errors, and calls `admission` for each new node.
+pub fn join_with<'a>(
+    pool: &'a str,
+    ready: &'a [ReadyHost],
+    options: JoinOptions<'a>,
+    progress: OnHostProgress<'a>,
+    admission: Option<&'a dyn Admission>,
+) -> BoxFuture<'a, Result<JoinedCluster, BootstrapError>> {
     Box::pin(async move {
         let change = MembershipChange {
             pool,
@@ -134,6 +156,14 @@ pub fn join<'a>(
             .iter()
             .filter_map(|host| Some((host, membership.node_of(&host.host.name)?)));
         let nodes: Vec<(&ReadyHost, &ObservedNode)> = nodes.collect();
+        for (host, node) in &nodes {
+            if let Some(admission) = admission
+                && !node.labels.contains_key(hoist_engine::labels::HOST)
+            {
+                let admitted = admission.admit(&manager, &host.engine, &node.id).await;
+                admitted.map_err(during(&host.host.name, "checking which data it has"))?;
+            }
+        }
         let (_, labelled) = tokio::try_join!(tune(&manager), label(&manager, &nodes))?;
         let nodes = match labelled.is_empty() {
             true => membership.nodes.clone(),

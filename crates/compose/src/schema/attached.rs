@@ -1,7 +1,7 @@
 //! The schema of a service's attachments: networks, ports, mounts, configs, secrets, GPUs and
 //! models.
 
-use super::attribute::{AdditionalKeys, Implementer, Key, Object, Printed, Syntax, Type, key, object};
+use super::attribute::{AdditionalKeys, Implementer, Key, Object, Printed, Syntax, Type, extension, key, object};
 use super::syntax::{
     BOOLEAN, DEVICE_COUNT, DISTINCT_OR_MAP, DISTINCT_TEXTS, DRIVER_OPTIONS, FILE_MODE, INTEGER_OR_TEXT, NOT_EMPTY,
     NUMBER_OR_TEXT, STRICT_WHOLE, TEXT, TEXT_OR_INTEGER, TEXTS, WHOLE_BYTES, choice, unsigned,
@@ -55,6 +55,7 @@ pub const MOUNT: Object = object(&[
     key("volume", In(&MOUNT_VOLUME)),
     key("tmpfs", In(&MOUNT_TMPFS)),
     key("image", In(&MOUNT_IMAGE)).refused("Hoist does not mount images"),
+    extension("x-shared", BOOLEAN).by(Implementer::Loader),
 ])
 .requires(&["type", "target"]);
 

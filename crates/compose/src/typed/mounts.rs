@@ -21,6 +21,24 @@ pub fn mounts(service: &Node, findings: &mut Findings) -> Vec<Mount> {
     mounts
 }
 
+/// Returns the targets of the bind mounts with `x-shared`.
+pub fn shared(service: &Node, findings: &mut Findings) -> Vec<String> {
+    let items = service.get("volumes").and_then(Node::as_list).unwrap_or_default();
+    let mut targets = Vec::new();
+    for item in items
+        .iter()
+        .filter(|item| text(item, "x-shared").as_deref() == Some("true"))
+    {
+        if text(item, "type").as_deref() == Some("bind") {
+            targets.extend(text(item, "target"));
+        } else {
+            let message = "`x-shared` has no effect here: set it on a bind mount, or under the top-level `volumes`";
+            findings.warning(message, &item.place);
+        }
+    }
+    targets
+}
+
 fn mount(item: &Node, findings: &mut Findings) -> Option<Mount> {
     item.as_map()?;
     let kind = item.get("type")?;

@@ -68,6 +68,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         dns_search: texts(node, "dns_search"),
         dns_opt: texts(node, "dns_opt"),
         mounts: mounts::mounts(node, findings),
+        shared_mounts: mounts::shared(node, findings),
         volumes_from: attached::volumes_from(node),
         configs: list(node, "configs")
             .iter()

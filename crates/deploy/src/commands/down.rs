@@ -9,6 +9,7 @@ use std::time::Instant;
 pub use images::RemovedImages;
 
 use super::history;
+use crate::data;
 use crate::deployment::Deployment;
 use crate::error::DeployError;
 use crate::event::Event;
@@ -23,7 +24,9 @@ use crate::steps::execute;
 use crate::steps::{hooks, mirror, stop_timeout};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
+use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, labels, observe};
+use hoist_hosts::{Host, ProviderKind};
 use hoist_plan::{self as plan, Action, Note, Plan, Step};
 
 /// Options of `down`.
@@ -35,7 +38,7 @@ pub struct DownOptions {
     pub images: Option<RemovedImages>,
     /// Remove the pool's hosts too.
     pub hosts: bool,
-    /// Remove the hosts even if other projects run on them.
+    /// Continue even if other projects use the hosts, or hosts do not answer.
     pub force: bool,
 }
 
@@ -78,7 +81,10 @@ async fn remove(
     let mut changes = match lock.reach(project, operator).await {
         Ok(pool) => {
             let removal = prepare(project, operator, &pool, &options).await?;
-            for host in pool.unobserved_hosts(&removal.observed).filter(|_| !options.hosts) {
+            for host in silent_hosts(&pool, &removal.observed)
+                .into_iter()
+                .filter(|_| !options.hosts)
+            {
                 operator.events.emit(Event::Warning {
                     message: format!("host `{host}` does not answer, so its containers and volumes stay"),
                     hint: Some("repeat this command when the host answers".to_owned()),
@@ -98,8 +104,20 @@ async fn remove(
             let changes = stop_timeout::during(&deployment, replicas, options.what.timeout, steps).await?;
             hooks_outcome = hooks::check_pre_stop(&deployment);
             if all_goes {
-                mirror::remove(&deployment, &removal.observed).await?;
+                let is_deleted = |host: &&Host| {
+                    options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
+                };
+                let deleted: Vec<&str> = pool.hosts.iter().filter(is_deleted).map(|host| &*host.name).collect();
+                mirror::remove(&deployment, &removal.observed, &deleted).await?;
             }
+            Box::pin(data::forget_removed(
+                project,
+                operator,
+                &pool.engines,
+                removal.observed,
+                &options.what,
+            ))
+            .await?;
             // After an interruption here, only the last revision has the digests of the images.
             let images = images::remove(&removal.images, &pool.engines, operator).await?;
             if all_goes {
@@ -109,8 +127,13 @@ async fn remove(
             changes + images
         }
         // Without hosts, nothing runs.
-        Err(DeployError::NoHosts { .. }) => 0,
-        // Hosts that will be removed need not answer. Partially created hosts never do.
+        Err(DeployError::NoHosts { .. }) => {
+            if options.what.volumes && options.what.services.is_empty() {
+                data::remembered::store(project, operator, &[]);
+            }
+            0
+        }
+        // Partially created hosts never answer. Their removal checks whether they may have data.
         Err(
             DeployError::NotReady { .. }
             | DeployError::NoLeader { .. }
@@ -152,9 +175,17 @@ pub fn plan<'a>(
             Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
             other => other?,
         };
-        let ProjectRemoval { mut plan, images, .. } = prepare(project, operator, &pool, options).await?;
-        plan.notes.extend(images.iter().map(|image| Note {
-            message: format!("image `{image}` is removed, unless it is still in use"),
+        let ProjectRemoval {
+            mut plan,
+            images,
+            losses,
+            ..
+        } = prepare(project, operator, &pool, options).await?;
+        let images = images
+            .iter()
+            .map(|image| format!("image `{image}` is removed, unless it is still in use"));
+        plan.notes.extend(images.chain(losses).map(|message| Note {
+            message,
             path: None,
             place: None,
             differences: Vec::new(),
@@ -175,6 +206,8 @@ pub fn plan<'a>(
 struct ProjectRemoval {
     plan: Plan,
     images: BTreeSet<String>,
+    /// The data that is lost with the hosts.
+    losses: Vec<String>,
     observed: Observation,
     /// No service of the project remains.
     is_complete: bool,
@@ -186,12 +219,24 @@ async fn prepare(
     pool: &pool::Pool,
     options: &DownOptions,
 ) -> Result<ProjectRemoval, DeployError> {
-    if options.hosts && !options.force {
+    let mut losses = Vec::new();
+    if options.hosts && !project.hosts.is_empty() {
         // Check this before anything stops, so that a refused command changes nothing.
-        remove_hosts::check_unused(project, &pool.engines, Some(&project.name)).await?;
+        let survey = pool::survey(project, operator).await?;
+        losses = Box::pin(remove_hosts::check(
+            project,
+            operator,
+            &survey,
+            options.force,
+            Some(&project.name),
+        ))
+        .await?;
     }
     let observe = || observe::observe(&pool.engines, &project.name, &[], None);
     let observed = until_hosts_answer(&pool.engines, observe).await?;
+    if options.what.volumes && !options.hosts && !options.force {
+        check_all_answer(pool, &observed)?;
+    }
     // Without a Compose file, the last revision defines the services and the order in which
     // they stop.
     let applied = match options.what.whole && project.services.is_empty() {
@@ -218,9 +263,31 @@ async fn prepare(
     Ok(ProjectRemoval {
         plan: plan::down(applied, &observed, &options.what),
         images,
+        losses,
         observed,
         is_complete,
     })
+}
+
+/// Returns the hosts that an observation lacks, including stopped ones.
+fn silent_hosts<'a>(pool: &'a pool::Pool, observed: &Observation) -> BTreeSet<&'a str> {
+    pool.unobserved_hosts(observed)
+        .chain(pool.unconnected_hosts())
+        .collect()
+}
+
+/// Fails if a member of the cluster may have volumes that `down --volumes` would leave behind. A
+/// later deployment would start on them.
+fn check_all_answer(pool: &pool::Pool, observed: &Observation) -> Result<(), DeployError> {
+    let mut hosts = silent_hosts(pool, observed);
+    // A node that is up, but has no host, belongs to a group of another project.
+    let is_host = |name: &str| pool.hosts.iter().any(|host| host.name == name);
+    hosts.retain(|host| ObservedNode::of_host(observed.nodes(), host).is_some_and(|node| !node.ready || is_host(host)));
+    if hosts.is_empty() {
+        return Ok(());
+    }
+    let hosts = hosts.into_iter().map(|host| (host.to_owned(), "no answer".to_owned()));
+    Err(DeployError::Unchecked { hosts: hosts.collect() })
 }
 
 /// Fails if a named service is not in the file. Without a file, the labels of existing services and

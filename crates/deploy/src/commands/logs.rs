@@ -111,6 +111,7 @@ impl<'a> Logs<'a> {
         options: &LogOptions,
     ) -> Result<Logs<'a>, DeployError> {
         let pool = selection.connect(operator).await?;
+        pool.warn_of_left_out("logs", |host| selection.has_host(host), operator);
         if selection
             .services
             .iter()

@@ -12,7 +12,7 @@ use crate::hosts::decommission::{ProviderRemoval, decommission, settle_managers}
 use crate::hosts::drain_host::{self, Purpose};
 use crate::hosts::make_ready::HostOptions;
 use crate::hosts::pool::{PoolSurvey, machines, survey};
-use crate::hosts::{engine_warnings, firewall, host_data, make_ready, remove_hosts, serving};
+use crate::hosts::{engine_warnings, firewall, make_ready, remove_hosts, serving};
 use crate::operator::Operator;
 use crate::state::lock::{self, Lock};
 use futures_util::future::BoxFuture;
@@ -104,7 +104,7 @@ async fn remove_with_lock(
         });
     }
     firewall::check_mentioned(project, &survey.nodes)?;
-    let data = host_data::of(&named, &survey.engines, &survey.nodes).await;
+    let data = survey.data(project, operator).of(&named).await;
     let objections: Vec<(String, String)> = (named.iter())
         .filter_map(|host| Some((host.name.clone(), data.get(&host.name)?.blocker(host.provider)?)))
         .collect();

@@ -2,7 +2,7 @@
 //!
 //! 1. Stop the services that use the volume.
 //! 2. Copy its content and compare both sides.
-//! 3. Store a marker in the cluster: the copy is complete.
+//! 3. Store a marker and the new host in the cluster: the copy is complete.
 //! 4. Start the services on the new host.
 //! 5. Remove the old copy.
 //!
@@ -10,12 +10,15 @@
 //! the new one is created again. With it, the new copy is valid. If a step before the marker fails,
 //! the services start on the old host again.
 
+mod checks;
 mod copying;
+mod records;
 mod starting;
 
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::data::paths;
 use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
@@ -31,6 +34,7 @@ use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedObject, ObservedService};
 use hoist_engine::{Engine, Observation, labels};
+use hoist_plan::data::{self, Ties};
 use hoist_plan::digest;
 use hoist_plan::operations::volume_move::{self, MovingVolume, Stage, VolumeMove, VolumeMoveError};
 use hoist_plan::swarm::replicas::Replicas;
@@ -83,7 +87,7 @@ pub fn planned<'a>(
         let session = DeploymentSession::without_builder(project, operator, &pool)?;
         let (observed, marks) = observe(&session).await?;
         let planned = plan(project, &observed, &marks, volume, to)?;
-        check_no_other_user(&session.deployment(), &planned).await?;
+        checks::check_hosts(&session.deployment(), &planned).await?;
         Ok(planned)
     })
 }
@@ -98,7 +102,10 @@ fn check(project: &Project) -> Result<(), DeployError> {
 }
 
 async fn observe(session: &DeploymentSession<'_>) -> Result<(Observation, Vec<ObservedObject>), DeployError> {
-    let observed = session.observe().await?;
+    let mut observed = session.observe().await?;
+    // The new host may have data of its own at a path.
+    let ties = Ties::current(session.project, &observed);
+    paths::examine(ties.all_sources(), &session.pool.engines, &mut observed).await?;
     let marks = match &session.pool.engines.manager {
         Some(manager) => manager.configs(&[labels::MOVED_VOLUME]).await?,
         None => Vec::new(),
@@ -127,7 +134,7 @@ async fn change(
     let deployment = session.deployment();
     let (observed, marks) = observe(&session).await?;
     let planned = plan(project, &observed, &marks, volume, to)?;
-    check_no_other_user(&deployment, &planned).await?;
+    checks::check_hosts(&deployment, &planned).await?;
     for mark in &planned.stale_marks {
         unless_missing(deployment.manager()?.remove_config(mark).await)?;
     }
@@ -145,13 +152,17 @@ async fn change(
         .find_map(|moving_volume| from(&moving_volume.stage));
     if let Err(error) = running.stop_and_copy(&observed).await {
         // Start the stopped services again on the host that has their data.
-        if let Some(from) = from.filter(|_| !planned.volumes.iter().any(is_copied)) {
+        let has_all = |host: &&str| {
+            (planned.volumes.iter()).all(|one| matches!(&one.stage, Stage::Copy { from, .. } if from == host))
+        };
+        if let Some(from) = from.filter(has_all) {
             running.start(from).await?;
         }
         return Err(error);
     }
     // Once the first copy is marked as complete, the move cannot be rolled back.
     running.mark_all().await?;
+    running.hand_over(&observed).await?;
     running.start(&planned.to).await?;
     running.clean_up().await?;
     Ok(planned
@@ -167,35 +178,6 @@ fn from(stage: &Stage) -> Option<&str> {
         Stage::Copy { from, .. } | Stage::Copied { from } => Some(from),
         Stage::Return { .. } | Stage::OnTarget => None,
     }
-}
-
-fn is_copied(moving_volume: &MovingVolume) -> bool {
-    matches!(moving_volume.stage, Stage::Copied { .. })
-}
-
-/// Fails if a container outside the project mounts one of the volumes, whether it runs or not.
-async fn check_no_other_user(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
-    for moving_volume in &planned.volumes {
-        let hosts = from(&moving_volume.stage).into_iter().chain([planned.to.as_str()]);
-        for host in hosts {
-            let found = deployment
-                .engine(host)?
-                .containers_with_volume(&moving_volume.name)
-                .await?;
-            let other = found.iter().find(|found| {
-                let own = found.labels.get(labels::PROJECT) == Some(&deployment.project.name);
-                !own && !found.labels.contains_key(labels::HOLDS_VOLUME)
-            });
-            if let Some(other) = other {
-                return Err(DeployError::VolumeMove(VolumeMoveError::InUse {
-                    volume: moving_volume.key.clone(),
-                    host: host.to_owned(),
-                    user: format!("container `{}`", other.name),
-                }));
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Returns the name of the config that marks a copy as complete.
@@ -338,12 +320,16 @@ impl RunningMove<'_> {
 
     /// Removes a copy and the stopped containers that use it.
     async fn remove(&self, engine: &Engine, moving_volume: &MovingVolume) -> Result<(), DeployError> {
-        engine.release_volume(&moving_volume.name).await?;
-        for found in engine.containers_with_volume(&moving_volume.name).await? {
+        for found in checks::users(engine, &moving_volume.name).await? {
             if found.state != "running" {
                 unless_missing(container_files::remove_with_secrets(self.deployment, engine, &found.id).await)?;
             }
         }
+        if data::is_path(&moving_volume.name) {
+            paths::delete(engine, &moving_volume.name).await?;
+            return self.record_deletion(&moving_volume.name, &engine.name).await;
+        }
+        engine.release_volume(&moving_volume.name).await?;
         let removed =
             remove_resource::remove_when_unused(self.deployment, || engine.remove_volume(&moving_volume.name, false))
                 .await;

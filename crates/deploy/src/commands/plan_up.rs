@@ -2,6 +2,7 @@
 
 use super::up::{check_intent, exact_images, host_options, replaces_hosts};
 use crate::builders::Builders;
+use crate::data;
 use crate::error::{DeployError, LocatedError};
 use crate::hosts::pool;
 use crate::hosts::preflight::Preflight;
@@ -11,7 +12,7 @@ use crate::session::{observe_project, situation};
 use crate::state::contents::Contents;
 use crate::state::{digest_key, first_reads};
 use crate::steps::images::origin;
-use crate::steps::mirror;
+use crate::steps::{host_paths, mirror};
 use hoist_compose::Project;
 use hoist_engine::Observation;
 use hoist_plan::resources::images;
@@ -52,7 +53,15 @@ pub(crate) async fn plan_with(
     if project.hosts.is_empty() {
         let contents = contents.with_digests(&digest_key::of_project(project, operator)?);
         let pool = pool::reached(project, operator).await?;
-        let observed = observe_project(operator, &pool.engines, project, &images, builder.as_ref()).await?;
+        let mut observed = observe_project(operator, &pool.engines, project, &images, builder.as_ref()).await?;
+        Box::pin(data::observe(
+            project,
+            operator,
+            &pool.engines,
+            Some(intent),
+            &mut observed,
+        ))
+        .await?;
         let situation = situation(&observed, builder.as_ref(), &contents);
         let plan = plan::up(project, situation, intent).map_err(|errors| LocatedError::all(project, errors))?;
         let preflight = Preflight {
@@ -81,6 +90,7 @@ pub(crate) async fn plan_with(
     };
     if survey.engines.manager.is_none() && (has_cluster || survey.may_have_a_cluster()) {
         show_repairs(&hosts);
+        data::warn_of_lost(project, operator, &survey, Observation::default());
         // The running services are unknown, so the plan would create everything again.
         return Err(survey.not_ready(project));
     }
@@ -103,6 +113,7 @@ pub(crate) async fn plan_with(
     };
     observed.builds.extend(builders.observed(project));
     mirror::observe(&engines, &project.name, &contents, &mut observed).await?;
+    Box::pin(data::observe(project, operator, &engines, Some(intent), &mut observed)).await?;
     let restarting = survey.may_restart(&settings(project, operator));
     let pace = &project.pool.host_updates;
     let at_once = host_options(project, intent).all_at_once;
@@ -117,6 +128,7 @@ pub(crate) async fn plan_with(
         builder: builder.as_ref(),
     };
     let mut plan = preflight.check(project, &observed, plan).await?;
+    host_paths::note_new_folders(project, &mut plan, &engines, &observed).await?;
     plan.put_first(hosts);
     plan.notes.extend(notes);
     plan.notes.extend(turns);

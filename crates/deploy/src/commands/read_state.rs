@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use super::ps::{self, MeshPorts, ReplicaStatus};
 use super::status::{self, HostStatus, VolumeStatus};
 use crate::commands::selection::Selection;
+use crate::data::{self, paths};
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::pool::{self, PoolSurvey};
@@ -52,11 +53,14 @@ async fn read_replicas(
         rows.retain(|row| selection.index.is_none_or(|index| row.number == Some(index)));
         rows
     };
-    let mut stopped = Vec::new();
+    let (mut stopped, mut surveyed) = (Vec::new(), None);
     let mut pool = if project.hosts.is_empty() {
         pool::reached(project, operator).await?
     } else {
         let survey = pool::survey(project, operator).await?;
+        if survey.engines.manager.is_none() {
+            data::warn_of_lost(project, operator, &survey, Observation::default());
+        }
         if survey.quorum.is_leaderless() {
             let own = format!("{}={}", labels::PROJECT, project.name);
             let (containers, _) = observe::containers_by_engine(&survey.engines, &[&own]).await;
@@ -65,7 +69,7 @@ async fn read_replicas(
         }
         stopped.extend(survey.existing.iter().filter(|host| !host.running).cloned());
         warn_of_stopped(&stopped, operator);
-        without_lost_hosts(survey, operator).to_pool(project)?
+        surveyed.insert(without_lost_hosts(survey, operator)).to_pool(project)?
     };
     selection.check_hosts(&pool)?;
     pool.engines.hosts.retain(|host, _| selection.has_host(host));
@@ -78,7 +82,11 @@ async fn read_replicas(
     selection.check_services(&pool, &observed.containers).await?;
     let mesh = mesh_ports(&pool.engines, &observed).await?;
     let silent = (!silent.is_empty()).then_some(DeployError::Silent { silent });
-    Ok((selected(ps::replicas(&observed, &pool.hosts, &mesh)), silent))
+    let rows = selected(ps::replicas(&observed, &pool.hosts, &mesh));
+    if let Some(survey) = &surveyed {
+        data::warn_of_lost(project, operator, survey, observed);
+    }
+    Ok((rows, silent))
 }
 
 /// Asks the cluster about the services that use the routing mesh.
@@ -149,19 +157,24 @@ fn warn_of_lost_host(host: &str, reason: &str, operator: &Operator) {
     });
 }
 
-/// Returns the named volumes of a project and their hosts.
+/// Returns the named volumes of a project, its paths with data, and their hosts.
 ///
 /// # Errors
 ///
 /// No engine answers.
 pub async fn volumes(project: &Project, operator: &Operator) -> Result<Vec<VolumeStatus>, DeployError> {
     let pool = pool::reached(project, operator).await?;
+    pool.warn_of_left_out("volumes", |_| true, operator);
     let mut observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
+    paths::examine(&status::paths(project, &observed), &pool.engines, &mut observed).await?;
     observed.volumes.retain(|found| {
         found.labels.get(labels::PROJECT) == Some(&project.name)
             || project.volumes.keys().any(|key| is_instance(project, key, found))
     });
     warn_of_unreachable(&observed, operator);
+    for lost in hoist_plan::data::lost(project, &observed) {
+        data::warn(&lost, operator);
+    }
     Ok(status::volumes(project, &observed))
 }
 

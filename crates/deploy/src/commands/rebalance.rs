@@ -14,6 +14,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use tokio::time::Instant;
 
 use super::up;
+use crate::data::paths;
 use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::{Event, ServiceProgress};
@@ -29,6 +30,7 @@ use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, Observed
 use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, Observation, Progress, labels};
 use hoist_plan::Intent;
+use hoist_plan::data;
 use hoist_plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
 use hoist_plan::resources::images;
 
@@ -73,6 +75,7 @@ async fn spread(
     if interrupted {
         observed = session.observe().await?;
     }
+    paths::examine(&data::of_project(project), &pool.engines, &mut observed).await?;
     let (running, moves) = plan_moves(project, &observed, manager, services).await?;
     let runs_as: BTreeMap<&str, &RunsAs> = running
         .iter()
@@ -138,7 +141,8 @@ pub fn moves<'a>(
         check(project, services)?;
         let pool = pool::reached(project, operator).await?;
         let session = DeploymentSession::without_builder(project, operator, &pool)?;
-        let observed = session.observe().await?;
+        let mut observed = session.observe().await?;
+        paths::examine(&data::of_project(project), &pool.engines, &mut observed).await?;
         let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
         Ok(moves)
     })

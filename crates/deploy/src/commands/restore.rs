@@ -11,13 +11,17 @@
 
 mod data;
 mod images;
+mod lost_volumes;
+mod places;
 mod projects;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+pub use self::lost_volumes::restore_volumes;
 use self::projects::RestoredProject;
 use super::manage_hosts::needs_groups;
+use crate::data::remembered;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::make_ready::{self, HostOptions};
@@ -30,6 +34,7 @@ use crate::state::{audit, digest_key};
 use futures_util::future::LocalBoxFuture;
 use hoist_compose::Project;
 use hoist_engine::Engine;
+use hoist_engine::data_records::DataRecord;
 use hoist_plan::operations::backup::{BackupError, Inventory};
 
 /// Verifies a backup without a pool, and returns what it contains.
@@ -121,8 +126,8 @@ impl Restoring<'_> {
         mut reader: BackupReader,
     ) -> Result<(), DeployError> {
         let (mut existing, mut open) = (Vec::new(), Vec::new());
-        let nodes = self.manager.nodes().await?;
-        let volumes = self.missing_volumes(&projects, &nodes, &mut existing).await?;
+        let places = self.places(&projects, &mut existing).await?;
+        let mut volumes = self.missing_volumes(&places).await?;
         for mut restored in projects {
             if self.is_restored(&restored, &mut existing).await? {
                 self.note(format!(
@@ -137,23 +142,35 @@ impl Restoring<'_> {
             restored.contents = std::mem::take(&mut restored.contents).with_digests(&self.key);
             open.push(restored);
         }
-        let mut copies = self.missing_copies(&open, &nodes, &mut existing).await?;
+        let (mut copies, mut records) = (Vec::new(), Vec::new());
+        for restored in &open {
+            copies.extend(self.missing_copies(restored, &places, &mut existing).await?);
+            records.extend(self.path_records(restored, &places));
+        }
         if !existing.is_empty() {
             let pool = self.target.pool.name.clone();
             return Err(BackupError::Occupied { pool, existing }.into());
         }
-        // The file has its streams in this order.
+        self.replace_records(&open, &places.records, &records).await?;
+        // The file can only be read in the order of its streams.
+        volumes.sort_by_key(|(volume, _)| volume.archive.stream);
         copies.sort_by_key(|copy| copy.saved.archive.stream);
         for copy in copies {
+            for (volume, engine) in
+                volumes.extract_if(.., |(volume, _)| volume.archive.stream < copy.saved.archive.stream)
+            {
+                self.write_volume(volume, engine, &mut reader).await?;
+            }
             self.write_copy(&copy, &mut reader).await?;
         }
         for (volume, engine) in volumes {
             self.write_volume(volume, engine, &mut reader).await?;
         }
+        self.complete_records(records).await?;
         if open.is_empty() {
             return Ok(());
         }
-        let images = self.load_images(&nodes, &mut reader).await?;
+        let images = self.load_images(places.nodes(), &mut reader).await?;
         drop(reader);
         for restored in &mut open {
             self.store(restored, &images).await?;
@@ -169,6 +186,39 @@ impl Restoring<'_> {
             }
         }
         outcome
+    }
+
+    /// Forgets where the projects had their data before, which may be hosts that are gone.
+    async fn replace_records(
+        &self,
+        projects: &[RestoredProject<'_>],
+        former: &[DataRecord],
+        new: &[DataRecord],
+    ) -> Result<(), DeployError> {
+        for RestoredProject { project, .. } in projects {
+            remembered::store(project, self.operator, &[]);
+            for record in former.iter().filter(|record| record.project == project.name) {
+                if !new
+                    .iter()
+                    .any(|own| own.project == project.name && own.name == record.name)
+                {
+                    self.manager.remove_data_record(record).await?;
+                }
+            }
+        }
+        for record in new {
+            self.manager.store_data_record(record).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets services use the restored data, after all of it is verified.
+    async fn complete_records(&self, records: Vec<DataRecord>) -> Result<(), DeployError> {
+        for mut record in records {
+            record.holders.values_mut().for_each(|holder| holder.incomplete = false);
+            self.manager.store_data_record(&record).await?;
+        }
+        Ok(())
     }
 
     fn note(&self, message: String) {

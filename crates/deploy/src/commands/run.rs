@@ -69,6 +69,7 @@ pub fn create<'a>(
             audit::begin(operator).await;
             let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
                 .with_builders(builders)
+                .with_intent(&intent)
                 .with_pull_policies(&intent)
                 .await?;
             let planned = Box::pin(prepare(&session, &intent, lock, &words)).await?;

@@ -26,7 +26,8 @@ use crate::state::backup_file::{BackupWriter, Recipients};
 use crate::state::{audit, lock};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, EngineError, Engines, labels, volume_copy};
+use hoist_engine::{Engine, EngineError, Engines, Observation, labels, volume_copy};
+use hoist_plan::data;
 use hoist_plan::operations::backup::{BackupError, FORMAT, Inventory, SavedArchive};
 
 /// Number of bytes between two progress reports.
@@ -86,6 +87,7 @@ pub fn save<'a>(
                     saving.leave_out(format!("volumes, files and images on {host}: the host does not answer"));
                 }
                 Box::pin(saving.save_all(&names)).await?;
+                saving.inventory.format = saving.inventory.needed_format();
                 saving.writer.finish(&mut saving.inventory).await?;
                 Ok(saving.inventory)
             })
@@ -154,6 +156,17 @@ impl Saving<'_> {
         let mut loaded = Vec::new();
         for name in names {
             loaded.extend(Box::pin(self.save_project(name)).await?);
+        }
+        for record in self.manager.data_records(None).await? {
+            let is_saved = |(project, observed): &(Project, Observation)| {
+                project.name == record.project && observed.paths.contains_key(&record.name)
+            };
+            if data::is_path(&record.name) && !record.holders.is_empty() && !loaded.iter().any(is_saved) {
+                self.leave_out(format!(
+                    "the data in {}: no deployed service writes to it",
+                    data::shown(&record.name)
+                ));
+            }
         }
         Box::pin(self.save_volumes(&loaded)).await?;
         Box::pin(self.save_images()).await

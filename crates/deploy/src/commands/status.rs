@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hoist_compose::Project;
+use hoist_compose::{Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedVolume};
 use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Observation, Quorum, labels};
 use hoist_hosts::Host;
+use hoist_plan::data::location::Location;
+use hoist_plan::data::{self, DataSource};
 use hoist_plan::resources::volumes::{is_instance, mounted};
 
 /// One host of a pool.
@@ -31,10 +33,10 @@ pub struct HostStatus {
     pub replicas: u64,
 }
 
-/// One named volume of a project on one host.
+/// One named volume or path of a project on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeStatus {
-    /// The volume's name on the engine.
+    /// The volume's name on the engine, or the path on the host.
     pub name: String,
     /// The key in the Compose file. Empty if the engine does not know it.
     pub volume: String,
@@ -42,6 +44,19 @@ pub struct VolumeStatus {
     pub driver: String,
     /// Services that mount the volume, in the Compose file or on its host.
     pub services: Vec<String>,
+}
+
+/// Returns the paths that may have data on a pool: those of the file, and those of former versions
+/// of it.
+pub(super) fn paths(project: &Project, observed: &Observation) -> Vec<DataSource> {
+    let mut all = Vec::from_iter(data::of_project(project));
+    for record in observed.data_records.iter().filter(|record| !record.shared) {
+        if !all.iter().any(|source| source.name == record.name) {
+            all.push(DataSource::of_record(record));
+        }
+    }
+    all.retain(|source| source.is_path() && observed.cluster.is_some());
+    all
 }
 
 /// Returns the volumes of a project, sorted by name and host.
@@ -67,6 +82,29 @@ pub fn volumes(project: &Project, observed: &Observation) -> Vec<VolumeStatus> {
         }
     };
     let mut rows: Vec<VolumeStatus> = observed.volumes.iter().map(row).collect();
+    for source in paths(project, observed) {
+        let location = Location::of(project, &source, observed);
+        let mut holders = location.holders();
+        let mounts = |service: &&Service| data::binds(project, service).iter().any(|(own, _)| *own == source);
+        let mut spread: BTreeSet<String> = project
+            .services
+            .values()
+            .filter(mounts)
+            .map(|own| own.name.clone())
+            .collect();
+        spread.retain(|name| !holders.values().any(|holder| holder.services.contains(name)));
+        rows.extend(location.copies().into_iter().map(|copy| {
+            VolumeStatus {
+                services: (&holders.remove(&copy.host).unwrap_or_default().services | &spread)
+                    .into_iter()
+                    .collect(),
+                name: copy.name,
+                volume: source.key.clone(),
+                host: copy.host,
+                driver: "bind".to_owned(),
+            }
+        }));
+    }
     rows.sort_by(|one, other| (&one.name, &one.host).cmp(&(&other.name, &other.host)));
     rows
 }

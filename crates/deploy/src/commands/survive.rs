@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::data::on_host::KnownPaths;
 use crate::error::DeployError;
 use crate::hosts::pool;
 use crate::operator::Operator;
@@ -35,7 +36,8 @@ pub async fn model(project: &Project, operator: &Operator, plan: Option<&Plan>) 
         true => PoolState::default(),
         false => {
             let pool = survey.to_pool(project)?;
-            state(&pool.engines).await?
+            let known = KnownPaths::of_cluster(pool.engines.manager.as_ref()).await?;
+            state_with(&pool.engines, &known.with_file(project, operator)).await?
         }
     };
     let mut model = PoolModel::observed(&state, rules(project));
@@ -52,6 +54,10 @@ pub async fn model(project: &Project, operator: &Operator, plan: Option<&Plan>) 
 ///
 /// The manager or a ready host does not answer.
 pub async fn state(engines: &Engines) -> Result<PoolState, DeployError> {
+    state_with(engines, &KnownPaths::of_cluster(engines.manager.as_ref()).await?).await
+}
+
+async fn state_with(engines: &Engines, known: &KnownPaths) -> Result<PoolState, DeployError> {
     let mut state = PoolState::default();
     if let Some(manager) = &engines.manager {
         let manager = manager.with_timeout(ANSWER_LIMIT);
@@ -62,15 +68,19 @@ pub async fn state(engines: &Engines) -> Result<PoolState, DeployError> {
     let ready = engines.hosts.iter().filter(|(host, _)| is_ready(host));
     let answers = join_all(ready.map(|(_, engine)| async {
         let engine = engine.with_timeout(ANSWER_LIMIT);
-        tokio::try_join!(engine.containers(&[labels::PROJECT]), engine.volumes(&[]))
+        tokio::try_join!(
+            engine.containers(&[labels::PROJECT]),
+            engine.volumes(&[]),
+            Box::pin(known.with_data(&engine))
+        )
     }))
     .await;
     let mut silent = Vec::new();
     for answer in answers {
         match answer {
-            Ok((containers, volumes)) => {
+            Ok((containers, volumes, paths)) => {
                 state.containers.extend(containers);
-                state.volumes.extend(volumes);
+                state.volumes.extend(volumes.into_iter().chain(paths));
             }
             Err(error) => silent.push(error),
         }

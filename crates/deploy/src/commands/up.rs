@@ -161,6 +161,7 @@ pub(crate) async fn change_with(
         Ok((builders, built)) => {
             let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
                 .with_builders(builders)
+                .with_intent(intent)
                 .with_images(exact_images(intent))
                 .with_pull_policies(intent);
             let session = events.phase("apply pull policies", session).await?;
@@ -177,7 +178,7 @@ pub(crate) async fn change_with(
             let mut unchanged = None;
             if quiet && !is_paused {
                 let plan = events.phase("plan", async { session.plan(&observed, intent) }).await?;
-                unchanged = Some(plan).filter(Plan::is_empty);
+                unchanged = Some(plan).filter(|plan| plan.is_empty() && plan.data_records.is_empty());
             }
             if quiet && unchanged.is_none() {
                 if events.phase("lock", lock.take(&pool)).await? == Acquisition::AfterWaiting {
@@ -296,7 +297,7 @@ async fn services(
     }
     let counted = plan.images();
     let changes = brought? + built.iter().filter(|image| !counted.contains(image)).count();
-    if changes > 0 {
+    if changes > 0 || !plan.data_records.is_empty() {
         observed = events.phase("observe", session.observe()).await?;
     }
     // A repeated `up --strict` must fail again, although it changes nothing.

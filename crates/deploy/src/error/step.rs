@@ -3,6 +3,7 @@
 use super::DeployError;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{EngineError, ImageName, rate_limit};
+use hoist_plan::data::LostData;
 use hoist_plan::ingress::IngressError;
 
 /// A step that failed.
@@ -57,6 +58,9 @@ pub enum StepError {
     /// No host fits. `reason` is the cluster's own message.
     #[error("service `{service}` cannot be scheduled: {reason}")]
     NoHost { service: String, reason: String },
+    /// The service waits for the host with its data.
+    #[error("{0}")]
+    WaitsForData(LostData),
     /// The cluster cannot connect a replica to one of its networks.
     #[error("service `{service}` cannot be scheduled: one of its networks has no address left")]
     NoAddress { service: String },
@@ -154,6 +158,17 @@ fn on(host: Option<&str>) -> String {
 }
 
 impl StepError {
+    /// Replaces Swarm's reason why a service has no host, if the plan knows the cause.
+    pub(crate) fn explained_by(self, waiting: &[LostData]) -> StepError {
+        let is_cause =
+            |lost: &&LostData| matches!(&self, StepError::NoHost { service, .. } if *service == lost.service);
+        waiting
+            .iter()
+            .find(is_cause)
+            .cloned()
+            .map_or(self, StepError::WaitsForData)
+    }
+
     /// Converts the error to that of a command that changes this service.
     pub(crate) fn of_service(self, service: &str) -> DeployError {
         let subject = format!("service `{service}`");
@@ -178,6 +193,7 @@ impl StepError {
             StepError::NoAddress { .. } => "no address left".to_owned(),
             StepError::FileConflict { host, .. } => format!("a file was changed on {host}"),
             StepError::NoHost { .. } => "no eligible host".to_owned(),
+            StepError::WaitsForData(lost) => format!("its data is on {}", lost.host),
             StepError::ImageMissing { .. } | StepError::Engine(EngineError::Image { .. }) => {
                 "the image cannot be pulled".to_owned()
             }
@@ -253,6 +269,7 @@ impl StepError {
             StepError::NoAddress { .. } => {
                 "run fewer replicas, or give the network a larger `subnet` in `ipam.config`".into()
             }
+            StepError::WaitsForData(lost) => lost.hint(),
             StepError::NoHost { .. } => {
                 "check `hoist hosts ls`, and `deploy.placement` and `deploy.resources` of the service".into()
             }

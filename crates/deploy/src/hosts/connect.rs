@@ -10,6 +10,7 @@ use tracing::Instrument;
 use super::pool::{Pool, PoolSurvey};
 use super::settings::settings;
 use super::{firewall, protection};
+use crate::data::guard::DataAdmission;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
@@ -178,7 +179,8 @@ impl<'a> HostChangeContext<'a> {
             rejoin: self.rejoin,
             networks: project.pool.networks,
         };
-        let joining = bootstrap::join(&settings.pool, &ready, options, &on_progress);
+        let admission = self.admission(&ready).await?;
+        let joining = bootstrap::join_with(&settings.pool, &ready, options, &on_progress, Some(&admission));
         let joining = operator
             .events
             .step("cluster: joining hosts and promoting managers", joining);
@@ -226,6 +228,13 @@ impl<'a> HostChangeContext<'a> {
         };
         signing::attach(&project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         Ok(Connected { pool, deferred })
+    }
+
+    /// Lists the volumes of the hosts before any of them joins.
+    async fn admission(&self, ready: &[ReadyHost]) -> Result<DataAdmission, DeployError> {
+        let engines = engines_of(ready);
+        signing::verify(&self.project.pool.name, self.operator, engines.values())?;
+        Ok(DataAdmission::of(engines.into_values().collect()).await?)
     }
 
     /// Waits until the engines of these hosts may stop. Any engine that stopped earlier must be

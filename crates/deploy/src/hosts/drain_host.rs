@@ -117,6 +117,13 @@ pub fn drain<'a>(
             };
         }
         replicas::undo_killed_drain(manager).await.map_err(draining_it)?;
+        let guarded = Box::pin(crate::data::guard::before_drain(
+            manager,
+            node,
+            engines.hosts.get(host),
+            operator,
+        ));
+        guarded.await.map_err(draining_it)?;
         let found = plan_drain(host, &nodes, engines, manager).await.map_err(draining_it)?;
         announce(host, &found, operator);
         serving::announce_ports(

@@ -74,6 +74,8 @@ pub fn make_ready_from<'a>(
         let Some(survey) = survey else {
             return Ok(without_hosts(operator.local_engine()?));
         };
+        // The operator has given up an interrupted removal, so the hosts may get new data.
+        super::remove_hosts::remember_checked(project, operator, &[]);
         if project.pool.docker.api == DockerApi::Tls {
             trust::maintain(&survey.existing, &survey.nodes, &survey.certificate_store, operator).await?;
             let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);

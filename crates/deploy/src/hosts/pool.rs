@@ -6,14 +6,17 @@
 mod engines;
 pub(crate) mod machines;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, join_all};
 use indexmap::IndexMap;
 
+use super::host_data::DataQuery;
 use super::settings::settings;
-use super::{host_data, trust};
+use super::trust;
 use crate::error::{DeployError, HostFailure, LeaderLoss};
+use crate::event::Event;
 use crate::operator::Operator;
 use crate::state::signing;
 use crate::wait::published;
@@ -61,6 +64,28 @@ impl Pool {
         let names = self.hosts.iter().map(|host| host.name.as_str());
         names.filter(move |name| is_down(name) || !self.engines.hosts.contains_key(*name))
     }
+
+    /// Returns the hosts without an engine. Those that are stopped or gone have only their nodes.
+    pub(crate) fn unconnected_hosts(&self) -> BTreeSet<&str> {
+        let members = self.nodes.iter().filter_map(|node| node.labels.get(labels::HOST));
+        let names = self
+            .hosts
+            .iter()
+            .map(|host| &host.name)
+            .chain(members)
+            .map(String::as_str);
+        names.filter(|name| !self.engines.hosts.contains_key(*name)).collect()
+    }
+
+    /// Warns that a list lacks `what` of the selected hosts that have no engine.
+    pub fn warn_of_left_out(&self, what: &str, is_selected: impl Fn(&str) -> bool, operator: &Operator) {
+        for host in self.unconnected_hosts().into_iter().filter(|host| is_selected(host)) {
+            operator.events.emit(Event::Warning {
+                message: format!("the {what} on host `{host}` are left out: it is stopped, gone or out of reach"),
+                hint: Some("run `hoist hosts ls` to see its state".to_owned()),
+            });
+        }
+    }
 }
 
 /// The state of a pool before any change.
@@ -98,6 +123,16 @@ impl PoolSurvey {
                 Ok(())
             }
             access => access.map_err(trust::of_pool(pool)),
+        }
+    }
+
+    /// Returns a query for the data on its hosts.
+    pub(crate) fn data<'a>(&'a self, project: &'a Project, operator: &'a Operator) -> DataQuery<'a> {
+        DataQuery {
+            project,
+            operator,
+            engines: &self.engines,
+            nodes: &self.nodes,
         }
     }
 
@@ -366,7 +401,20 @@ async fn survey_with(project: &Project, operator: &Operator, providers: &Provide
     let leaving: Vec<&Host> = leaving
         .chain(difference.replace.iter().map(|replaced| &replaced.host))
         .collect();
-    let data = host_data::of(&leaving, &engines, &nodes).await;
+    if !leaving.is_empty() && access.is_ok() {
+        signing::verify(
+            &project.pool.name,
+            operator,
+            engines.hosts.values().chain(&engines.manager),
+        )?;
+    }
+    let query = DataQuery {
+        project,
+        operator,
+        engines: &engines,
+        nodes: &nodes,
+    };
+    let data = query.of(&leaving).await;
     let (held, not_replaced) = keep_hosts_with_data(&mut difference, &data);
     let own = |host: &Host| project.hosts.contains_key(&host.group);
     let known = certificate_store.trust().map_err(trust::of_pool(&settings.pool))?;

@@ -3,17 +3,19 @@
 //! Includes partially created hosts. Machines that continue to exist leave the cluster first.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 
 use super::decommission::{ProviderRemoval, decommission};
 use super::pool::{PoolSurvey, machines, survey_unchecked};
-use super::{host_data, resources};
+use super::resources;
+use crate::data::remembered;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
-use crate::state::{audit, lock};
+use crate::state::{audit, json_file, lock};
 use hoist_bootstrap::known_cluster;
 use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
@@ -21,18 +23,19 @@ use hoist_engine::error::cause_chain;
 use hoist_engine::{Engines, labels};
 use hoist_hosts::{Host, HostError, ProviderKind};
 use hoist_plan::resources::host_data::HostData;
+use hoist_plan::resources::volumes;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Removes all hosts of the project's groups and their shared resources. Returns the number of
 /// hosts and resources.
 ///
-/// With `force`, removes them even if projects run on the pool. `but_for` is a project to ignore in
-/// this check, because it is removed too.
+/// With `force`, removes them even if other projects use them or nobody can tell. `but_for` is a
+/// project to ignore in this check, because it is removed too.
 ///
 /// # Errors
 ///
-/// [`DeployError::PoolInUse`] without `force`, or the failures of single hosts.
+/// Other projects have services or data on the hosts, nobody can tell, or single hosts fail.
 pub async fn remove_hosts(
     project: &Project,
     operator: &Operator,
@@ -40,15 +43,15 @@ pub async fn remove_hosts(
     but_for: Option<&str>,
 ) -> Result<usize, DeployError> {
     let survey = survey_unchecked(project, operator).await?;
-    if !force {
-        survey.check_access(operator)?;
-        check_unused(project, &survey.engines, but_for).await?;
-    }
+    let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
     let existing = survey.existing.clone();
     let (own, others): (Vec<Host>, Vec<Host>) = existing
         .into_iter()
         .partition(|host| project.hosts.contains_key(&host.group));
-    warn_of_data_loss(&own, &survey, operator).await;
+    for message in losses {
+        operator.events.emit(Event::Warning { message, hint: None });
+    }
+    remember_checked(project, operator, &own);
     let total = own.len();
     let failed: Vec<HostFailure> = if others.is_empty() {
         audit::end_with_cluster(operator).await;
@@ -98,6 +101,8 @@ pub async fn remove_hosts(
         })
     };
     known_cluster::forget_cluster(folder).map_err(unwritable)?;
+    remembered::forget_pool(project, operator).map_err(unwritable)?;
+    remember_checked(project, operator, &[]);
     if !stays {
         // Without their machines, the keys are useless.
         match std::fs::remove_dir_all(folder) {
@@ -106,6 +111,96 @@ pub async fn remove_hosts(
         }
     }
     Ok(total)
+}
+
+/// Returns a warning for each host of the project's groups whose removal may cost data.
+///
+/// # Errors
+///
+/// Without `force`: [`DeployError::PoolInUse`]; [`DeployError::Unchecked`] if a host or the cloud
+/// does not tell what it has; [`DeployError::HostsHoldData`] for data that is not the project's
+/// own.
+pub(crate) async fn check(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    force: bool,
+    but_for: Option<&str>,
+) -> Result<Vec<String>, DeployError> {
+    if !force {
+        survey.check_access(operator)?;
+        check_unused(project, &survey.engines, but_for).await?;
+    }
+    let (mut unchecked, mut foreign, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
+    for provider in survey.providers.all() {
+        unchecked.extend(provider.unlisted().await.map_err(DeployError::Provider)?);
+    }
+    let checked: Vec<String> = json_file::read(&checked_file(project, operator)).unwrap_or_default();
+    let mut hosts: Vec<&Host> = survey.existing.iter().collect();
+    hosts.retain(|host| project.hosts.contains_key(&host.group));
+    let mut data = survey.data(project, operator).volumes(&hosts).await;
+    for host in hosts {
+        match data.remove(&host.name) {
+            Some(Ok(mut found)) => {
+                let loss = HostData::of(&found).blocker(host.provider);
+                warnings.extend(loss.map(|loss| format!("host `{}`: {loss}", host.name)));
+                found.retain(|volume| {
+                    let is_in_file = project
+                        .volumes
+                        .keys()
+                        .any(|key| volumes::is_instance(project, key, volume));
+                    let is_own = volume
+                        .labels
+                        .get(labels::PROJECT)
+                        .map_or(is_in_file, |name| *name == project.name);
+                    !is_own && host.provider != ProviderKind::Ssh
+                });
+                foreign.extend(
+                    HostData::of(&found)
+                        .blocker(host.provider)
+                        .map(|loss| (host.name.clone(), loss)),
+                );
+            }
+            Some(Err(reason)) if !checked.contains(&host.id) => unchecked.push((host.name.clone(), reason)),
+            _ => {}
+        }
+    }
+    if !unchecked.is_empty() {
+        let error = DeployError::Unchecked { hosts: unchecked };
+        if !force {
+            return Err(error);
+        }
+        warnings.push(error.to_string());
+    }
+    if !foreign.is_empty() && !force {
+        return Err(DeployError::HostsHoldData { hosts: foreign });
+    }
+    Ok(warnings)
+}
+
+fn checked_file(project: &Project, operator: &Operator) -> PathBuf {
+    operator
+        .certificate_store(&project.pool.name)
+        .folder()
+        .join("removing.json")
+}
+
+/// Stores the hosts whose removal has begun. After an interruption, they may no longer answer.
+pub(super) fn remember_checked(project: &Project, operator: &Operator, hosts: &[Host]) {
+    let (path, ids) = (
+        checked_file(project, operator),
+        Vec::from_iter(hosts.iter().map(|host| &host.id)),
+    );
+    let stored = if ids.is_empty() {
+        std::fs::remove_file(&path)
+    } else {
+        json_file::write(&path, &ids)
+    };
+    if let Err(error) = stored
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        tracing::debug!(%error, "the hosts that are being removed were not stored");
+    }
 }
 
 /// Fails if a project other than `but_for` runs on the pool.
@@ -135,31 +230,16 @@ async fn users(engines: &Engines) -> Result<BTreeSet<String>, DeployError> {
     }
     let asked = engines.hosts.values().map(|engine| async {
         let engine = engine.with_timeout(ANSWER_LIMIT);
-        // Partially created hosts do not answer, and nothing runs on them.
+        // `check` reports the hosts that do not answer.
         engine.containers(&[labels::PROJECT]).await.unwrap_or_default()
     });
     for containers in join_all(asked).await {
         let placed = containers
             .iter()
-            .filter(|container| !container.labels.contains_key(labels::TASK));
+            .filter(|container| !container.is_task() || engines.manager.is_none() && container.is_running());
         users.extend(placed.filter_map(|container| name(&container.labels)));
     }
     Ok(users)
-}
-
-/// Warns about volumes that are lost with the hosts.
-async fn warn_of_data_loss(hosts: &[Host], survey: &PoolSurvey, operator: &Operator) {
-    let hosts: Vec<&Host> = hosts.iter().collect();
-    let data = host_data::of(&hosts, &survey.engines, &survey.nodes).await;
-    for host in hosts {
-        let volumes = data.get(&host.name).filter(|data| matches!(data, HostData::Volumes(_)));
-        if let Some(blocker) = volumes.and_then(|data| data.blocker(host.provider)) {
-            operator.events.emit(Event::Warning {
-                message: format!("host `{}`: {blocker}", host.name),
-                hint: None,
-            });
-        }
-    }
 }
 
 /// Removes one host of a cluster that is removed completely.

@@ -7,7 +7,7 @@ use crate::error::DeployError;
 use crate::event::Event;
 use crate::operator::Operator;
 use hoist_bootstrap::Tunnel;
-use hoist_engine::{Engines, Signer};
+use hoist_engine::{Engine, Engines, Signer};
 
 /// Makes newly connected engines sign and verify, and sends the command's audit records through
 /// them.
@@ -26,6 +26,22 @@ pub(crate) async fn attach(
     if engines.hosts.is_empty() {
         return Ok(());
     }
+    if verify(pool, operator, engines.hosts.values().chain(&engines.manager))? {
+        // Some commands change the pool without a lock.
+        if audit::is_about_to_change(operator).await {
+            format::check(&operator.state, engines).await?;
+        }
+        audit::connected(pool, operator, engines, tunnels).await;
+    }
+    Ok(())
+}
+
+/// Makes engines sign and verify, without a call. Returns whether this machine has the pool key.
+pub(crate) fn verify<'a>(
+    pool: &str,
+    operator: &Operator,
+    engines: impl IntoIterator<Item = &'a Engine>,
+) -> Result<bool, DeployError> {
     let key = digest_key::of(&operator.state, Some(pool))?;
     let hint = match key.is_empty() {
         true => "get the pool key with `hoist hosts trust`, or run `hoist pki migrate` for a pool of a former version",
@@ -38,15 +54,8 @@ pub(crate) async fn attach(
             hint: Some(hint.to_owned()),
         });
     });
-    for engine in engines.hosts.values().chain(&engines.manager) {
+    for engine in engines {
         engine.sign_with(&signer);
     }
-    if !key.is_empty() {
-        // Some commands change the pool without a lock.
-        if audit::is_about_to_change(operator).await {
-            format::check(&operator.state, engines).await?;
-        }
-        audit::connected(pool, operator, engines, tunnels).await;
-    }
-    Ok(())
+    Ok(!key.is_empty())
 }

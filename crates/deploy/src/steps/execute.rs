@@ -43,6 +43,9 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
             });
         }
         host_paths::prepare(plan, deployment).await?;
+        for record in &plan.data_records {
+            deployment.manager()?.store_data_record(record).await?;
+        }
         for service in &plan.unchanged {
             deployment.report_progress(service, ServiceProgress::UpToDate);
         }
@@ -137,6 +140,7 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
                     waiting.insert(index);
                 }
                 Ok(Err(error)) => {
+                    let error = error.explained_by(&plan.waiting);
                     lost.insert(index);
                     report_failure(action, &error, deployment);
                     let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));

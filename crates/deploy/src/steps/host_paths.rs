@@ -2,16 +2,18 @@
 //!
 //! The plan defines the paths and their hosts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 
 use crate::deployment::Deployment;
 use crate::error::{DeployError, LocatedError};
 use crate::event::Event;
-use hoist_engine::EngineError;
-use hoist_plan::resources::host_paths::HostPath;
-use hoist_plan::{Plan, PlanError};
+use hoist_compose::Project;
+use hoist_engine::observation::ObservedNode;
+use hoist_engine::{EngineError, Engines, Observation};
+use hoist_plan::resources::host_paths::{self, HostPath};
+use hoist_plan::{Note, Plan, PlanError, data};
 
 /// Creates missing folders for bind mounts.
 ///
@@ -54,6 +56,49 @@ pub(crate) async fn prepare(plan: &Plan, deployment: &Deployment) -> Result<(), 
             ),
             place: None,
         });
+    }
+    Ok(())
+}
+
+/// Adds a note for each folder that the plan would create on the hosts of a pool.
+pub(crate) async fn note_new_folders(
+    project: &Project,
+    plan: &mut Plan,
+    engines: &Engines,
+    observed: &Observation,
+) -> Result<(), EngineError> {
+    let mut folders: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for path in plan
+        .host_paths
+        .iter()
+        .cloned()
+        .chain(host_paths::of_containers(project, plan))
+    {
+        if path.create {
+            folders.entry(path.path).or_default().extend(path.hosts);
+        }
+    }
+    for (folder, hosts) in folders {
+        let mut missing = Vec::new();
+        for host in hosts {
+            let is_new = ObservedNode::of_host(observed.nodes(), &host).is_some_and(|node| node.id.is_empty());
+            let is_silent = observed.unreachable.iter().any(|(other, _)| *other == host);
+            let is_missing = match engines.hosts.get(&host) {
+                _ if is_new => !data::is_system_path(&folder),
+                Some(engine) => !is_silent && !engine.has_path(&folder).await?,
+                None => false,
+            };
+            missing.extend(is_missing.then_some(host));
+        }
+        plan.notes.extend((!missing.is_empty()).then(|| Note {
+            message: format!(
+                "`{folder}` is created as an empty folder on {}, unless it exists by then",
+                missing.join(", ")
+            ),
+            path: None,
+            place: None,
+            differences: Vec::new(),
+        }));
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 //! Copies change in place, so running containers see the changes. Hoist replaces and deletes only
 //! files that are still as it has written them.
 
+pub(crate) mod copied_files;
 mod manifest;
 pub(crate) mod saved_copy;
 
@@ -16,12 +17,15 @@ use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::Event;
 use crate::state::contents::Contents;
-use crate::state::contents::bind_sources::{BindSource, FileEntry};
+use crate::state::contents::bind_sources::{BindSource, FileEntry, base_folder};
 use crate::steps::container_files::empty;
 use hoist_engine::local_files::{FileKind, FileState, below};
 use hoist_engine::observation::ObservedSource;
 use hoist_engine::{Engine, EngineError, Engines, HostFolder, Observation};
-use hoist_plan::resources::project_files::{TREE, host_folder, on_host, shown};
+use hoist_plan::resources::project_files::{PARENTS, TREE, host_folder, on_host, place, shown, split};
+
+/// `down` deletes the copies of sources with up to this many `..`.
+const PARENT_LEVELS: usize = 8;
 
 type Changes = BTreeMap<PathBuf, Option<FileEntry>>;
 
@@ -44,7 +48,8 @@ pub(crate) async fn observe(
 ) -> Result<(), EngineError> {
     let engines = answering(engines, observed);
     for (name, source) in &contents.sources {
-        let marker = format!("{}/{}", host_folder(project), manifest::marker(name));
+        let (root, inner) = place(project, name);
+        let marker = format!("{root}/{}", manifest::marker(&inner));
         let version = format!("{marker}/{}", manifest::version(source));
         let copy = on_host(project, name);
         let (marked, existing, same) = tokio::try_join!(
@@ -57,7 +62,7 @@ pub(crate) async fn observe(
             digest: source.digest.clone(),
             is_file: source
                 .entries
-                .get(name)
+                .get(&inner)
                 .is_some_and(|entry| entry.state.kind == FileKind::File),
             present,
             current,
@@ -97,12 +102,14 @@ async fn update_host(
     name: &Path,
     source: &BindSource,
 ) -> Result<(), StepError> {
-    let folder = engine.open_folder(&host_folder(&deployment.project.name), true).await?;
+    let (root, inner) = place(&deployment.project.name, name);
+    let folder = engine.open_folder(&root, true).await?;
     let update = MirrorUpdate {
         deployment,
         engine,
         folder: &folder,
-        name,
+        parent: &split(name).0,
+        name: &inner,
         source,
     };
     let updated = update.run().await;
@@ -116,6 +123,8 @@ struct MirrorUpdate<'a> {
     deployment: &'a Deployment,
     engine: &'a Engine,
     folder: &'a HostFolder,
+    /// The `..` at the start of the source. All names are relative to that folder.
+    parent: &'a Path,
     name: &'a Path,
     source: &'a BindSource,
 }
@@ -132,12 +141,12 @@ impl MirrorUpdate<'_> {
                 // Someone has deleted the copy to get a new one.
                 manifest.entries.retain(|name, _| !name.starts_with(self.name));
             }
-            let changes = manifest.changes(self.name, self.source);
+            let changes = manifest.changes(self.parent, self.name, self.source);
             if !changes.is_empty() {
                 self.apply(&mut manifest, changes).await?;
             }
         }
-        let path = on_host(&self.deployment.project.name, self.name);
+        let path = self.on_host(self.name);
         if !self.engine.has_path(&path).await? {
             self.engine.make_folder(&path).await?;
         }
@@ -151,15 +160,10 @@ impl MirrorUpdate<'_> {
     /// Former versions of Hoist mounted that path, and a copy would hide what containers wrote
     /// there.
     async fn link_existing_data(&self, manifest: &mut Manifest) -> Result<(), EngineError> {
-        let original = below(&self.deployment.project.directory, self.name);
+        let original = below(base_folder(&self.deployment.project.directory, self.parent), self.name);
         let (text, copy) = (original.display().to_string(), below(TREE, self.name));
         if !self.engine.has_path(&text).await? {
-            if manifest.linked.contains(self.name)
-                && !self
-                    .engine
-                    .has_path(&on_host(&self.deployment.project.name, self.name))
-                    .await?
-            {
+            if manifest.linked.contains(self.name) && !self.engine.has_path(&self.on_host(self.name)).await? {
                 self.folder.delete(&copy).await?;
                 manifest.linked.remove(self.name);
             }
@@ -183,7 +187,7 @@ impl MirrorUpdate<'_> {
             self.deployment.events.emit(Event::Warning {
                 message: format!(
                     "`{}` is not copied to {}: containers use the existing `{text}` of that host",
-                    shown(self.name),
+                    shown(&below(self.parent, self.name)),
                     self.engine.name
                 ),
                 hint: Some("to use the files of this machine, move that path away on the host".to_owned()),
@@ -255,11 +259,15 @@ impl MirrorUpdate<'_> {
         Ok(folders)
     }
 
+    fn on_host(&self, name: &Path) -> String {
+        on_host(&self.deployment.project.name, &below(self.parent, name))
+    }
+
     fn conflict(&self, name: &Path) -> StepError {
         StepError::FileConflict {
-            name: shown(name),
+            name: shown(&below(self.parent, name)),
             host: self.engine.name.clone(),
-            on_host: on_host(&self.deployment.project.name, name),
+            on_host: self.on_host(name),
         }
     }
 }
@@ -275,11 +283,32 @@ fn is_replaceable(found: &FileState, name: &Path, manifest: &Manifest, changes: 
     found.size == 0 || known.into_iter().flatten().any(|entry| found.is_copy_of(&entry.state))
 }
 
-/// Deletes the copies of a project that no longer runs, except those that may hold data.
-pub(crate) async fn remove(deployment: &Deployment, observed: &Observation) -> Result<(), EngineError> {
+/// Deletes the copies of a project that no longer runs, except those that may hold data. Skips the
+/// `deleted` hosts, on which nothing stays.
+pub(crate) async fn remove(
+    deployment: &Deployment,
+    observed: &Observation,
+    deleted: &[&str],
+) -> Result<(), EngineError> {
+    let mut engines = answering(&deployment.engines, observed);
+    engines.retain(|engine| !deleted.contains(&engine.name.as_str()));
+    remove_below(deployment, &engines, Path::new("")).await?;
+    let hosts = hosts_with(
+        &engines,
+        &format!("{}/{PARENTS}", host_folder(&deployment.project.name)),
+    )
+    .await?;
+    engines.retain(|engine| hosts.contains(&engine.name));
+    for level in 1..=PARENT_LEVELS {
+        remove_below(deployment, &engines, Path::new(&"../".repeat(level))).await?;
+    }
+    Ok(())
+}
+
+async fn remove_below(deployment: &Deployment, engines: &[&Engine], parent: &Path) -> Result<(), EngineError> {
     let project = &deployment.project.name;
-    let root = &host_folder(project);
-    let hosts = hosts_with(&answering(&deployment.engines, observed), &format!("{root}/{PRIVATE}")).await?;
+    let root = &place(project, parent).0;
+    let hosts = hosts_with(engines, &format!("{root}/{PRIVATE}")).await?;
     let removals = hosts.iter().map(|host| async move {
         let folder = deployment.engine(host)?.open_folder(root, true).await?;
         let kept = remove_unwritten(&folder).await;
@@ -287,7 +316,7 @@ pub(crate) async fn remove(deployment: &Deployment, observed: &Observation) -> R
     });
     let mut kept = BTreeSet::new();
     for removed in join_all(removals).await {
-        kept.extend(removed?);
+        kept.extend(removed?.into_iter().map(|name| below(parent, name)));
     }
     for name in kept {
         let message = format!(

@@ -24,6 +24,8 @@ pub(crate) const NO_IMAGE: &str = "sha256:00000000000000000000000000000000000000
 /// The repository of the empty images of helper containers. Each helper has its own tag, because
 /// several exist at the same time.
 pub(crate) const EMPTY: &str = "hoist-empty";
+/// The start of the names of helper containers.
+pub(crate) const HELPER_PREFIX: &str = "hoist-folder-";
 
 /// Gives access to a folder of a host. Names are relative to it, and symbolic links cannot lead to
 /// other files of the host.
@@ -134,10 +136,15 @@ impl Engine {
     /// Opens a folder of the host, which is created if it is missing. It must not be open already.
     /// With `writable`, SELinux lets containers use its files.
     pub async fn open_folder(&self, path: &str, writable: bool) -> Result<HostFolder, EngineError> {
-        let helper = name_of(&format!("open {path}"));
         let option = if writable { "z" } else { "ro" };
-        self.create_helper(&helper, vec![format!("{path}:/path:{option}")])
-            .await?;
+        self.open_bind(&format!("open {path}"), format!("{path}:/path:{option}"))
+            .await
+    }
+
+    /// Opens the folder `/path` of a helper with this mount. `purpose` determines its name.
+    pub(crate) async fn open_bind(&self, purpose: &str, bind: String) -> Result<HostFolder, EngineError> {
+        let helper = name_of(purpose);
+        self.create_helper(&helper, vec![bind]).await?;
         Ok(HostFolder {
             engine: self.clone(),
             helper,
@@ -164,7 +171,11 @@ impl Engine {
             .create_container(&name_of(path), None, body(NO_IMAGE, host_config))
             .await
         {
-            Err(EngineError::Call { message, .. }) => Ok(!message.contains("source path does not exist")),
+            Err(EngineError::Call { message, .. }) if message.contains("source path does not exist") => Ok(false),
+            // A failure of the engine says nothing about the path.
+            Err(EngineError::Call {
+                status: Some(..500), ..
+            }) => Ok(true),
             other => other.map(|_| true),
         }
     }
@@ -277,7 +288,7 @@ fn body(image: &str, host_config: models::HostConfig) -> models::ContainerCreate
 pub(crate) fn name_of(path: &str) -> String {
     let digest = Sha256::digest(path.as_bytes());
     let digest: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
-    format!("hoist-folder-{digest}")
+    format!("{HELPER_PREFIX}{digest}")
 }
 
 #[cfg(test)]

@@ -1,5 +1,4 @@
-//! Reads details of containers, services and volumes that only the list commands display. No plan
-//! depends on them.
+//! Reads details of containers, services and volumes that the list commands display.
 
 use serde_json::Value;
 
@@ -17,6 +16,8 @@ pub struct ContainerDetails {
     pub ports: Vec<ListedPort>,
     /// Names of volumes, and sources of other mounts.
     pub mounts: Vec<String>,
+    /// Sources of the bind mounts to which the container can write.
+    pub writable_binds: Vec<String>,
     /// Number of volumes with the driver `local`.
     pub local_volumes: usize,
 }
@@ -50,6 +51,10 @@ impl ContainerDetails {
             ports: ports.collect(),
             mounts: mounts()
                 .filter_map(|mount| mount.name.as_ref().or(mount.source.as_ref()).cloned())
+                .collect(),
+            writable_binds: mounts()
+                .filter(|mount| mount.name.is_none() && mount.rw == Some(true))
+                .filter_map(|mount| mount.source.clone())
                 .collect(),
             local_volumes: mounts()
                 .filter(|mount| mount.driver.as_deref() == Some("local"))

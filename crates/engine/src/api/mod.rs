@@ -7,6 +7,7 @@ pub mod attach;
 pub mod cluster;
 pub(crate) mod container_definitions;
 pub mod containers;
+pub mod data_records;
 pub mod exec;
 pub mod file_system;
 pub(crate) mod host_paths;

@@ -33,6 +33,8 @@ const EMPTY: &str = "hoist-empty:volume";
 /// The mount path of the volume in such a container.
 const FOLDER: &str = "/volume";
 
+type Download = BoxStream<'static, Result<Bytes, EngineError>>;
+
 impl Engine {
     /// Creates a container that mounts the volume and is never started, and returns its id.
     /// [`Engine::release_volume`] removes it.
@@ -89,9 +91,14 @@ impl Engine {
     ///
     /// The engine does not respond or refuses the call, or its response is not an archive.
     pub async fn digest_of_volume(&self, holder: &str) -> Result<ArchiveDigest, EngineError> {
+        self.digest_of(self.pack_volume(holder)).await
+    }
+
+    /// Returns the digest of an archive that this engine sends.
+    pub(super) async fn digest_of(&self, archive: Download) -> Result<ArchiveDigest, EngineError> {
         let (to_digest, queue) = mpsc::channel(QUEUE);
         let nothing_stops_it = CancellationToken::new();
-        let reading = self.read_volume(holder, None, to_digest, &nothing_stops_it, |_| ());
+        let reading = self.read_archive(archive, None, to_digest, &nothing_stops_it, |_| ());
         let (read, digested) = tokio::join!(reading, digest(queue));
         read?;
         digested.map_err(|error| self.refused("read a volume", None, &error.to_string()))
@@ -118,15 +125,14 @@ impl Engine {
             .await
     }
 
-    async fn read_volume(
+    async fn read_archive(
         &self,
-        holder: &str,
+        mut archive: Download,
         onto: Option<mpsc::Sender<io::Result<Bytes>>>,
         to_digest: mpsc::Sender<Bytes>,
         stop: &CancellationToken,
         progress: impl Fn(u64),
     ) -> Result<(), EngineError> {
-        let mut archive = self.pack_volume(holder);
         let mut read = 0;
         while let Some(chunk) = archive.next().await {
             let chunk = match chunk {
@@ -172,22 +178,33 @@ pub async fn copy(
     to: (&Engine, &str),
     progress: impl Fn(u64),
 ) -> Result<ArchiveDigest, EngineError> {
+    let unpack = |archive| to.0.unpack_volume(to.1, archive);
+    send(from.0, from.0.pack_volume(from.1), unpack, progress).await
+}
+
+/// Passes an archive of an engine to `unpack`, and returns its digest.
+pub(super) async fn send<Unpacking: Future<Output = Result<(), EngineError>>>(
+    from: &Engine,
+    download: Download,
+    unpack: impl FnOnce(BoxStream<'static, io::Result<Bytes>>) -> Unpacking,
+    progress: impl Fn(u64),
+) -> Result<ArchiveDigest, EngineError> {
     let (onto, mut archive) = mpsc::channel::<io::Result<Bytes>>(QUEUE);
     let (to_digest, queue) = mpsc::channel(QUEUE);
     let archive = futures_util::stream::poll_fn(move |context| archive.poll_recv(context));
     let failed = CancellationToken::new();
     let writing = async {
-        let written = to.0.unpack_volume(to.1, archive).await;
+        let written = unpack(archive.boxed()).await;
         if written.is_err() {
             failed.cancel();
         }
         written
     };
-    let reading = from.0.read_volume(from.1, Some(onto), to_digest, &failed, progress);
+    let reading = from.read_archive(download, Some(onto), to_digest, &failed, progress);
     let (read, written, digested) = tokio::join!(reading, writing, digest(queue));
     read?;
     written?;
-    digested.map_err(|error| from.0.refused("read a volume", None, &error.to_string()))
+    digested.map_err(|error| from.refused("read a volume", None, &error.to_string()))
 }
 
 /// Returns the digest of the tar archive whose chunks arrive in a queue.

@@ -14,3 +14,14 @@ pub struct ObservedSource {
     /// The hosts that need no change.
     pub current: BTreeSet<String>,
 }
+
+/// What a host has at the source of a bind mount.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PathContent {
+    /// Nothing, or only folders that Hoist has not copied.
+    Empty,
+    /// Only what Hoist has copied there.
+    Copied,
+    /// Other files, or the path cannot be examined.
+    Written,
+}

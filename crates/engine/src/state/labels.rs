@@ -79,7 +79,11 @@ pub const ESP: &str = "dev.hoist.esp";
 pub const MTU: &str = "dev.hoist.mtu";
 /// On a node: the kind of its host's firewall rules, and their digest.
 pub const FIREWALL: &str = "dev.hoist.firewall";
-/// On a service: the host to which its local volumes pin it.
+/// On the config that records the hosts of a volume or path: the project.
+pub const DATA: &str = "dev.hoist.data";
+/// On the same config: the record in format 1, as JSON.
+pub const DATA_RECORD: &str = "dev.hoist.data.1";
+/// On a service: the hosts to which its data pins it, separated by commas.
 pub const PINNED_TO: &str = "dev.hoist.pinned-to";
 /// On a service while a host is drained: its number of replicas, without those that the drain
 /// starts in advance.

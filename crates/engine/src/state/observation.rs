@@ -7,7 +7,7 @@ mod container;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::container::{ContainerDefinition, Health, ObservedContainer, SetAside};
-pub use super::bind_source::ObservedSource;
+pub use super::bind_source::{ObservedSource, PathContent};
 use super::labels;
 use crate::api::image_name::ImageName;
 use crate::models;
@@ -67,12 +67,23 @@ pub struct Observation {
     pub builds: BTreeMap<ImageName, ObservedBuild>,
     /// The sources of bind mounts that Hoist copies to hosts, by their path in the project folder.
     pub bind_sources: BTreeMap<std::path::PathBuf, ObservedSource>,
+    /// The records of the project's volumes and paths.
+    pub data_records: Vec<crate::api::data_records::DataRecord>,
+    /// The examined sources of bind mounts, by their path on the hosts and then by host name.
+    pub paths: BTreeMap<String, BTreeMap<String, PathContent>>,
+    /// Before a first deployment: the other projects of the same folder, with their volumes.
+    pub same_folder: BTreeMap<String, BTreeSet<String>>,
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
     /// reason.
     pub unreachable: Vec<(String, String)>,
 }
 
 impl Observation {
+    /// Returns the nodes of the cluster; none without one.
+    pub fn nodes(&self) -> &[ObservedNode] {
+        self.cluster.as_ref().map_or(&[], |cluster| &cluster.nodes)
+    }
+
     /// Returns [`Self::containers`] without one-off containers, which are not replicas.
     pub fn replica_containers(&self) -> impl Iterator<Item = &ObservedContainer> {
         self.containers.iter().filter(|found| !found.is_one_off())

@@ -5,11 +5,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::try_join;
+
 use super::labels;
 use super::observation::{
     Cluster, Observation, ObservedContainer, ObservedImage, ObservedIngress, ObservedNetwork, ObservedNode,
     ObservedObject, ObservedService, ObservedTask, ObservedVolume, PublishedPort, ServicePort, SetAside, TaskState,
 };
+use crate::api::data_records::DataRecord;
 use crate::api::image_name::ImageName;
 use crate::api::inherited_labels;
 use crate::api::objects::VersionedConfig;
@@ -145,6 +148,7 @@ async fn query_engines(
         observation.configs = found.configs;
         observation.secrets = found.secrets;
         observation.revisions = found.revisions;
+        observation.data_records = found.data_records;
         observation.last_revision = found.last_revision;
         observation.address_ranges = found.address_ranges;
         observation.subnet_size = Some(found.subnet_size);
@@ -219,6 +223,7 @@ struct ClusterObservation {
     configs: Vec<ObservedObject>,
     secrets: Vec<ObservedObject>,
     revisions: Vec<ObservedObject>,
+    data_records: Vec<DataRecord>,
     last_revision: Option<VersionedConfig>,
     ingress: ObservedIngress,
     registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
@@ -232,22 +237,25 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let system_filter = [labels::SYSTEM];
     let ingress = format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS);
     let ingress_filter = [ingress.as_str()];
-    let ((id, address_ranges, subnet_size), nodes, tasks, configs, secrets, revisions, all, system) = tokio::try_join!(
+    let ((id, address_ranges, subnet_size), nodes, tasks, configs, secrets, stored, all, system) = tokio::try_join!(
         manager.cluster_id_and_ranges(),
         manager.nodes(),
         manager.tasks(&filter),
         manager.configs(&filter),
         manager.secrets(&[labels::PROJECT]),
-        manager.versioned_configs(&revision_filter),
+        try_join(
+            manager.versioned_configs(&revision_filter),
+            manager.data_records(Some(project))
+        ),
         // External networks do not have the project's label.
         async {
             let services = manager.services(&[]).await?;
             let networks = manager.cluster_networks(&services).await?;
             Ok((services, networks))
         },
-        futures_util::future::try_join(manager.tasks(&system_filter), manager.configs(&ingress_filter)),
+        try_join(manager.tasks(&system_filter), manager.configs(&ingress_filter)),
     )?;
-    let (all_services, networks) = all;
+    let ((all_services, networks), (revisions, data_records)) = (all, stored);
     let (services, other_services) =
         (all_services.iter().cloned()).partition(|service| inherited_labels::holds(&service.labels, &own));
     let number = |config: &&VersionedConfig| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok();
@@ -274,6 +282,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         secrets: secrets.iter().filter(is_own).cloned().collect(),
         revisions: revisions.into_iter().map(VersionedConfig::into_object).collect(),
         last_revision,
+        data_records,
         ingress: ObservedIngress {
             secrets,
             unused_configs: unused_configs(ingress_configs, &all_services),

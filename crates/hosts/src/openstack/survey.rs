@@ -1,6 +1,7 @@
 //! Queries the pool's resources in the cloud. Uses lists, and never one call per server.
 
 use super::error::CloudError;
+use super::lookup::host_of_port;
 use super::mark;
 use super::observed::{ObservedCloud, Server, read};
 use super::request::{CloudRequest, CloudService};
@@ -30,6 +31,35 @@ pub async fn servers(creator: &ResourceCreator) -> Result<Vec<Server>, CloudErro
         )?;
     }
     Ok(servers)
+}
+
+/// Returns the hosts whose port has a server that Nova does not list, each with the reason. Nova
+/// leaves out the servers of a cell that is down, and still answers 200.
+pub async fn unlisted(creator: &ResourceCreator, cloud: &ObservedCloud) -> Result<Vec<(String, String)>, CloudError> {
+    let mut hosts = Vec::new();
+    for port in cloud
+        .ports
+        .iter()
+        .filter(|port| port.device_owner.starts_with("compute:"))
+    {
+        let (id, host) = (&port.device_id, host_of_port(cloud, &creator.pool, port));
+        let is_listed = id.is_empty() || cloud.servers.iter().any(|server| server.id == *id);
+        let Some(host) = host.filter(|_| !is_listed && mark::is_of_pool(port, &creator.pool)) else {
+            continue;
+        };
+        let request = CloudRequest::get(CloudService::Compute, format!("servers/{id}"), "read a server");
+        let is_gone = match creator.session.call(&request).await {
+            Ok(found) => matches!(found["server"]["status"].as_str(), Some("DELETED" | "SOFT_DELETED")),
+            Err(error @ CloudError::Interrupted { .. }) => return Err(error),
+            Err(error) => error.is_not_found(),
+        };
+        // The request of an interrupted run may have arrived after the list was read.
+        if !is_gone && !servers(creator).await?.iter().any(|server| server.id == *id) {
+            let reason = format!("its port belongs to server {id}, which the cloud leaves out of the pool's list");
+            hosts.push((host.to_owned(), reason));
+        }
+    }
+    Ok(hosts)
 }
 
 fn is_foreign(session: &CloudSession, project: Option<&str>) -> bool {

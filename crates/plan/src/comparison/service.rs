@@ -293,8 +293,7 @@ pub(crate) fn differences(
 /// names of the file.
 fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project: &Project) -> Value {
     let mut spec = spec.clone();
-    let pin = spec.labels.as_ref().and_then(|own| own.get(labels::PINNED_TO));
-    let pin = pin.map(|host| format!("node.labels.{} == {host}", labels::HOST));
+    let pin = spec.labels.as_ref().and_then(|own| own.get(labels::PINNED_TO)).cloned();
     if let Some(own) = spec.labels.as_mut() {
         own.retain(|label, _| !is_own_label(label));
     }
@@ -312,7 +311,7 @@ fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project:
             .as_mut()
             .and_then(|placement| placement.constraints.as_mut());
         if let (Some(constraints), Some(pin)) = (constraints, pin) {
-            constraints.retain(|constraint| *constraint != pin);
+            constraints.retain(|constraint| !crate::swarm::pin::is_part(constraint, &pin));
         }
         if let Some(attached) = template.networks.as_mut() {
             attached.retain_mut(|network| {

@@ -18,7 +18,7 @@ use super::{container_spec, shared_host};
 use crate::operations::revision::Digests;
 use crate::placement::{PlacementFailure, ReplicaCount, Reservation};
 use crate::plan_builder::{PlanBuilder, readiness};
-use crate::resources::{anonymous_volumes, volumes};
+use crate::resources::anonymous_volumes;
 use crate::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement};
 use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{Cluster, ObservedContainer, ObservedNode};
@@ -272,23 +272,16 @@ fn hosts(
             usize::try_from(replicas).unwrap_or(0)
         ]);
     };
-    let observed = builder.situation.observed;
-    let mut fitting = placement::fitting(service, &cluster.nodes)?;
     let shared = shared_host::host(builder, service, replicas, &cluster.nodes);
     // New volumes are created on the shared host.
     let shared_node = (shared.as_ref()).and_then(|host| ObservedNode::of_host(&cluster.nodes, host));
-    let pinned = volumes::pinned_host(
-        builder.project,
-        service,
-        observed,
-        None,
-        shared_node.map_or(&cluster.nodes[..], std::slice::from_ref),
-        &mut builder.pins,
-    )?;
-    let only = pinned.or(shared);
-    if let Some(host) = &only {
-        fitting.retain(|node| node.host_name() == host);
+    let mut allowed = builder.pin_containers(service, shared_node.map_or(&cluster.nodes[..], std::slice::from_ref))?;
+    if allowed.is_empty() {
+        allowed.extend(shared);
     }
+    let is_allowed = |host: &str| allowed.is_empty() || allowed.iter().any(|own| own == host);
+    let mut fitting = placement::fitting(service, &cluster.nodes)?;
+    fitting.retain(|node| is_allowed(node.host_name()));
     let global = matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob);
     if !global {
         check_ports(fitting.len())?;
@@ -304,6 +297,7 @@ fn hosts(
             let moves = builder.intent.new_host(&service.name, *number);
             Some((*number, moves.unwrap_or(&found.first()?.host).clone()))
         })
+        .filter(|(_, host)| is_allowed(host))
         .collect();
     let demand = placement::PlacementRequest {
         service: &service.name,
@@ -317,9 +311,9 @@ fn hosts(
         most_per_host: service.deploy.max_replicas_per_node,
         reserved: Reservation::of_service(service),
         ports: &ports,
-        only: only.as_deref(),
+        only: None,
         present: &present,
-        affinity: affinity::affinity(builder, service, cluster)?,
+        affinity: affinity::affinity(builder, service, cluster)?.only_on(&allowed, &cluster.nodes),
     };
     let placed = builder.placer.as_mut().map(|placer| placer.place(&demand));
     match placed.unwrap_or_else(|| Ok(Vec::new())) {

@@ -4,7 +4,6 @@
 //! Considers running and already planned containers. Dependencies are planned first.
 
 use crate::plan_builder::PlanBuilder;
-use crate::resources::volumes;
 use crate::running_service::RunningService;
 use crate::swarm::service_changes::is_global;
 use crate::{Action, placement};
@@ -32,9 +31,9 @@ pub(crate) fn host(
     let own = placement::fitting(service, nodes).ok()?;
     let common = own.iter().filter(|node| others.iter().all(|other| fits(other, node)));
     let mut common: Vec<&str> = common.map(|node| node.host_name()).collect();
-    for key in others.iter().flat_map(|other| volumes::local_volumes(project, other)) {
-        let holders = volumes::instances(project, key, observed);
-        common.retain(|host| holders.is_empty() || holders.iter().any(|volume| volume.host == *host));
+    for other in &others {
+        let holders = builder.pins.hosts_with_data(project, other, observed);
+        common.retain(|host| holders.is_empty() || holders.iter().any(|holder| holder == host));
     }
     others.iter().find_map(planned).or_else(|| {
         let current = host_of_containers(builder, &service.name).filter(|host| common.contains(&host.as_str()));
@@ -74,7 +73,7 @@ pub(crate) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bo
 
 /// Returns the service, followed by all services that share a network, namespace or volumes with
 /// it, directly or indirectly.
-fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
+pub(crate) fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
     let mut group = vec![service];
     let mut next = 0;
     while let Some(member) = group.get(next).copied() {

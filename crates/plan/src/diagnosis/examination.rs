@@ -24,6 +24,8 @@ pub struct Examination {
     pub hosts: Vec<ExaminedHost>,
     /// `None` if no manager has a leader.
     pub cluster: Option<Result<ClusterState, String>>,
+    /// The data of the project on hosts that are gone.
+    pub lost_data: Vec<crate::data::LostData>,
     /// The running containers on overlay networks.
     pub replicas: Vec<Replica>,
     pub probes: Vec<Probe>,

@@ -208,7 +208,9 @@ impl Twin {
                         source,
                         create_host_path,
                         ..
-                    } if crate::resources::project_files::inside(&project.directory, source).is_none() => {
+                    } if crate::resources::project_files::inside(&project.directory, source).is_none()
+                        && !project.canonical.outer_sources.contains_key(source) =>
+                    {
                         *create_host_path = true;
                         self.changes.push(format!(
                             "service `{}` mounts `{source}` of the twin's hosts, without the real data",

@@ -4,6 +4,7 @@
 //! [`Inventory::check`].
 
 mod error;
+pub mod lost_volumes;
 pub mod placement;
 #[cfg(test)]
 mod tests;
@@ -19,13 +20,18 @@ use serde_json::Value;
 pub use error::BackupError;
 
 use super::revision::{Applied, FailedChange, Revision};
+use crate::data::DataSource;
+use crate::resources::{project_files, volumes};
 use crate::{ObjectKind, digest};
 use hoist_compose::{Project, plain_yaml, print};
 use hoist_engine::labels;
+use hoist_engine::observation::ObservedVolume;
 use hoist_engine::volume_copy::ArchiveDigest;
 
-/// The version of the format that this program writes and reads.
+/// The format of a backup whose sources are inside their project folders, with one copy each.
 pub const FORMAT: u32 = 1;
+/// The format of a backup with other sources, which former versions must not restore in part.
+pub const FORMAT_WITH_PATHS: u32 = 2;
 /// The top-level keys of a Compose file that define its hosts.
 const HOST_KEYS: [&str; 3] = ["x-hosts", "x-openstack", "x-pool"];
 
@@ -77,10 +83,10 @@ pub struct SavedObject {
     pub content: Vec<u8>,
 }
 
-/// The hosts' copy of a file or folder of the project.
+/// The source of a bind mount on one host.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SavedSource {
-    /// Relative to the project folder.
+    /// Relative to the project folder, or an absolute path of the host.
     pub path: PathBuf,
     pub host: String,
     /// The files as Hoist had copied them, in the format of the host's manifest.
@@ -123,6 +129,30 @@ pub struct SavedStream {
     pub sha256: String,
 }
 
+impl SavedSource {
+    /// Describes the copy as a volume, for the code that places both alike.
+    pub fn as_volume(&self, project: &str) -> SavedVolume {
+        SavedVolume {
+            name: project_files::on_host(project, &self.path),
+            host: self.host.clone(),
+            labels: [(labels::PROJECT.to_owned(), project.to_owned())].into(),
+            archive: self.archive.clone(),
+        }
+    }
+}
+
+impl SavedVolume {
+    /// Returns whether this is a copy of a volume or path of the project.
+    pub fn is_of(&self, project: &Project, source: &DataSource) -> bool {
+        let found = ObservedVolume {
+            name: self.name.clone(),
+            labels: self.labels.clone(),
+            ..ObservedVolume::default()
+        };
+        self.name == source.name || volumes::is_instance(project, &source.key, &found)
+    }
+}
+
 impl SavedArchive {
     pub fn new(stream: usize, found: &ArchiveDigest) -> SavedArchive {
         SavedArchive {
@@ -161,6 +191,19 @@ impl SavedProject {
 }
 
 impl Inventory {
+    /// Returns the oldest format that can describe the content.
+    pub fn needed_format(&self) -> u32 {
+        let is_plain = |project: &SavedProject| {
+            let mut paths = BTreeSet::new();
+            (project.files.iter()).all(|source| is_relative(&source.path) && paths.insert(&source.path))
+        };
+        if self.projects.iter().all(is_plain) {
+            FORMAT
+        } else {
+            FORMAT_WITH_PATHS
+        }
+    }
+
     /// Checks everything that becomes a part of a path, a URL or a label.
     ///
     /// # Errors
@@ -186,8 +229,12 @@ impl Inventory {
             }
             for source in &project.files {
                 let mut entries = source.entries.as_object().into_iter().flatten();
-                let is_below = |path: &Path| is_relative(path) && path.starts_with(&source.path);
-                let holds = is_relative(&source.path) && entries.all(|(path, _)| is_below(Path::new(path)));
+                let name = match self.format {
+                    FORMAT_WITH_PATHS => without_start(&source.path),
+                    _ => source.path.clone(),
+                };
+                let is_below = |path: &Path| is_relative(path) && path.starts_with(&name);
+                let holds = is_relative(&name) && entries.all(|(path, _)| is_below(Path::new(path)));
                 require(holds, "path", &source.path.to_string_lossy())?;
                 streams.push(source.archive.stream);
             }
@@ -214,6 +261,16 @@ fn is_name(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.len() <= 255
         && (name.chars()).all(|letter| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-' | '.'))
+}
+
+/// Removes the root, or each `..` at the start.
+fn without_start(path: &Path) -> PathBuf {
+    let after_parents = || {
+        path.components()
+            .skip_while(|part| *part == Component::ParentDir)
+            .collect()
+    };
+    path.strip_prefix("/").map_or_else(|_| after_parents(), Path::to_owned)
 }
 
 fn is_relative(path: &Path) -> bool {

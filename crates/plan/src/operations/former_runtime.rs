@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::orphans;
 use crate::Action;
 use crate::containers::container_changes;
+use crate::data;
 use crate::plan_builder::PlanBuilder;
-use crate::resources::volumes;
 use crate::swarm::runtime::Runtime;
 use hoist_compose::model::Service;
 use hoist_engine::labels;
@@ -42,7 +42,7 @@ pub(crate) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &R
         },
     };
     let publishes = service.ports.iter().any(|port| port.published.is_some());
-    if publishes || !volumes::local_volumes(builder.project, service).is_empty() {
+    if publishes || !data::of_service(builder.project, service).is_empty() {
         let steps = former.remove(builder, service, &[]);
         builder
             .freeing_steps

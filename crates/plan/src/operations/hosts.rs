@@ -198,6 +198,11 @@ pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifferenc
         .collect();
     nodes.extend(missing);
     for node in nodes {
+        let name = node.host_name();
+        if !difference.stopped.contains(name) && difference.create.iter().any(|new| new.name == name) {
+            // A new machine gets a new node, and has none of the data.
+            node.id.clear();
+        }
         // Hosts that are not ready now become ready before services change. Other nodes keep their
         // state, for example a node that joined but never reported its name.
         node.ready |= wanted.keys().any(|name| node.host_name() == name.as_str());

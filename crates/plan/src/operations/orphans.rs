@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::rolling::{self, SharedPort};
 use crate::containers::container_changes;
+use crate::data;
 use crate::plan_builder::PlanBuilder;
 use crate::replacement::replaces;
-use crate::resources::volumes;
 use crate::running_service::{RunningService, is_orphan};
 use crate::swarm::service_changes::is_global;
 use crate::{Action, ingress};
@@ -94,19 +94,24 @@ fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &
         return None;
     }
     let mounted = orphan.volumes();
-    let keys = volumes::local_volumes(builder.project, service);
-    let shared = keys
+    let mut sources = data::of_service(builder.project, service);
+    sources.retain(|source| !source.is_path() || builder.pins.of_service(service).is_some());
+    let shared = sources
         .into_iter()
-        .find(|key| mounted.contains(builder.project.volumes[*key].name.as_str()))?;
+        .find(|source| mounted.contains(source.name.as_str()))?
+        .key;
     Some(format!("only one of them can use volume `{shared}` at a time"))
 }
 
 impl<'a> Orphan<'a> {
-    /// Returns the names of the mounted volumes.
+    /// Returns the names of the mounted volumes, and the mounted paths.
     fn volumes(&self) -> BTreeSet<&'a str> {
-        let of_services = self.services.iter().copied().flat_map(volumes_of);
+        let of_services = self.services.iter().flat_map(|found| data::mounted_by(&found.spec));
+        let binds = self.containers.iter().flat_map(|found| &found.details.writable_binds);
         let of_containers = self.containers.iter().flat_map(|container| &container.volumes);
         of_services
+            .map(|(name, _)| name)
+            .chain(binds.map(String::as_str))
             .chain(of_containers.map(|volume| volume.name.as_str()))
             .collect()
     }

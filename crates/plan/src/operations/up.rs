@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::{former_runtime, handover, orphans, rolling};
 use crate::containers::container_changes::provide_volume;
 use crate::containers::shared_host;
+use crate::data::{self, Pins};
 use crate::ingress::{self, IngressError};
 use crate::placement::{Placer, Reservation};
 use crate::plan_builder::{PlanBuilder, Situation};
 use crate::preflight::PreflightError;
 use crate::resources::objects::{self, Objects};
-use crate::resources::volumes::Pins;
 use crate::resources::{encryption, host_paths, images, mtu, networks, recreated};
 use crate::running_service::RunningService;
 use crate::swarm::runtime::{self, Runtime};
@@ -44,10 +44,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         images: HashMap::new(),
         objects: Vec::new(),
         services: HashMap::new(),
-        pins: match intent {
-            Intent::Move { volumes, .. } => Pins::with(volumes),
-            _ => Pins::default(),
-        },
+        pins: Pins::new(project, situation.observed, intent),
         container_hosts: BTreeMap::new(),
         claims: BTreeMap::new(),
         replaced: BTreeSet::new(),
@@ -125,6 +122,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     } else {
         Objects::default()
     };
+    pin_before_copies(&mut builder, &chosen);
     host_paths::copy_project_files(&mut builder, &involved);
     orphans::remove_blocking_orphans(&mut builder, &chosen);
     let mut planned_services = Vec::new();
@@ -178,6 +176,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     if !errors.is_empty() {
         return Err(errors);
     }
+    data::notes::add(&mut builder, &planned_services);
     if let Some(mirror) = mirror {
         registry_mirror::pull_after(&mut builder, mirror);
     }
@@ -188,6 +187,17 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     }
     objects::remove_stale(&mut builder, &objects);
     Ok(builder.plan)
+}
+
+/// Chooses the hosts of data early, so that only they get a copy of its first files. Containers
+/// that share namespaces have to wait for the hosts of their partners.
+fn pin_before_copies(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
+    let (project, observed) = (builder.project, builder.situation.observed);
+    for service in services {
+        if !builder.pins.ties.sources(&service.name).is_empty() && shared_host::group(project, service).len() == 1 {
+            let _reported_with_the_service = builder.pins.choose(project, service, observed, observed.nodes());
+        }
+    }
 }
 
 /// Plans a service on its runtime in a cluster, and removes its remaining replicas on the other

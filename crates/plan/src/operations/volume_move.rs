@@ -2,18 +2,24 @@
 //! where an interrupted move continues.
 //!
 //! Until a copy is known to be complete, the original has the valid data. From then on, the copy
-//! has it. A config in the cluster marks a complete copy, independently of the copy itself.
+//! has it. The record of the data says which one that is. Former versions of Hoist know no records,
+//! so a config in the cluster also marks a complete copy.
 
+mod error;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
+pub use error::VolumeMoveError;
+
 use super::in_service;
+use crate::data::location::Location;
+use crate::data::{self, Absence, DataSource, LostData, Ties};
 use crate::resources::volumes;
-use crate::swarm::{replicas, service_spec};
+use crate::swarm::{pin, replicas};
 use crate::{order, placement};
-use hoist_compose::model::{DeployMode, Project, Service};
+use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedObject, ObservedService, ObservedVolume};
 use hoist_engine::{Observation, labels, models};
 
@@ -43,7 +49,7 @@ impl VolumeMove {
 pub struct MovingVolume {
     /// Key in the Compose file.
     pub key: String,
-    /// Name in the engine.
+    /// Name in the engine, or path on the hosts.
     pub name: String,
     pub stage: Stage,
 }
@@ -60,90 +66,6 @@ pub enum Stage {
     Return { unfinished: String },
     /// The data is only on the new host.
     OnTarget,
-}
-
-/// Why a volume cannot move.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum VolumeMoveError {
-    #[error("project `{project}` runs on one engine: its volumes cannot move to another host")]
-    OneEngine { project: String },
-    #[error("no volume `{volume}` in project `{project}`")]
-    NoSuchVolume {
-        volume: String,
-        project: String,
-        known: Vec<String>,
-    },
-    #[error("no host `{host}` in the cluster")]
-    NoSuchHost { host: String, known: Vec<String> },
-    #[error("volume `{volume}` is not on any host yet")]
-    Nowhere { volume: String },
-    #[error("volume `{volume}` is not a local volume: its driver or options determine where its data is stored")]
-    NotLocal { volume: String },
-    #[error("volume `{volume}` is on several hosts: {}", hosts.join(", "))]
-    Several { volume: String, hosts: Vec<String> },
-    #[error("service `{service}` runs on every host, with a volume `{volume}` on each")]
-    EveryHost { service: String, volume: String },
-    #[error(
-        "service `{service}` has an unconfirmed upgrade: its previous version needs the volume on its current host"
-    )]
-    Unconfirmed { service: String },
-    #[error("service `{service}` is a running job: stopping it would discard its work")]
-    JobRunning { service: String },
-    #[error("host `{host}` {reason}")]
-    HostUnfit { host: String, reason: String },
-    #[error("service `{service}` cannot run on `{host}`: {rule}")]
-    Excluded {
-        service: String,
-        host: String,
-        rule: String,
-    },
-    #[error("host `{host}` already has another volume `{volume}` with its own data")]
-    Taken { volume: String, host: String },
-    #[error("volume `{volume}` on `{host}` is also used by {user}, which does not belong to this project")]
-    InUse { volume: String, host: String, user: String },
-    #[error(
-        "the copy of volume `{volume}` on `{host}` differs from the data that was read on `{from}`, and was removed"
-    )]
-    Differs { volume: String, host: String, from: String },
-}
-
-impl VolumeMoveError {
-    /// Returns a hint: what to do about the error.
-    pub fn hint(&self) -> Option<String> {
-        Some(match self {
-            VolumeMoveError::OneEngine { .. } => "add hosts under `x-hosts`".into(),
-            VolumeMoveError::NoSuchVolume { known, .. } if known.is_empty() => {
-                "the project has no named volumes".into()
-            }
-            VolumeMoveError::NoSuchVolume { known, .. } => {
-                format!("use one of the project's volumes: {}", known.join(", "))
-            }
-            VolumeMoveError::NoSuchHost { known, .. } => {
-                format!("use one of the cluster's hosts: {}", known.join(", "))
-            }
-            VolumeMoveError::Nowhere { .. } => "run `hoist up` to create it on the host of its service".into(),
-            VolumeMoveError::Several { .. } | VolumeMoveError::Taken { .. } => {
-                "check the data in these volumes, then run `docker volume rm` on the hosts whose copy you do not \
-                 need"
-                    .into()
-            }
-            VolumeMoveError::HostUnfit { .. } => "run `hoist hosts ls` to see the state of the hosts".into(),
-            VolumeMoveError::Unconfirmed { service } => {
-                format!("run `hoist confirm {service}` or `hoist rollback {service}` first")
-            }
-            VolumeMoveError::JobRunning { .. } => {
-                "move the volume once the job has completed (`hoist ps --all`)".into()
-            }
-            VolumeMoveError::Excluded { .. } => {
-                "change `deploy.placement.constraints`, or add a matching label to the host".into()
-            }
-            VolumeMoveError::InUse { .. } => "remove that container first".into(),
-            VolumeMoveError::Differs { .. } => {
-                "make sure that nothing else writes to the volume, and run the same command again".into()
-            }
-            VolumeMoveError::NotLocal { .. } | VolumeMoveError::EveryHost { .. } => return None,
-        })
-    }
 }
 
 /// Plans the move of a volume, which is given by its key or by its name in the engine. `marks`: the
@@ -164,20 +86,8 @@ pub fn volume_move(
             project: project.name.clone(),
         });
     };
-    let found = project
-        .volumes
-        .iter()
-        .find(|(key, _)| *key == volume || names(project, observed, key).iter().any(|(_, name)| *name == volume));
-    let Some((first, known)) = found else {
-        return Err(VolumeMoveError::NoSuchVolume {
-            volume: volume.to_owned(),
-            project: project.name.clone(),
-            known: project.volumes.keys().cloned().collect(),
-        });
-    };
-    if !known.is_local() {
-        return Err(VolumeMoveError::NotLocal { volume: first.clone() });
-    }
+    let ties = Ties::current(project, observed);
+    let first = find(project, observed, &ties, volume)?;
     let Some(node) = ObservedNode::of_host(&cluster.nodes, to) else {
         return Err(VolumeMoveError::NoSuchHost {
             host: to.to_owned(),
@@ -195,12 +105,9 @@ pub fn volume_move(
             reason: reason.to_owned(),
         });
     }
-    let (keys, services) = together(project, first)?;
-    // The options name a folder or a device of the host, which a copy on another host lacks.
-    if let Some(key) = keys.iter().find(|key| !project.volumes[**key].driver_opts.is_empty()) {
-        return Err(VolumeMoveError::NotLocal {
-            volume: (*key).to_owned(),
-        });
+    let (sources, services) = together(project, &ties, first)?;
+    for source in &sources {
+        check_source(project, observed, source)?;
     }
     let upgraded = in_service::states(observed);
     for service in &services {
@@ -224,20 +131,44 @@ pub fn volume_move(
     }
     let mut stale_marks = Vec::new();
     let mut moving_volumes = Vec::new();
-    for (key, name) in keys.into_iter().flat_map(|key| names(project, observed, key)) {
-        let holders: Vec<&ObservedVolume> = observed.volumes.iter().filter(|volume| volume.name == *name).collect();
+    let is_inner =
+        |inner: &DataSource| (sources.iter()).any(|outer| outer != inner && data::contains(&outer.name, &inner.name));
+    let outermost = sources.iter().filter(|source| !is_inner(source));
+    for (source, name) in outermost.flat_map(|source| names(project, observed, source)) {
+        let (key, location) = (source.key.as_str(), Location::of(project, source, observed));
+        // Only a record is certain: a move pins the services after it has marked the copy.
+        let in_use = location.record.map(|_| location.used_holders()).unwrap_or_default();
+        let copies = location.copies();
+        let mut holders: Vec<&ObservedVolume> = copies.iter().filter(|volume| volume.name == *name).collect();
+        let used = || copies.iter().filter(|copy| in_use.contains_key(&copy.host));
+        // A host that has returned after a restore has an old volume of the same name.
+        holders.retain(|other| {
+            let is_related = |own: &ObservedVolume| {
+                own.host == other.host || volumes::is_copy(own, other) || volumes::is_copy(other, own)
+            };
+            in_use.is_empty() || other.host == to || used().any(is_related)
+        });
         let own_marks = marks
             .iter()
             .filter(|mark| mark.labels.get(labels::MOVED_VOLUME) == Some(name));
         let (valid, stale): (Vec<_>, Vec<_>) = own_marks.partition(|mark| is_valid(mark, &holders));
         stale_marks.extend(stale.into_iter().map(|mark| mark.name.clone()));
-        if let Some(host) = silent_holder(observed, &services, name, &holders, to) {
+        if in_use.is_empty()
+            && let Some(host) = silent_holder(observed, &services, name, &holders, to)
+        {
             return Err(VolumeMoveError::HostUnfit {
                 host,
                 reason: format!("does not answer, and volume `{key}` may be there"),
             });
         }
-        let stage = stage(key, &holders, &valid, to)?;
+        let is_complete = |from: &str, to: &str| {
+            let has_mark = valid.iter().any(|mark| {
+                let is = |label: &str, host: &str| mark.labels.get(label).map(String::as_str) == Some(host);
+                is(labels::MOVED_FROM, from) && is(labels::MOVED_TO, to)
+            });
+            in_use.contains_key(to) || has_mark && (in_use.is_empty() || pinned(observed, &services, to))
+        };
+        let stage = stage(key, &holders, is_complete, to)?;
         if let Stage::Copy { discard: true, .. } = stage {
             stale_marks.extend(valid.into_iter().map(|mark| mark.name.clone()));
         }
@@ -260,44 +191,92 @@ pub fn volume_move(
     })
 }
 
-/// Returns pairs of a volume's key and its name on the engines. There are several names if each
-/// replica has its own volume.
-fn names<'a>(project: &'a Project, observed: &'a Observation, key: &'a str) -> BTreeSet<(&'a str, &'a String)> {
-    let found = volumes::instances(project, key, observed);
-    match found.is_empty() {
-        true => BTreeSet::from([(key, &project.volumes[key].name)]),
-        false => found.into_iter().map(|volume| (key, &volume.name)).collect(),
+/// Returns the volume or path that an operator means by a word.
+fn find(project: &Project, observed: &Observation, ties: &Ties, word: &str) -> Result<DataSource, VolumeMoveError> {
+    let mut paths = data::of_project(project);
+    paths.extend(ties.all_sources().into_iter().cloned());
+    let volumes = project.volumes.keys().map(|key| data::of_volume(project, key));
+    let all: Vec<DataSource> = volumes.chain(paths.into_iter().filter(DataSource::is_path)).collect();
+    let has_name = |source| names(project, observed, source).iter().any(|(_, name)| *name == word);
+    let found = all.iter().find(|source| source.is_called(word) || has_name(source));
+    found.cloned().ok_or_else(|| VolumeMoveError::NoSuchVolume {
+        volume: word.to_owned(),
+        project: project.name.clone(),
+        known: all.iter().map(|source| source.key.clone()).collect(),
+    })
+}
+
+/// Fails if a source is not a folder on one host that answers.
+fn check_source(project: &Project, observed: &Observation, source: &DataSource) -> Result<(), VolumeMoveError> {
+    let (volume, location) = (source.key.clone(), Location::of(project, source, observed));
+    let is_plain = match project.volumes.get(&source.key) {
+        // The options name a folder or a device of the host, which a copy on another host lacks.
+        Some(defined) => defined.is_local() && defined.driver_opts.is_empty(),
+        None => !source.name.contains("{{"),
+    };
+    if !is_plain {
+        return Err(VolumeMoveError::NotLocal { volume });
+    }
+    let is_lost = |lost: &LostData| {
+        lost.volumes.contains(&volume) && (location.record.is_some() || lost.absence != Absence::Down)
+    };
+    if let Some(lost) = data::lost(project, observed).into_iter().find(is_lost) {
+        return Err(VolumeMoveError::Lost(lost));
+    }
+    let hosts: Vec<String> = location.used_holders().into_keys().collect();
+    match location.record {
+        None if source.is_path() => Err(VolumeMoveError::Nowhere { volume }),
+        Some(_) if hosts.len() > 1 => Err(VolumeMoveError::Several { volume, hosts }),
+        _ => Ok(()),
     }
 }
 
-/// Returns the volumes that must move together because services mount them together, and these
+/// Returns pairs of a source and its name on the engines. There are several names if each replica
+/// has its own volume.
+fn names<'a>(
+    project: &Project,
+    observed: &'a Observation,
+    source: &'a DataSource,
+) -> BTreeSet<(&'a DataSource, &'a String)> {
+    let found = volumes::instances(project, &source.key, observed);
+    if found.is_empty() {
+        return BTreeSet::from([(source, &source.name)]);
+    }
+    found.into_iter().map(|volume| (source, &volume.name)).collect()
+}
+
+/// Returns the sources that must move together because services mount them together, and these
 /// services.
-fn together<'a>(project: &'a Project, first: &'a str) -> Result<(Vec<&'a str>, Vec<&'a Service>), VolumeMoveError> {
-    let mut keys = vec![first];
+fn together<'a>(
+    project: &'a Project,
+    ties: &Ties,
+    first: DataSource,
+) -> Result<(Vec<DataSource>, Vec<&'a Service>), VolumeMoveError> {
+    let mut sources = vec![first];
     let mut services: Vec<&Service> = Vec::new();
     let mut next = 0;
-    while let Some(key) = keys.get(next).copied() {
+    while let Some(source) = sources.get(next).cloned() {
         for service in project.services.values() {
-            let mounted = volumes::local_volumes(project, service);
-            if !mounted.contains(&key) || services.iter().any(|known| known.name == service.name) {
-                continue;
-            }
-            if matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob) {
+            let own = ties.sources(&service.name);
+            if own.is_empty() && data::of_service(project, service).contains(&source) {
                 return Err(VolumeMoveError::EveryHost {
                     service: service.name.clone(),
-                    volume: key.to_owned(),
+                    volume: source.key,
                 });
             }
+            if !own.contains(&source) || services.iter().any(|known| known.name == service.name) {
+                continue;
+            }
             services.push(service);
-            for other in mounted {
-                if !keys.contains(&other) {
-                    keys.push(other);
+            for other in own {
+                if !sources.contains(other) {
+                    sources.push(other.clone());
                 }
             }
         }
         next += 1;
     }
-    Ok((keys, services))
+    Ok((sources, services))
 }
 
 /// Returns an unreachable host that may have the data: the source of a copy, or the host that a
@@ -347,15 +326,9 @@ fn is_valid(mark: &ObservedObject, holders: &[&ObservedVolume]) -> bool {
 fn stage(
     key: &str,
     holders: &[&ObservedVolume],
-    marks: &[&ObservedObject],
+    marked: impl Fn(&str, &str) -> bool,
     to: &str,
 ) -> Result<Stage, VolumeMoveError> {
-    let marked = |from: &str, to: &str| {
-        marks.iter().any(|mark| {
-            let is = |label: &str, host: &str| mark.labels.get(label).map(String::as_str) == Some(host);
-            is(labels::MOVED_FROM, from) && is(labels::MOVED_TO, to)
-        })
-    };
     let (on_target, elsewhere): (Vec<&ObservedVolume>, Vec<&ObservedVolume>) =
         holders.iter().copied().partition(|holder| holder.host == to);
     match (on_target.as_slice(), elsewhere.as_slice()) {
@@ -429,11 +402,10 @@ pub fn started(service: &ObservedService, constraints: Option<&[String]>, host: 
     let before: Option<u64> = own
         .remove(labels::REPLICAS_MOVING)
         .and_then(|before| before.parse().ok());
-    own.insert(labels::PINNED_TO.to_owned(), host.to_owned());
     let replicas = before.or(service.replicas).unwrap_or(1);
     if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
         replicated.replicas = i64::try_from(replicas).ok();
     }
-    service_spec::pin(&mut spec, host);
+    pin::set(&mut spec, &[host.to_owned()], &[]);
     spec
 }

@@ -56,6 +56,19 @@ pub struct HostAffinity {
     pub broken: BTreeMap<String, u64>,
 }
 
+impl HostAffinity {
+    /// Excludes all but these hosts, unless there are none.
+    pub(crate) fn only_on(mut self, hosts: &[String], nodes: &[ObservedNode]) -> Self {
+        for other in nodes.iter().map(|node| node.host_name().to_owned()) {
+            if !hosts.is_empty() && !hosts.contains(&other) {
+                self.never
+                    .insert(other, format!("the service must run on {}", hosts.join(", ")));
+            }
+        }
+        self
+    }
+}
+
 /// Why not all replicas of a service got a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PlacementFailure {

@@ -135,10 +135,10 @@ fn nodes_of_service<'a>(
     cluster: &'a Cluster,
     service: &Service,
 ) -> BTreeMap<&'a str, &'a ObservedNode> {
-    let pinned_to = builder.pins.of_service(builder.project, service);
+    let pinned_to = builder.pins.of_service(service);
     let suits = |node: &ObservedNode| {
         placement::broken(&service.deploy.constraints, node).is_none()
-            && pinned_to.is_none_or(|host| host == node.host_name())
+            && pinned_to.is_none_or(|hosts| hosts.iter().any(|host| host == node.host_name()))
     };
     let nodes = cluster.nodes.iter().filter(|node| node.manager || suits(node));
     let names = nodes.map(ObservedNode::host_name);

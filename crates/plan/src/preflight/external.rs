@@ -70,8 +70,8 @@ fn missing_volumes(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Prefligh
     let (project, observed) = (builder.project, builder.situation.observed);
     let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
     let is_global = matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob);
-    let hosts: Vec<&str> = match builder.pins.of_service(project, service) {
-        Some(host) if !is_global => vec![host],
+    let hosts: Vec<&str> = match builder.pins.of_service(service) {
+        Some(hosts) => hosts.iter().map(String::as_str).collect(),
         _ if is_global => {
             let fitting = placement::fitting(service, nodes).unwrap_or_default();
             fitting.into_iter().map(|node| node.host_name()).collect()

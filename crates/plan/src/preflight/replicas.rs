@@ -23,9 +23,9 @@ impl<'a> Workload<'a> {
     /// Returns `None` if the service has no replicas, or the planner found no hosts for them.
     pub(super) fn of(builder: &PlanBuilder<'_>, service: &'a Service, as_containers: bool) -> Option<Self> {
         let observed = builder.situation.observed;
-        let mut hosts = match builder.pins.of_service(builder.project, service) {
+        let mut hosts = match builder.pins.of_service(service) {
             _ if as_containers => builder.container_hosts.get(&service.name)?.clone(),
-            Some(host) if !is_global(service) => vec![host.clone()],
+            Some(hosts) => hosts.to_vec(),
             _ => {
                 let fitting = placement::fitting(service, &observed.cluster.as_ref()?.nodes).ok()?;
                 fitting.iter().map(|node| node.host_name().to_owned()).collect()
@@ -68,7 +68,9 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -
         let writes = |mount: &Mount| {
             !mount.read_only && matches!(&mount.kind, MountKind::Volume { volume: Some(own), .. } if own == key)
         };
-        if let Some(writer) = several().find(|workload| workload.service.mounts.iter().any(writes)) {
+        if let Some(writer) = several()
+            .find(|workload| workload.replicas > workload.hosts.len() && workload.service.mounts.iter().any(writes))
+        {
             let message = format!(
                 "several replicas of service `{}` write to the same volume `{key}`, which can damage its data; \
                  if they are meant to share it, set `x-shared: true` for the volume",

@@ -1,6 +1,6 @@
 //! Determines which hosts hold data and must not be removed without a confirmation.
 //!
-//! A named local volume is on one host and is lost with it. This module removes nothing. Its
+//! [Data](crate::data) is lost with its host. This module removes nothing. Its
 //! callers decide what happens if the operator insists.
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use hoist_hosts::{Host, ProviderKind};
 /// The data on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostData {
-    /// Names of the volumes. Empty: no data is lost with the host.
+    /// Names of the volumes, and paths. Empty: no data is lost with the host.
     Volumes(Vec<String>),
     /// The host is in the cluster, but its volumes cannot be queried, for this reason.
     Unknown(String),
@@ -38,9 +38,7 @@ impl HostData {
         match self {
             HostData::Volumes(names) if names.is_empty() => None,
             HostData::Volumes(names) => {
-                let noun = if names.len() == 1 { "volume" } else { "volumes" };
-                let names: Vec<String> = names.iter().map(|name| format!("`{name}`")).collect();
-                let what = format!("{noun} {}", names.join(", "));
+                let what = crate::data::listed(names);
                 Some(match provider {
                     ProviderKind::Ssh => format!("removing it takes {what} out of the pool"),
                     ProviderKind::Local | ProviderKind::Openstack => format!("removing it deletes {what}"),

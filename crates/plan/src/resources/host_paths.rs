@@ -8,8 +8,8 @@ use std::path::Path;
 use super::project_files;
 use crate::plan_builder::PlanBuilder;
 use crate::preflight::placeholders;
-use crate::{Action, placement};
-use hoist_compose::model::{MountKind, Service};
+use crate::{Action, Plan, data, placement};
+use hoist_compose::model::{MountKind, Project, Service};
 
 /// A host path that the replicas of a service bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,9 +25,24 @@ pub struct HostPath {
 /// Adds the bind sources of a service to the plan. `concerns` selects them by the value of
 /// `create_host_path`.
 pub(crate) fn add(builder: &mut PlanBuilder<'_>, service: &Service, hosts: &[String], concerns: impl Fn(bool) -> bool) {
-    if hosts.is_empty() {
-        return;
-    }
+    let all = of_service(builder.project, service, hosts).into_iter();
+    builder
+        .plan
+        .host_paths
+        .extend(all.filter(|path| !hosts.is_empty() && concerns(path.create)));
+}
+
+/// Returns the host paths of the containers that a plan creates. Their engines create missing ones.
+pub fn of_containers(project: &Project, plan: &Plan) -> Vec<HostPath> {
+    let containers = plan.steps.iter().flat_map(|step| step.action.containers());
+    let with_services = containers.filter_map(|planned| Some((project.services.get(&planned.service)?, &planned.host)));
+    with_services
+        .flat_map(|(service, host)| of_service(project, service, std::slice::from_ref(host)))
+        .collect()
+}
+
+fn of_service(project: &Project, service: &Service, hosts: &[String]) -> Vec<HostPath> {
+    let mut paths = Vec::new();
     for mount in &service.mounts {
         let MountKind::Bind {
             source,
@@ -38,11 +53,8 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, service: &Service, hosts: &[Str
             continue;
         };
         // Only the host of a replica knows the path to which Swarm expands a placeholder.
-        if concerns(*create)
-            && project_files::source(builder.project, mount).is_none()
-            && placeholders::first(source).is_none()
-        {
-            builder.plan.host_paths.push(HostPath {
+        if project_files::copied(project, mount).is_none() && placeholders::first(source).is_none() {
+            paths.push(HostPath {
                 service: service.name.clone(),
                 path: source.clone(),
                 hosts: hosts.to_vec(),
@@ -50,6 +62,7 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, service: &Service, hosts: &[Str
             });
         }
     }
+    paths
 }
 
 /// Adds the steps that copy files of the project to the hosts that may run these services.
@@ -59,8 +72,8 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
     let mut wanted: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
     for service in services {
         for mount in &service.mounts {
-            let source = project_files::source(project, mount);
-            let Some((source, found)) = source.and_then(|source| observed.bind_sources.get_key_value(source)) else {
+            let source = project_files::copied(project, mount);
+            let Some((source, found)) = source.and_then(|source| observed.bind_sources.get_key_value(&source)) else {
                 continue;
             };
             let done = if builder.intent.keeps_definitions() {
@@ -70,7 +83,13 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
             };
             let fitting = placement::fitting(service, &cluster.nodes).unwrap_or_default();
             let hosts = fitting.iter().map(|node| node.host_name().to_owned());
-            let hosts: Vec<String> = hosts.filter(|host| !done.contains(host)).collect();
+            let mut hosts: Vec<String> = hosts.filter(|host| !done.contains(host)).collect();
+            // Other sources must be wherever a move may take the service.
+            let path = project_files::on_host(&project.name, source);
+            if (builder.pins.ties.sources(&service.name).iter()).any(|own| data::contains(&own.name, &path)) {
+                let pinned = builder.pins.hosts_with_data(project, service, observed);
+                hosts.retain(|host| pinned.is_empty() || pinned.contains(host));
+            }
             if hosts.is_empty() {
                 continue;
             }

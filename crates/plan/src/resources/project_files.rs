@@ -12,19 +12,52 @@ use hoist_engine::local_files::below;
 /// The copy of the project folder, relative to [`host_folder`].
 pub const TREE: &str = "files/tree";
 
+/// The folders for sources outside the project folder, relative to [`host_folder`]. That for `..`
+/// is named `1`, that for `../..` is named `2`, and each has the layout of [`host_folder`].
+pub const PARENTS: &str = "parents";
+const ROOT: &str = "/var/lib/hoist-projects/";
+
 /// Returns the folder of a project on each host. It is the same for all operators.
 pub fn host_folder(project: &str) -> String {
-    format!("/var/lib/hoist-projects/{project}")
+    format!("{ROOT}{project}")
 }
 
-/// Returns the path of a source on each host.
+/// Splits a source after its last `..`.
+pub fn split(source: &Path) -> (PathBuf, PathBuf) {
+    source.components().partition(|part| *part == Component::ParentDir)
+}
+
+/// Returns the folder with the copy of a source on each host, and the source's name in its
+/// [`TREE`].
+pub fn place(project: &str, source: &Path) -> (String, PathBuf) {
+    let (parent, name) = split(source);
+    match parent.components().count() {
+        0 => (host_folder(project), name),
+        level => (format!("{}/{PARENTS}/{level}", host_folder(project)), name),
+    }
+}
+
+/// Returns the path of a source on each host. An absolute source is its own path.
 pub fn on_host(project: &str, source: &Path) -> String {
-    below(below(host_folder(project), TREE), source).display().to_string()
+    let (folder, name) = place(project, source);
+    below(below(folder, TREE), name).display().to_string()
+}
+
+/// Returns the project and the source whose copy has this path: the reverse of [`on_host`].
+pub fn copy_at(path: &str) -> Option<(&str, PathBuf)> {
+    let (project, rest) = path.strip_prefix(ROOT)?.split_once('/')?;
+    let in_parent = rest
+        .strip_prefix(PARENTS)
+        .and_then(|rest| rest.strip_prefix('/')?.split_once('/'));
+    let (level, rest) = in_parent.unwrap_or(("0", rest));
+    let parent = "../".repeat(level.parse::<u8>().ok()?.into());
+    Some((project, below(parent, Path::new(rest).strip_prefix(TREE).ok()?)))
 }
 
 /// Returns a source as a Compose file would name it.
 pub fn shown(source: &Path) -> String {
-    below(".", source).display().to_string()
+    let start = if source.starts_with("..") { "" } else { "." };
+    below(start, source).display().to_string()
 }
 
 /// Returns a path relative to the project folder; `None` if it is a path of the hosts.
@@ -36,7 +69,7 @@ pub fn inside<'a>(folder: &Path, path: &'a str) -> Option<&'a Path> {
     (inner.components().all(|part| matches!(part, Component::Normal(_))) && !path.contains("{{")).then_some(inner)
 }
 
-/// Returns the source of a mount relative to the project folder, if the hosts get a copy of it.
+/// Returns the source of a mount relative to the project folder, if it is inside it on a pool.
 pub fn source<'a>(project: &Project, mount: &'a Mount) -> Option<&'a Path> {
     match &mount.kind {
         MountKind::Bind { source, .. } if !project.hosts.is_empty() => inside(&project.directory, source),
@@ -44,12 +77,31 @@ pub fn source<'a>(project: &Project, mount: &'a Mount) -> Option<&'a Path> {
     }
 }
 
+/// Returns the source of a mount relative to the project folder, if the hosts get a copy of it.
+///
+/// It does not matter whether this machine has the source: all operators must mount the same path.
+pub fn copied(project: &Project, mount: &Mount) -> Option<PathBuf> {
+    let MountKind::Bind { source: path, .. } = &mount.kind else {
+        return None;
+    };
+    // A project in `/run/ci/shop` has its own files in `/run/ci`.
+    let folder = project.directory.parent().unwrap_or(Path::new("/"));
+    let is_of_hosts = || {
+        let is_neighbour = folder.parent().is_some() && Path::new(path).starts_with(folder);
+        path.contains("{{") || crate::data::is_system_path(path) && !is_neighbour
+    };
+    match project.canonical.outer_sources.get(path) {
+        Some(relative) if !is_of_hosts() => Some(relative.clone()),
+        _ => source(project, mount).map(Path::to_owned),
+    }
+}
+
 /// Returns the sources of all services, and whether a container can write to each.
 pub fn sources(project: &Project) -> BTreeMap<PathBuf, bool> {
     let mut all = BTreeMap::new();
     for mount in project.services.values().flat_map(|service| &service.mounts) {
-        if let Some(source) = source(project, mount) {
-            *all.entry(source.to_owned()).or_insert(false) |= !mount.read_only;
+        if let Some(source) = copied(project, mount) {
+            *all.entry(source).or_insert(false) |= !mount.read_only;
         }
     }
     all
@@ -61,7 +113,7 @@ pub(crate) fn single_files(project: &Project, service: &Service, observed: &Obse
     let sources = service
         .mounts
         .iter()
-        .filter_map(|mount| observed.bind_sources.get(source(project, mount)?));
+        .filter_map(|mount| observed.bind_sources.get(&copied(project, mount)?));
     let digests: BTreeSet<_> = sources
         .filter(|found| found.is_file)
         .map(|found| &found.digest)

@@ -63,7 +63,7 @@ pub struct Workload {
     pub hosts: Vec<usize>,
     /// Number of replicas without a host.
     pub pending: u64,
-    /// Names of the named volumes that it mounts. They may contain placeholders.
+    /// The named volumes and the paths that it mounts. They may contain placeholders.
     pub volumes: Vec<String>,
     /// URLs of its ingress routes.
     pub routes: Vec<String>,

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::model::{LocalVolume, PoolModel, PoolRules, Recovery, Workload};
 use crate::placement::{self, Reservation};
-use crate::{ingress, registry_mirror};
+use crate::{data, ingress, registry_mirror};
 use hoist_compose::model::Volume;
 use hoist_engine::observation::{
     ObservedContainer, ObservedNode, ObservedService, ObservedTask, ObservedVolume, SetAside, TaskState,
@@ -18,6 +18,7 @@ pub struct PoolState {
     pub services: Vec<ObservedService>,
     pub tasks: Vec<ObservedTask>,
     pub containers: Vec<ObservedContainer>,
+    /// Includes the paths with data: see [`data::as_volume`].
     pub volumes: Vec<ObservedVolume>,
     /// Ready hosts whose engines this machine has no connection to.
     pub unasked: Vec<String>,
@@ -52,7 +53,11 @@ impl PoolModel {
             let workload = Workload {
                 name: crate::swarm::service_spec::name(project, container.service()),
                 ports,
-                volumes: named.map(|volume| volume.name.clone()).collect(),
+                volumes: (named
+                    .map(|volume| &volume.name)
+                    .chain(&container.details.writable_binds))
+                .cloned()
+                .collect(),
                 ..Workload::default()
             };
             pool.add_container(workload, &container.host);
@@ -125,8 +130,6 @@ pub(super) fn of_spec(spec: &models::ServiceSpec) -> Workload {
     let own = spec.labels.clone().unwrap_or_default();
     let mode = spec.mode.clone().unwrap_or_default();
     let condition = template.restart_policy.and_then(|policy| policy.condition);
-    let mounts = template.container_spec.and_then(|container| container.mounts);
-    let volumes = (mounts.into_iter().flatten()).filter(|mount| mount.typ == Some(models::MountType::VOLUME));
     let spread = rules.preferences.into_iter().flatten();
     let service = ObservedService {
         name: spec.name.clone().unwrap_or_default(),
@@ -154,10 +157,7 @@ pub(super) fn of_spec(spec: &models::ServiceSpec) -> Workload {
         ports: placement::host_ports(spec),
         hosts: Vec::new(),
         pending: 0,
-        volumes: volumes
-            .filter_map(|mount| mount.source)
-            .filter(|name| !name.is_empty())
-            .collect(),
+        volumes: data::mounted_by(spec).map(|(name, _)| name.to_owned()).collect(),
         routes: routes
             .map(|route| route.url(route.hosts.first().map_or("*", String::as_str)))
             .collect(),

@@ -4,7 +4,7 @@ use super::model::{PoolModel, Recovery, Workload};
 use super::observed::{has_local_data, of_spec};
 use crate::resources::volumes;
 use crate::swarm::service_spec;
-use crate::{Action, ContainerPlan, Plan, Readiness, ServicePlan};
+use crate::{Action, ContainerPlan, Plan, Readiness, ServicePlan, data};
 use hoist_compose::Project;
 use hoist_engine::labels;
 
@@ -16,6 +16,11 @@ impl PoolModel {
         for step in &plan.steps {
             hosts_change |= self.change_hosts(&step.action);
             self.change_services(project, &step.action);
+        }
+        for record in plan.data_records.iter().filter(|record| data::is_path(&record.name)) {
+            for host in record.holders.keys() {
+                self.add_volume(&record.name, host);
+            }
         }
         if hosts_change {
             self.settle_managers();
@@ -89,7 +94,7 @@ impl PoolModel {
             workload.hosts = self.workloads.remove(before).hosts;
         }
         let pinned = planned.spec.labels.as_ref().and_then(|own| own.get(labels::PINNED_TO));
-        if let Some(host) = pinned {
+        for host in pinned.into_iter().flat_map(|hosts| hosts.split(',')) {
             self.add_volumes_of(project, &planned.service, host);
         }
         if let Some(replicas) = planned.replicas {
@@ -118,15 +123,15 @@ impl PoolModel {
         let Some(service) = project.services.get(name) else {
             return;
         };
-        let keys = volumes::mounted(service).into_iter();
         let ports = service.ports.iter();
         let workload = Workload {
             name: service_spec::name(&project.name, name),
             ports: ports
                 .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())))
                 .collect(),
-            volumes: keys
-                .filter_map(|key| Some(project.volumes.get(key)?.name.clone()))
+            volumes: data::of_service(project, service)
+                .into_iter()
+                .map(|source| source.name)
                 .collect(),
             ..Workload::default()
         };
@@ -165,7 +170,7 @@ impl PoolModel {
                 workload.can_scale = service.container_name.is_none()
                     && !service.deploy.mode.is_job()
                     && service.deploy.mode != hoist_compose::model::DeployMode::Global
-                    && volumes::local_volumes(project, service).is_empty()
+                    && data::of_service(project, service).is_empty()
                     && crate::containers::shared_host::partners(service).next().is_none()
                     && crate::containers::shared_host::users(project, service).next().is_none();
             }

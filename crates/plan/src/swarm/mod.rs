@@ -1,5 +1,6 @@
 //! Converts Compose services to Swarm services and decides when they change.
 
+pub mod pin;
 pub mod replicas;
 pub mod runtime;
 pub(crate) mod service_changes;

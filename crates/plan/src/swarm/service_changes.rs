@@ -6,14 +6,14 @@
 
 use super::replicas::{self, Replicas};
 use super::service_spec::{self, ServiceInputs, Specification};
-use super::{runtime, stopped, update_order};
+use super::{pin, runtime, stopped, update_order};
 use crate::operations::rebalance;
 use crate::plan_builder::{PlanBuilder, readiness};
 use crate::preflight::engine_versions;
 use crate::resources::objects::Objects;
-use crate::resources::{anonymous_volumes, host_paths, images, volumes};
+use crate::resources::{anonymous_volumes, host_paths, images};
 use crate::{
-    Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, ingress, placement,
+    Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
     replacement,
 };
 use hoist_compose::model::{DeployMode, Service};
@@ -40,26 +40,22 @@ pub(crate) fn plan(
     let resumed = running.filter(|_| no_start).and_then(stopped::resumed);
     let running = resumed.as_ref().or(running);
     let ipvs = placement::every_kernel_has(&cluster.nodes, labels::IPVS);
-    let pinned_to = volumes::pinned_host(project, service, observed, running, &cluster.nodes, &mut builder.pins)?;
+    let pinned_to = builder.pins.choose(project, service, observed, &cluster.nodes)?;
     builder.note_kept_replicas(service, running.and_then(replicas_wanted));
     let replicas = builder.replicas(service, running.and_then(replicas_wanted));
-    let mut fitting = placement::fitting(service, &cluster.nodes)?;
-    if let Some(host) = &pinned_to {
-        fitting.retain(|node| node.host_name() == host);
-    }
+    let fitting = placement::fitting(service, &cluster.nodes);
+    let mut fitting = fitting.map_err(|error| builder.missing_host(service).unwrap_or(error))?;
+    fitting.retain(|node| pinned_to.is_empty() || pinned_to.iter().any(|host| host == node.host_name()));
     let must_be = readiness(project, service);
     let capacity = update_order::Capacity {
-        volume: (pinned_to.as_ref()).and_then(|_| {
-            volumes::local_volumes(project, service)
-                .first()
-                .map(|key| (*key).to_owned())
-        }),
+        volume: (pinned_to.first()).and_then(|_| Some(data::of_service(project, service).first()?.key.clone())),
         host_port: service_spec::host_port(service, ipvs),
         replicas,
         hosts: fitting.len() as u64,
     };
     let apart = update_order::blocker(service, &capacity);
-    check_host_ports(service, ipvs, replicas, fitting.len())?;
+    check_host_ports(service, ipvs, replicas, fitting.len())
+        .map_err(|error| builder.missing_host(service).unwrap_or(error))?;
     let standing = builder.standing(service, running.map(|running| &running.labels));
     let claim = match running.filter(|_| builder.intent.keeps_definitions()) {
         Some(running) => ingress::claims(std::slice::from_ref(running))?
@@ -96,7 +92,7 @@ pub(crate) fn plan(
     let around = ServiceInputs {
         ingress: claim.as_ref().map(ingress::Claim::label),
         ipvs,
-        pinned_to: pinned_to.clone(),
+        has_data: capacity.volume.is_some(),
         one_shot: must_be == Readiness::Completed,
         ended,
         apart: apart.clone(),
@@ -110,6 +106,7 @@ pub(crate) fn plan(
         None => service_spec::specification(project, service, &around),
     };
     let spec = &mut definition.spec;
+    let changes_hosts = pin::update(spec, project, service, &pinned_to, &cluster.nodes);
     spec.labels.get_or_insert_default().extend(standing);
     let asked = running.and_then(|running| builder.why_force_replace(&service.name, &running.labels));
     let force = asked.is_some() || again.is_some();
@@ -178,7 +175,7 @@ pub(crate) fn plan(
             .or(again.map(Reason::from)),
     };
     if change.is_some() {
-        note_host_limitations(builder, service, ipvs, pinned_to.as_deref());
+        note_host_limitations(builder, service, ipvs);
         if builder.intent.in_service().is_some() && running.is_some() && planned.in_service.is_none() {
             let message = format!(
                 "service `{}` cannot be rolled back on its own: Hoist keeps no previous version of a job or after a change of mode",
@@ -195,8 +192,10 @@ pub(crate) fn plan(
         provide_exact(builder, service, &exact, &fitting);
     } else if !keeps_image {
         provide_image(builder, service, local_image_id.as_deref(), &fitting, change.is_some());
+    } else if changes_hosts && let Some(exact) = &planned.exact_image {
+        provide_exact(builder, service, exact, &fitting);
     }
-    if !builder.intent.keeps_definitions() {
+    if !builder.intent.keeps_definitions() || changes_hosts {
         let hosts: Vec<String> = fitting.iter().map(|node| node.host_name().to_owned()).collect();
         // Swarm does not create missing folders for bind mounts. Paths with `create_host_path` are
         // added even for an unchanged service: a replica may move to a new host.
@@ -342,9 +341,6 @@ fn what_changed(
         }
         differences.push(replicas);
     }
-    if builder.intent.keeps_definitions() {
-        return None;
-    }
     if !differences.is_empty() {
         return Some(differences.into());
     }
@@ -356,7 +352,14 @@ fn what_changed(
     // The new constraint would run a completed service again. Its next run starts on the right host
     // anyway.
     if running.labels.get(labels::PINNED_TO) != pinned && !ended {
-        return Some("volumes are on another host".into());
+        return Some(match (running.labels.get(labels::PINNED_TO), pinned) {
+            (None, _) => "pinned to the host of its data".into(),
+            (_, None) => "no longer pinned".into(),
+            _ => "volumes are on another host".into(),
+        });
+    }
+    if builder.intent.keeps_definitions() {
+        return None;
     }
     // An `up` without `--upgrade` confirms an earlier upgrade in place.
     if builder.intent.in_service().is_none() && running.labels.contains_key(labels::UPGRADED) {
@@ -453,7 +456,7 @@ fn check_host_ports(service: &Service, ipvs: bool, replicas: u64, hosts: usize) 
 }
 
 /// Adds notes where the hosts' capabilities lead to a different result than the file suggests.
-fn note_host_limitations(builder: &mut PlanBuilder<'_>, service: &Service, ipvs: bool, pinned_to: Option<&str>) {
+fn note_host_limitations(builder: &mut PlanBuilder<'_>, service: &Service, ipvs: bool) {
     for attribute in runtime::ignored_attributes(service) {
         builder.note(
             format!(
@@ -469,21 +472,6 @@ fn note_host_limitations(builder: &mut PlanBuilder<'_>, service: &Service, ipvs:
              published on the hosts that run the replicas"
                 .to_owned(),
             None,
-        );
-    }
-    if let Some(host) = pinned_to {
-        let keys = volumes::local_volumes(builder.project, service)
-            .iter()
-            .map(|key| format!("`{key}`"))
-            .collect::<Vec<_>>();
-        let noun = if keys.len() == 1 { "volume" } else { "volumes" };
-        builder.note(
-            format!(
-                "service `{}` runs only on {host}, because of its {noun} {}",
-                service.name,
-                keys.join(", ")
-            ),
-            Some(format!("services.{}.volumes", service.name)),
         );
     }
 }

@@ -24,8 +24,8 @@ const ENGINES_GRACE: Duration = Duration::from_secs(10);
 pub(crate) struct ServiceInputs {
     /// Every host's kernel has IPVS, which virtual IPs and the routing mesh need.
     pub ipvs: bool,
-    /// The host that local volumes pin the service to.
-    pub pinned_to: Option<String>,
+    /// The service is pinned, and a replica must not share its data with its successor.
+    pub has_data: bool,
     /// The service runs to completion: it is a job, or a dependent waits for its completion.
     pub one_shot: bool,
     /// No replica runs any more, so an update interrupts nothing.
@@ -97,11 +97,7 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
         endpoint_spec: Some(endpoint(service, around)),
     };
     let digest = crate::digest::of(&without_number(&spec));
-    // Set after the digest: a moved volume or a changed number of hosts does not change the
-    // definition.
-    if let Some(host) = &around.pinned_to {
-        pin(&mut spec, host);
-    }
+    // Set after the digest: a changed number of hosts does not change the definition.
     let (update_config, rollback_config) = (spec.update_config.clone(), spec.rollback_config.clone());
     if around.apart.is_some() {
         updates::stop_first(&mut spec);
@@ -120,28 +116,12 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
     if let Some(claim) = &around.ingress {
         all.insert(labels::INGRESS.to_owned(), claim.clone());
     }
-    if let Some(host) = &around.pinned_to {
-        all.insert(labels::PINNED_TO.to_owned(), host.clone());
-    }
     spec.labels = Some(all);
     Specification {
         spec,
         update_config,
         rollback_config,
     }
-}
-
-/// Pins the service to a host with a constraint. Removes the previous pin.
-pub(crate) fn pin(spec: &mut models::ServiceSpec, host: &str) {
-    let placement = spec
-        .task_template
-        .get_or_insert_default()
-        .placement
-        .get_or_insert_default();
-    let constraints = placement.constraints.get_or_insert_default();
-    let pin = format!("node.labels.{} == ", labels::HOST);
-    constraints.retain(|constraint| !constraint.starts_with(&pin));
-    constraints.push(format!("{pin}{host}"));
 }
 
 /// Removes the number of replicas, which is compared separately: scaling does not change a

@@ -3,7 +3,7 @@
 //! If they cannot, an update with `order: start-first` stops the replica first. Otherwise the
 //! successor would wait forever for a port, volume or slot that the old replica uses.
 
-use crate::resources::volumes;
+use crate::data;
 use hoist_compose::model::{DeployMode, Project, Service, UpdateConfig};
 
 /// Conditions under which the replicas of a Swarm service run.
@@ -55,8 +55,9 @@ pub(crate) fn blocker_of_container(
     same_host: bool,
     cluster: bool,
 ) -> Option<String> {
-    if let Some(volume) = volumes::local_volumes(project, service).first() {
-        return Some(one_at_a_time(volume));
+    let mut sources = data::of_service(project, service).into_iter();
+    if let Some(source) = sources.find(|source| !source.is_path() || cluster && same_host) {
+        return Some(one_at_a_time(&source.key));
     }
     let mut attachments = service.networks.values();
     if let Some(address) =

@@ -6,6 +6,7 @@ mod ending;
 mod files;
 mod lifecycle;
 mod logs;
+pub(super) mod markers;
 mod mounts;
 mod process;
 mod report;

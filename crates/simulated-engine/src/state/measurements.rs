@@ -11,6 +11,7 @@ pub(super) struct Measurements {
     lowest_ready: BTreeMap<String, u64>,
     volumes_on_two_hosts: BTreeSet<String>,
     pub adopted_restarts: u64,
+    pub marker_reads: Vec<super::MarkerRead>,
 }
 
 impl State {

@@ -9,6 +9,7 @@ use crate::cli::error::CliError;
 use crate::cli::options::process::ProcessOptions;
 use crate::cli::project::ProjectTexts;
 use crate::cli::settings::Settings;
+use crate::plan::data;
 use crate::plan::resources::volumes;
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
@@ -55,10 +56,17 @@ impl Overrides {
         settings: &Settings,
         output: &Output,
     ) -> Result<(), CliError> {
+        let parsed = self.parse(settings, output)?;
+        // A path that only this command mounts must not tie later commands to its host.
+        let (known, mut own) = (data::of_project(project), data::binds(project, &parsed));
+        own.retain(|(source, _)| !known.iter().any(|other| other.overlaps(&source.name)));
         let Some(service) = project.services.get_mut(name) else {
             return Ok(());
         };
-        let parsed = self.parse(settings, output)?;
+        (service.shared_mounts).retain(|target| parsed.mounts.iter().all(|added| added.target != *target));
+        service
+            .shared_mounts
+            .extend(own.into_iter().map(|(_, mount)| mount.target.clone()));
         let mut unused = volumes::mounted(&parsed);
         unused.retain(|key| !project.volumes.contains_key(*key));
         if !unused.is_empty() {

@@ -203,6 +203,9 @@ pub fn deployments() -> Vec<Sample> {
             project: "shop".into(),
             services: lines(["cache"])
         },
+        Unchecked {
+            hosts: pairs([("lab-2", "no answer")])
+        },
         HostsHoldData {
             hosts: pairs([
                 ("lab-1", "removing it deletes volume `shop_data`"),

@@ -39,6 +39,20 @@ pub fn volume_moves() -> Vec<Sample> {
         JobRunning {
             service: "backup".into()
         },
+        Lost(crate::plan::data::LostData {
+            service: "db".into(),
+            volumes: vec!["./data".into()],
+            host: "lab-2".into(),
+            absence: crate::plan::data::Absence::Replaced
+        }),
+        UserStays {
+            service: "web".into(),
+            volume: "./data".into()
+        },
+        Link {
+            path: "/srv/data".into(),
+            host: "lab-2".into()
+        },
         HostUnfit {
             host: "lab-2".into(),
             reason: "is drained and accepts no replicas".into()
@@ -120,6 +134,14 @@ pub fn backups() -> Vec<Sample> {
         NotRead {
             what: "volume `shop_data`".into(),
             reason: "container `shop-db-1` began to run while it was read".into()
+        },
+        NotSaved {
+            volume: "dta".into(),
+            known: lines(["./uploads", "data"])
+        },
+        NotLost {
+            volume: "data".into(),
+            host: "lab-1".into()
         },
         Occupied {
             pool: "spare".into(),

@@ -64,6 +64,21 @@ pub fn plans() -> Vec<Sample> {
             service: "db".into(),
             volumes: pairs([("data", "lab-1"), ("log", "lab-2")])
         },
+        DataLost(crate::plan::data::LostData {
+            service: "db".into(),
+            volumes: vec!["./data".into()],
+            host: "lab-2".into(),
+            absence: crate::plan::data::Absence::Gone
+        }),
+        DataAmbiguous {
+            service: "db".into(),
+            volume: "./data".into(),
+            hosts: lines(["lab-1", "lab-2"])
+        },
+        SlotVolumesApart {
+            service: "db".into(),
+            volume: "data".into()
+        },
         VolumeElsewhere {
             service: "db".into(),
             volume: "data".into(),

@@ -58,6 +58,12 @@ pub fn steps() -> Vec<Sample> {
             reason: "its healthcheck fails".into(),
             log: lines(["healthcheck: exit code 2: no response"])
         },
+        WaitsForData(crate::plan::data::LostData {
+            service: "db".into(),
+            volumes: vec!["./data".into()],
+            host: "lab-2".into(),
+            absence: crate::plan::data::Absence::Down
+        }),
         NoAddress { service: "web".into() },
         NoHost {
             service: "web".into(),

@@ -152,7 +152,7 @@ async fn run_prepared(
 
 /// On the machine of a killed command, the next one takes over its locks at once. Here all commands
 /// share one process, so it would wait for their lease.
-fn remove_locks(state: &mut State) {
+pub fn remove_locks(state: &mut State) {
     for name in ["shop", labels::LOCK_OF_POOL] {
         let lock = format!("/configs/hoist-lock-{name}");
         for host in HOSTS {
@@ -192,7 +192,7 @@ fn violations(checks: Vec<(Invariant, Option<String>)>) -> Vec<Violation> {
 
 /// Chooses the faults of a seed. Each seed has only some kinds, so that frequent early failures do
 /// not hide what the other kinds cause.
-fn faults(changes: u64, random: &mut fastrand::Rng) -> Faults {
+pub fn faults(changes: u64, random: &mut fastrand::Rng) -> Faults {
     // These decide most about the state that a repetition finds.
     let kinds = || Fault::ALL.into_iter().chain([Fault::Kill, Fault::HostDeath]);
     Faults {

@@ -79,7 +79,7 @@ pub struct Prepared {
     pub changes: u64,
 }
 
-static BARE: LazyLock<Start> = LazyLock::new(|| Start {
+pub static BARE: LazyLock<Start> = LazyLock::new(|| Start {
     hosts: HostsSnapshot::bare(),
     files: BTreeMap::new(),
 });
@@ -163,14 +163,21 @@ fn without_faults(from: &Start, project: &Arc<Project>, command: HostCommand) ->
         let (ending, _) = command.run("earlier", project, &machines, state.path()).await;
         assert!(ending == Ending::Succeeded, "{}", machines.pool.trace().join("\n"));
         observed::settle(&machines.pool).await;
-        let mut files = BTreeMap::new();
-        read_files(state.path(), Path::new(""), &mut files);
-        let hosts = machines.snapshot();
-        (Start { hosts, files }, summary(&machines), machines.pool.changes())
+        (
+            Start::of(&machines, state.path()),
+            summary(&machines),
+            machines.pool.changes(),
+        )
     })
 }
 
 impl Start {
+    pub fn of(machines: &Machines, state: &Path) -> Start {
+        let (hosts, mut files) = (machines.snapshot(), BTreeMap::new());
+        read_files(state, Path::new(""), &mut files);
+        Start { hosts, files }
+    }
+
     pub fn state_directory(&self) -> TempDir {
         // Hoist waits until each file is on the disk, which takes no time in memory.
         let state = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).unwrap();
@@ -202,41 +209,8 @@ impl HostCommand {
         machines: &Machines,
         state: &Path,
     ) -> (Ending, Vec<String>) {
-        let warnings = Arc::new(Mutex::new(Vec::new()));
-        let heard = Arc::clone(&warnings);
-        let (pool, name) = (machines.pool.clone(), user.to_owned());
-        let operator = Operator {
-            user: user.to_owned(),
-            wait_for_lock: true,
-            service_timeout: Duration::from_secs(120),
-            events: Events::new(move |event| {
-                if let Event::Warning { message, hint } = event {
-                    let warning = format!("{message}; {}", hint.unwrap_or_default());
-                    pool.note(format_args!("{name} warns: {warning}"));
-                    heard.lock().unwrap().push(warning);
-                }
-            }),
-            ..operator(state)
-        };
-        machines.pool.note(format_args!("{user} starts {self:?}"));
-        let work = tokio::time::timeout(LONGEST, Box::pin(self.call(project, &operator)));
-        let ending = match run_as(user, machines, work).await {
-            None => Ending::Killed,
-            Some(Err(_)) => Ending::Hung,
-            Some(Ok(Ok(()))) => Ending::Succeeded,
-            // Its message contains the real time.
-            Some(Ok(Err(DeployError::LockLost { .. }))) => Ending::Failed("the lock was lost".to_owned()),
-            Some(Ok(Err(DeployError::Hosts { failed, .. }))) => {
-                let causes: Vec<String> = failed.iter().map(|host| cause_chain(&host.error)).collect();
-                Ending::Failed(causes.join("; "))
-            }
-            Some(Ok(Err(error))) => Ending::Failed(Failure::Execute(error).to_string()),
-        };
-        machines.pool.note(format_args!("{user} ends: {ending:?}"));
-        // The tasks of a killed command reach no host. This only keeps them from using the processor.
-        operator.interrupt.cancel();
-        let warnings = warnings.lock().unwrap().clone();
-        (ending, warnings)
+        let work = async |operator: &Operator| self.call(project, operator).await;
+        run_command(user, &format!("{self:?}"), machines, state, work).await
     }
 
     async fn call(self, project: &Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
@@ -253,6 +227,53 @@ impl HostCommand {
             }
         }
     }
+}
+
+/// Does the same as [`HostCommand::run`] for any command.
+pub async fn run_command(
+    user: &str,
+    command: &str,
+    machines: &Machines,
+    state: &Path,
+    work: impl AsyncFnOnce(&Operator) -> Result<(), DeployError>,
+) -> (Ending, Vec<String>) {
+    let warnings = Arc::new(Mutex::new(Vec::new()));
+    let heard = Arc::clone(&warnings);
+    let (pool, name) = (machines.pool.clone(), user.to_owned());
+    let operator = Operator {
+        user: user.to_owned(),
+        wait_for_lock: true,
+        service_timeout: Duration::from_secs(120),
+        events: Events::new(move |event| {
+            if let Event::Warning { message, hint } = event {
+                let warning = format!("{message}; {}", hint.unwrap_or_default());
+                pool.note(format_args!("{name} warns: {warning}"));
+                heard.lock().unwrap().push(warning);
+            }
+        }),
+        ..operator(state)
+    };
+    machines.pool.note(format_args!("{user} starts {command}"));
+    let work = tokio::time::timeout(LONGEST, Box::pin(work(&operator)));
+    let ending = match run_as(user, machines, work).await {
+        None => Ending::Killed,
+        Some(Err(_)) => Ending::Hung,
+        Some(Ok(Ok(()))) => Ending::Succeeded,
+        // Its message contains the real time.
+        Some(Ok(Err(DeployError::LockLost { .. }))) => Ending::Failed("the lock was lost".to_owned()),
+        Some(Ok(Err(DeployError::Hosts { failed, then, .. }))) => {
+            let causes: Vec<String> = (failed.iter().map(|host| cause_chain(&host.error)))
+                .chain(then.map(|error| Failure::Execute(*error).to_string()))
+                .collect();
+            Ending::Failed(causes.join("; "))
+        }
+        Some(Ok(Err(error))) => Ending::Failed(Failure::Execute(error).to_string()),
+    };
+    machines.pool.note(format_args!("{user} ends: {ending:?}"));
+    // The tasks of a killed command reach no host. This only keeps them from using the processor.
+    operator.interrupt.cancel();
+    let warnings = warnings.lock().unwrap().clone();
+    (ending, warnings)
 }
 
 /// Describes the machines and everything on them, except for what may differ between correct runs.

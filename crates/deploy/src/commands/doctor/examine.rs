@@ -8,6 +8,7 @@ use futures_util::future::{OptionFuture, join_all};
 use futures_util::{StreamExt, stream};
 
 use super::host_probes::{self, Prober};
+use crate::data;
 use crate::error::DeployError;
 use crate::hosts::{pool, trust};
 use crate::operator::Operator;
@@ -16,7 +17,8 @@ use hoist_bootstrap::pki::{self, TrustError};
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Engine, EngineError, Engines, labels};
+use hoist_engine::{Engine, EngineError, Engines, Observation, labels, observe_reachable};
+use hoist_plan::data::LostData;
 use hoist_plan::diagnosis::examination::{ClusterState, Examination, ExaminedHost, Replica};
 use hoist_plan::diagnosis::probes;
 
@@ -38,6 +40,7 @@ pub(super) async fn examine(
     };
     let survey = pool::survey_unchecked(project, operator).await?;
     if survey.existing.is_empty() {
+        data::warn_of_lost(project, operator, &survey, Observation::default());
         return Err(DeployError::NoHosts { pool: pool.clone() });
     }
     let refusal = match survey.check_access(operator).map_err(|_| survey.access.clone()) {
@@ -79,11 +82,24 @@ pub(super) async fn examine(
         cluster,
         ..Examination::default()
     };
+    examined.lost_data = Box::pin(lost_data(project, operator, &survey)).await;
     let replicas = stream::iter(examined.running_replicas()).map(|replica| inspected(replica, &survey.engines));
     examined.replicas = replicas.buffered(INSPECTIONS).collect().await;
     examined.probes = probes::plan(&examined, thorough);
     host_probes::run(&mut examined, probers, thorough).await;
     Ok(examined)
+}
+
+/// Returns nothing if the cluster stops answering, which is a finding of its own.
+async fn lost_data(project: &Project, operator: &Operator, survey: &pool::PoolSurvey) -> Vec<LostData> {
+    let observed = match survey.engines.manager {
+        Some(_) => within(observe_reachable(&survey.engines, &project.name)).await,
+        None => Ok(Default::default()),
+    };
+    observed.map_or_else(
+        |_| Vec::new(),
+        |(observed, _)| data::lost(project, operator, survey, observed),
+    )
 }
 
 async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Result<T, String> {

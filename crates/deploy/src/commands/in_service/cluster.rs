@@ -49,6 +49,7 @@ pub(super) async fn roll_back(deployment: &Deployment, service: &str, id: &str) 
     deployment.report_progress(service, ServiceProgress::RollingBack);
     let before = previous_version::of_service(manager, service, &found).await?;
     let mut spec = before.at_rollback_pace();
+    hoist_plan::swarm::pin::keep(&mut spec, &found);
     let own = spec.labels.get_or_insert_default();
     for label in [labels::UPGRADED, labels::ROLLING_BACK] {
         let kept = found.labels.get(labels::UPGRADED).cloned().unwrap_or_default();

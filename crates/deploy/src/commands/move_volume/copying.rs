@@ -1,10 +1,13 @@
 //! Copies the content of a volume from one engine to another and compares both sides.
 
 use super::RunningMove;
+use crate::data::paths;
 use crate::error::DeployError;
 use crate::event::{Event, ResourceProgress};
+use crate::steps::mirror::copied_files;
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Engine, labels, models, volume_copy};
+use hoist_plan::data;
 use hoist_plan::operations::volume_move::{MovingVolume, VolumeMoveError};
 
 /// Number of bytes between two progress reports.
@@ -24,14 +27,23 @@ impl RunningMove<'_> {
             self.remove(target, moving_volume).await?;
         }
         self.report_progress(moving_volume, ResourceProgress::Creating);
-        let found = source.volume(&moving_volume.name).await?;
-        target.create_volume(copy_of(moving_volume, from, found)).await?;
+        let is_path = data::is_path(&moving_volume.name);
+        if is_path {
+            self.record_copy(&moving_volume.name, from).await?;
+            // The host may have the files that Hoist copies from the operator's machine.
+            paths::delete(target, &moving_volume.name).await?;
+        } else {
+            let found = source.volume(&moving_volume.name).await?;
+            target.create_volume(copy_of(moving_volume, from, found)).await?;
+        }
         let copied = tokio::select! {
             () = self.deployment.interrupt.cancelled() => Err(self.interrupted()),
-            copied = self.copied(moving_volume, source, target) => copied,
+            copied = Box::pin(self.copied(moving_volume, source, target)) => copied,
         };
-        source.release_volume(&moving_volume.name).await?;
-        target.release_volume(&moving_volume.name).await?;
+        if !is_path {
+            source.release_volume(&moving_volume.name).await?;
+            target.release_volume(&moving_volume.name).await?;
+        }
         if copied.is_err() {
             self.remove(target, moving_volume).await?;
         }
@@ -40,10 +52,6 @@ impl RunningMove<'_> {
 
     /// Sends the content and compares the digest of the sent data with that of the new volume.
     async fn copied(&self, moving_volume: &MovingVolume, source: &Engine, target: &Engine) -> Result<(), DeployError> {
-        let (holder, new_holder) = (
-            source.hold_volume(&moving_volume.name).await?,
-            target.hold_volume(&moving_volume.name).await?,
-        );
         let told = std::cell::Cell::new(0);
         let progress = |bytes: u64| {
             if bytes - told.get() >= TELL_EACH {
@@ -51,8 +59,18 @@ impl RunningMove<'_> {
                 self.report_progress(moving_volume, ResourceProgress::Copying { bytes });
             }
         };
-        let sent = volume_copy::copy((source, &holder), (target, &new_holder), progress).await?;
-        let arrived = target.digest_of_volume(&new_holder).await?;
+        let name = moving_volume.name.as_str();
+        let (sent, arrived) = if data::is_path(name) {
+            copied_files::write(target, name, copied_files::read(source, name).await?).await?;
+            (
+                source.copy_path(name, target, progress).await?,
+                target.digest_of_path(name).await?,
+            )
+        } else {
+            let (holder, new_holder) = (source.hold_volume(name).await?, target.hold_volume(name).await?);
+            let sent = volume_copy::copy((source, &holder), (target, &new_holder), progress).await?;
+            (sent, target.digest_of_volume(&new_holder).await?)
+        };
         if sent != arrived {
             return Err(DeployError::VolumeMove(VolumeMoveError::Differs {
                 volume: moving_volume.key.clone(),

@@ -8,30 +8,28 @@ use std::io;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, stream};
 use tokio::sync::mpsc;
 
 use super::Restoring;
-use super::projects::RestoredProject;
-use crate::deployment::engine_of;
+use crate::data::paths;
 use crate::error::DeployError;
 use crate::event::{Event, ResourceKind, ResourceProgress};
 use crate::state::backup_file::BackupReader;
 use crate::state::contents::bind_sources::BindSource;
-use crate::steps::mirror::saved_copy::{self, CopyState};
-use hoist_compose::Project;
+use crate::steps::mirror::saved_copy;
 use hoist_engine::error::unless_missing;
-use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, HostFolder, labels, models, volume_copy};
+use hoist_engine::{Engine, labels, models};
 use hoist_plan::operations::backup::{BackupError, SavedSource, SavedVolume, placement};
 use hoist_plan::resources::project_files;
 
 /// A source of bind mounts, and the hosts that lack it.
 pub(super) struct MissingCopy<'a> {
     pub saved: &'a SavedSource,
-    project: &'a str,
-    source: &'a BindSource,
-    engines: Vec<&'a Engine>,
+    pub project: &'a str,
+    /// `None` for a path of the host.
+    pub source: Option<&'a BindSource>,
+    pub engines: Vec<&'a Engine>,
 }
 
 /// Returns the two ends of an upload.
@@ -43,46 +41,8 @@ pub(super) fn upload() -> (
     (sender, stream::poll_fn(move |context| receiver.poll_recv(context)))
 }
 
-impl<'a> Restoring<'a> {
-    /// Returns the volumes to write with their hosts, in the order of the file. Adds other volumes
-    /// with their names to `existing`.
-    pub(super) async fn missing_volumes(
-        &self,
-        projects: &[RestoredProject<'_>],
-        nodes: &[ObservedNode],
-        existing: &mut Vec<String>,
-    ) -> Result<Vec<(&'a SavedVolume, &'a Engine)>, DeployError> {
-        let (saved, id) = (&self.inventory.volumes, &self.inventory.id);
-        let mut restored = Vec::new();
-        for engine in self.pool.engines.hosts.values() {
-            for found in engine.volumes(&[]).await? {
-                if (found.labels.get(labels::RESTORED_FROM)).is_some_and(|origin| origin.starts_with(id)) {
-                    restored.push(found);
-                } else if saved.iter().any(|volume| volume.name == found.name) {
-                    existing.push(format!("volume `{}` on {}", found.name, found.host));
-                }
-            }
-        }
-        let projects: Vec<&Project> = projects.iter().map(|restored| &restored.project).collect();
-        let mut missing = Vec::new();
-        for (volume, host) in saved.iter().zip(placement::hosts(&projects, saved, nodes, &restored)?) {
-            let Some(host) = host else {
-                self.warn(format!(
-                    "volume `{}` of {} is not restored: each host that fits gets another volume of that name",
-                    volume.name, volume.host
-                ));
-                continue;
-            };
-            let exists = (restored.iter()).any(|found| found.name == volume.name && found.host == host);
-            if !exists || self.manager.config_content(&self.marker(volume)).await?.is_some() {
-                missing.push((volume, engine_of(&self.pool.engines, &host)?));
-            }
-        }
-        missing.sort_by_key(|(volume, _)| volume.archive.stream);
-        Ok(missing)
-    }
-
-    fn marker(&self, volume: &SavedVolume) -> String {
+impl Restoring<'_> {
+    pub(super) fn marker(&self, volume: &SavedVolume) -> String {
         format!("hoist-restoring-{}-{}", self.inventory.id, volume.archive.stream)
     }
 
@@ -144,49 +104,6 @@ impl<'a> Restoring<'a> {
         Ok(())
     }
 
-    /// Returns the project files to write. Adds other files at their paths to `existing`.
-    pub(super) async fn missing_copies<'b>(
-        &'b self,
-        projects: &'b [RestoredProject<'_>],
-        nodes: &[ObservedNode],
-        existing: &mut Vec<String>,
-    ) -> Result<Vec<MissingCopy<'b>>, DeployError> {
-        let mut missing = Vec::new();
-        for restored in projects {
-            let project = &restored.project;
-            for saved in &restored.saved.files {
-                let Some(source) = restored.contents.sources.get(&saved.path) else {
-                    continue;
-                };
-                let users = project.services.values().filter(|service| {
-                    let mut mounts = service.mounts.iter();
-                    mounts.any(|mount| project_files::source(project, mount) == Some(&saved.path))
-                });
-                let fitting = users.flat_map(|service| hoist_plan::placement::fitting(service, nodes));
-                let hosts: Vec<&str> = fitting.flatten().map(ObservedNode::host_name).collect();
-                let mut engines = Vec::new();
-                for engine in self.pool.engines.hosts.values() {
-                    if !hosts.contains(&engine.name.as_str()) {
-                        continue;
-                    }
-                    let path = project_files::on_host(&project.name, &saved.path);
-                    match saved_copy::state(engine, &project.name, &saved.path, source).await? {
-                        CopyState::Missing => engines.push(engine),
-                        CopyState::Complete => {}
-                        CopyState::Other => existing.push(format!("`{path}` on {}", engine.name)),
-                    }
-                }
-                missing.extend((!engines.is_empty()).then(|| MissingCopy {
-                    saved,
-                    project: &project.name,
-                    source,
-                    engines,
-                }));
-            }
-        }
-        Ok(missing)
-    }
-
     pub(super) async fn write_copy(
         &self,
         copy: &MissingCopy<'_>,
@@ -197,16 +114,31 @@ impl<'a> Restoring<'a> {
         let what = format!("`{path}`");
         self.report(ResourceKind::Path, &path, ResourceProgress::Creating);
         let write = async |engine: &Engine, stream| {
-            let folder = (engine.open_folder(&project_files::host_folder(copy.project), true)).await?;
+            let verify = async || {
+                if archive.matches(&engine.digest_of_path(&path).await?) {
+                    Ok(())
+                } else {
+                    Err(differs(&what, engine))
+                }
+            };
+            let Some(source) = copy.source else {
+                let writing = async {
+                    paths::delete(engine, &path).await?;
+                    engine.unpack_path(&path, stream).await?;
+                    verify().await
+                };
+                return self
+                    .operator
+                    .unless_interrupted(&what, Box::pin(writing))
+                    .await
+                    .flatten();
+            };
+            let (root, name) = &project_files::place(copy.project, name);
+            let folder = engine.open_folder(root, true).await?;
             let writing = async {
                 saved_copy::unpack(&folder, name, stream).await?;
-                if !digest_of(&folder, copy.saved)
-                    .await?
-                    .is_some_and(|found| archive.matches(&found))
-                {
-                    return Err(differs(&what, engine));
-                }
-                Ok(saved_copy::record(&folder, name, copy.source).await?)
+                verify().await?;
+                Ok(saved_copy::record(&folder, name, source).await?)
             };
             let written = self.operator.unless_interrupted(&what, writing).await.flatten();
             written.and(folder.close().await.map_err(DeployError::from))
@@ -235,25 +167,6 @@ impl<'a> Restoring<'a> {
         let name = name.to_owned();
         self.operator.events.emit(Event::Resource { kind, name, progress });
     }
-}
-
-/// Returns the digest of a host's copy; `None` if the engine does not send an archive.
-async fn digest_of(
-    folder: &HostFolder,
-    saved: &SavedSource,
-) -> Result<Option<volume_copy::ArchiveDigest>, DeployError> {
-    let (to_digest, queue) = mpsc::channel(16);
-    let reading = async move {
-        let mut archive = saved_copy::pack(folder, &saved.path);
-        while let Some(chunk) = archive.next().await.transpose()? {
-            if to_digest.send(chunk).await.is_err() {
-                break;
-            }
-        }
-        Ok::<_, DeployError>(())
-    };
-    let (read, digested) = tokio::join!(reading, volume_copy::digest(queue));
-    read.map(|()| digested.ok())
 }
 
 fn differs(what: &str, engine: &Engine) -> DeployError {

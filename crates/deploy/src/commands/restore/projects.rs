@@ -14,10 +14,10 @@ use crate::state::revisions::{self, Revisions};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{labels, observe};
-use hoist_plan::ObjectKind;
-use hoist_plan::operations::backup::{self, NewNames, SavedObject, SavedProject};
+use hoist_plan::operations::backup::{self, NewNames, SavedObject, SavedProject, SavedSource};
 use hoist_plan::operations::revision::Revision;
 use hoist_plan::resources::project_files;
+use hoist_plan::{Intent, ObjectKind};
 
 /// A saved project with the hosts of the new pool.
 pub(super) struct RestoredProject<'a> {
@@ -52,6 +52,10 @@ impl<'a> RestoredProject<'a> {
             current,
         })
     }
+
+    pub(super) fn intent(&self) -> Intent {
+        history::intent_of(&self.project, &self.current)
+    }
 }
 
 /// Returns all contents of a project from the backup alone.
@@ -75,19 +79,23 @@ fn contents(saved: &SavedProject, project: &Project) -> Result<Contents, String>
     }
     for (name, writable) in project_files::sources(project) {
         let copy = saved.files.iter().find(|copy| copy.path == name);
-        let entries = copy
-            .map(|copy| serde_json::from_value(copy.entries.clone()))
-            .transpose();
-        let source = BindSource {
-            // No file of this machine can be below this path.
-            path: "/dev/null/backup".into(),
-            entries: entries.map_err(|error| error.to_string())?.unwrap_or_default(),
-            writable,
-            ..BindSource::default()
-        };
-        contents.sources.insert(name, source);
+        contents.sources.insert(name, saved_source(copy, writable)?);
     }
     Ok(contents)
+}
+
+/// Returns a source with the files that Hoist had copied to the saved host.
+pub(super) fn saved_source(copy: Option<&SavedSource>, writable: bool) -> Result<BindSource, String> {
+    let entries = copy
+        .map(|copy| serde_json::from_value(copy.entries.clone()))
+        .transpose();
+    Ok(BindSource {
+        // No file of this machine can be below this path.
+        path: "/dev/null/backup".into(),
+        entries: entries.map_err(|error| error.to_string())?.unwrap_or_default(),
+        writable,
+        ..BindSource::default()
+    })
 }
 
 impl Restoring<'_> {
@@ -182,7 +190,7 @@ impl Restoring<'_> {
     }
 
     pub(super) async fn deploy(&self, restored: RestoredProject<'_>, lock: &Lock) -> Result<(), DeployError> {
-        let intent = history::intent_of(&restored.project, &restored.current);
+        let intent = restored.intent();
         let project = Arc::new(restored.project);
         let named = up::CommandName {
             command: "restore",

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::{Saving, not_read};
+use crate::data::paths;
 use crate::error::DeployError;
 use crate::event::ResourceKind;
 use crate::state::contents::in_cluster;
@@ -13,6 +14,7 @@ use hoist_compose::Project;
 use hoist_compose::model::MountKind;
 use hoist_engine::observation::ObservedObject;
 use hoist_engine::{ImageName, Observation, labels, observe};
+use hoist_plan::data;
 use hoist_plan::operations::backup::{SavedObject, SavedProject, SavedSource};
 use hoist_plan::operations::revision::{self, AppliedService, Digests, Revision};
 use hoist_plan::preflight::external;
@@ -45,7 +47,7 @@ impl Saving<'_> {
             .values()
             .filter_map(|service| service.image.as_deref());
         let exact: Vec<ImageName> = exact.map(ImageName::parse).collect();
-        let observed = observe(self.engines, name, &exact, None).await?;
+        let mut observed = observe(self.engines, name, &exact, None).await?;
         let none = BTreeMap::new();
         let digests = Digests {
             configs: &none,
@@ -80,9 +82,20 @@ impl Saving<'_> {
             current,
         };
         check_complete(&saved, &project)?;
+        paths::examine(&data::of_project(&project), self.engines, &mut observed).await?;
         self.note_omissions(&saved, &project, &observed);
+        let with_data = self.data_paths(&project, &observed);
         for (source, writable) in project_files::sources(&project) {
-            let copy = self.save_source(&project, &observed, &source, writable).await?;
+            let path = project_files::on_host(name, &source);
+            let mut records = observed.data_records.iter();
+            // Data is saved with the volumes. No other copy may stand in for it.
+            if with_data.iter().any(|(own, _)| own.name == path)
+                || records.any(|own| own.name == path && !own.spread && !own.holders.is_empty())
+            {
+                continue;
+            }
+            let may_differ = writable && !observed.paths.contains_key(&path);
+            let copy = self.save_source(&project, &observed, &source, may_differ).await?;
             saved.files.extend(copy);
         }
         self.inventory.projects.push(saved);
@@ -131,13 +144,13 @@ impl Saving<'_> {
         project: &Project,
         observed: &Observation,
         source: &Path,
-        writable: bool,
+        may_differ: bool,
     ) -> Result<Option<SavedSource>, DeployError> {
         let shown = format!("`{}` of project `{}`", project_files::shown(source), project.name);
         let replicas = observed.replicas.iter().chain(&observed.containers);
         let users = replicas.filter(|found| {
             let mut mounts = (project.services.get(found.service()).into_iter()).flat_map(|service| &service.mounts);
-            found.is_running() && mounts.any(|mount| project_files::source(project, mount) == Some(source))
+            found.is_running() && mounts.any(|mount| project_files::copied(project, mount).as_deref() == Some(source))
         });
         let users: BTreeSet<&String> = users.map(|found| &found.host).collect();
         let mut engines: Vec<_> = self.engines.hosts.values().collect();
@@ -152,7 +165,7 @@ impl Saving<'_> {
             let closed = folder.close().await;
             let archive = archive?;
             closed?;
-            if writable && several {
+            if may_differ && several {
                 self.leave_out(format!(
                     "what containers wrote to {shown} on other hosts than {}",
                     engine.name
@@ -171,6 +184,9 @@ impl Saving<'_> {
 
     fn note_omissions(&mut self, saved: &SavedProject, project: &Project, observed: &Observation) {
         let of = |service: &str| format!("service `{service}` of project `{}`", project.name);
+        for lost in data::lost(project, observed) {
+            self.leave_out(format!("data of project `{}`: {lost}", project.name));
+        }
         for (name, running) in revision::running(observed) {
             let mut defined = saved
                 .revisions
@@ -196,7 +212,9 @@ impl Saving<'_> {
         }
         for service in project.services.values() {
             for mount in &service.mounts {
-                if let (MountKind::Bind { source, .. }, None) = (&mount.kind, project_files::source(project, mount)) {
+                if let (MountKind::Bind { source, .. }, None) = (&mount.kind, project_files::copied(project, mount))
+                    && (source.contains("{{") || !observed.paths.contains_key(&hoist_compose::normal_path(source)))
+                {
                     self.leave_out(format!(
                         "`{source}` of {}: it is a path of the hosts",
                         of(&service.name)

@@ -50,7 +50,7 @@ pub(super) fn mounted(
     let sources = service
         .mounts
         .iter()
-        .filter_map(|mount| project_files::source(project, mount));
+        .filter_map(|mount| project_files::copied(project, mount));
     let open = |source: &Path| {
         let ignored = vec![
             (source.to_owned(), bind_sources::ignored(&project.directory)?),
@@ -59,7 +59,7 @@ pub(super) fn mounted(
         Tree::open(&below(&project.directory, source), ignored, None, events.clone())
     };
     sources
-        .map(|source| open(source).map_err(|error| unusable(source, &error)))
+        .map(|source| open(&source).map_err(|error| unusable(&source, &error)))
         .collect()
 }
 

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::background::Background;
 use super::{INVENTORY, Identities, LARGEST_INVENTORY, PART, StreamSum, part_name};
-use hoist_plan::operations::backup::{BackupError, FORMAT, Inventory, SavedStream};
+use hoist_plan::operations::backup::{BackupError, FORMAT, FORMAT_WITH_PATHS, Inventory, SavedStream};
 
 /// A tar archive pads each entry to a multiple of this many bytes.
 const BLOCK: u64 = 512;
@@ -54,9 +54,9 @@ fn parse(text: &[u8]) -> Result<Inventory, String> {
     // The parser's own message could quote a secret.
     let invalid = |error: serde_json::Error| format!("its inventory is invalid at byte {}", error.column());
     let Version { format } = serde_json::from_slice(text).map_err(invalid)?;
-    if format != FORMAT {
+    if !(FORMAT..=FORMAT_WITH_PATHS).contains(&format) {
         return Err(format!(
-            "it has format {format}, and this version of Hoist reads {FORMAT}"
+            "it has format {format}, and this version of Hoist reads {FORMAT} and {FORMAT_WITH_PATHS}"
         ));
     }
     let inventory: Inventory = serde_json::from_slice(text).map_err(invalid)?;

@@ -35,7 +35,7 @@ impl FileEntry {
 pub(crate) struct BindSource {
     /// Absolute, without symbolic links.
     pub path: PathBuf,
-    /// By their path in the project folder. Empty if the source is missing or ignored.
+    /// By their path in the [`base_folder`]. Empty if the source is missing or ignored.
     pub entries: BTreeMap<PathBuf, FileEntry>,
     pub ignore: Ignore,
     /// Whether a container can write to it.
@@ -94,14 +94,22 @@ fn unreadable(path: &Path, reason: impl std::fmt::Display) -> io::Error {
     io::Error::other(format!("cannot read {}: {reason}", path.display()))
 }
 
-fn source(folder: &Path, name: &Path) -> io::Result<BindSource> {
-    let ignore = ignored(folder)?;
+/// Returns the folder to which the `..` of `parent` lead. As in the loader, links play no part.
+pub(crate) fn base_folder<'a>(project_folder: &'a Path, parent: &Path) -> &'a Path {
+    let mut folders = project_folder.ancestors();
+    folders.nth(parent.components().count()).unwrap_or(Path::new("/"))
+}
+
+fn source(project_folder: &Path, source: &Path) -> io::Result<BindSource> {
+    let ignore = ignored(project_folder)?;
+    let (parent, name) = project_files::split(source);
+    let (folder, name) = (base_folder(project_folder, &parent), name.as_path());
     let path = match below(folder, name).canonicalize() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BindSource::default()),
         other => other?,
     };
     if !path.starts_with(folder.canonicalize()?) {
-        return match ignore.excludes(&name.to_string_lossy()) {
+        return match ignore.excludes(&source.to_string_lossy()) {
             true => Ok(BindSource::default()),
             false => Err(io::Error::other(format!(
                 "a symbolic link leads out of the project, to {}",
@@ -109,7 +117,7 @@ fn source(folder: &Path, name: &Path) -> io::Result<BindSource> {
             ))),
         };
     }
-    let lists = [(PathBuf::new(), ignore)];
+    let lists = [(parent, ignore)];
     let mut entries = BTreeMap::new();
     for (inner, state) in local_files::scan(&path, name, &lists)? {
         let file = below(&path, inner.strip_prefix(name).unwrap_or(&inner));

@@ -78,6 +78,16 @@ pub(crate) fn load(project: &Project, revision: &Revision) -> Result<Project, De
             }
         }
     }
+    // Former versions have stored these sources as paths of the hosts, but the data is in the copy
+    // now.
+    for relative in project.canonical.outer_sources.values() {
+        let path = hoist_compose::normal_path(&format!("{}/{}", revision.directory, relative.display()));
+        former
+            .canonical
+            .outer_sources
+            .entry(path)
+            .or_insert_with(|| relative.clone());
+    }
     drop_reserved_labels(&mut former);
     Ok(former)
 }

@@ -17,7 +17,7 @@ pub(super) const PRIVATE: &str = "files";
 const FILE: &str = "files/manifest.json";
 const MARKERS: &str = "files/versions";
 
-/// All paths are relative to the project folder.
+/// All paths are relative to the project folder, or to the parent of it that the manifest is for.
 #[derive(Default, Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// The files as Hoist has written them.
@@ -78,6 +78,16 @@ impl Manifest {
         folder.write(&files).await
     }
 
+    /// Forgets all paths but those to keep.
+    pub fn retain(&mut self, keep: impl Fn(&PathBuf) -> bool) {
+        self.entries.retain(|name, _| keep(name));
+        self.pending.retain(|name, _| keep(name));
+        self.versions.retain(|name, _| keep(name));
+        for names in [&mut self.writable, &mut self.linked, &mut self.restoring] {
+            names.retain(&keep);
+        }
+    }
+
     /// Returns whether containers could write to a path or to something in it.
     pub fn may_hold_data(&self, name: &Path) -> bool {
         self.writable
@@ -96,7 +106,8 @@ impl Manifest {
     }
 
     /// Returns the new version of each path that must change; `None` means that it is deleted.
-    pub fn changes(&self, name: &Path, source: &BindSource) -> BTreeMap<PathBuf, Option<FileEntry>> {
+    /// `parent` leads from the project folder to the folder of this manifest.
+    pub fn changes(&self, parent: &Path, name: &Path, source: &BindSource) -> BTreeMap<PathBuf, Option<FileEntry>> {
         // A checkout without `./data` must not affect the data on the hosts.
         if source.entries.is_empty() {
             return BTreeMap::new();
@@ -107,7 +118,9 @@ impl Manifest {
             .chain(self.pending.keys())
             .chain(source.entries.keys());
         all.filter(|path| path.starts_with(name) && !path.ancestors().any(|above| self.linked.contains(above)))
-            .filter(|path| source.entries.contains_key(*path) || !source.ignore.excludes(&path.to_string_lossy()))
+            .filter(|path| {
+                source.entries.contains_key(*path) || !source.ignore.excludes(&parent.join(path).to_string_lossy())
+            })
             .filter(|path| {
                 self.pending.contains_key(*path)
                     || self.entries.get(*path).map(FileEntry::version)

@@ -14,7 +14,7 @@ use crate::state::contents::bind_sources::{BindSource, FileEntry};
 use crate::steps::container_files::empty;
 use hoist_engine::local_files::below;
 use hoist_engine::{Engine, EngineError, HostFolder};
-use hoist_plan::resources::project_files::{TREE, host_folder, on_host};
+use hoist_plan::resources::project_files::{TREE, on_host, place, split};
 
 /// The state of a source on a host that a backup is restored to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,8 @@ pub(crate) async fn open(
     if !engine.has_path(&on_host(project, source)).await? {
         return Ok(None);
     }
-    let folder = engine.open_folder(&host_folder(project), false).await?;
+    let (root, source) = &place(project, source);
+    let folder = engine.open_folder(root, false).await?;
     match Manifest::read(&folder).await {
         Ok(manifest) if is_complete(&manifest, source) && !manifest.is_behind_link(source) => {
             Ok(Some((folder, serde_json::json!(entries_of(&manifest, source)))))
@@ -48,7 +49,7 @@ pub(crate) async fn open(
 
 /// Returns the copy as a tar archive.
 pub(crate) fn pack(folder: &HostFolder, source: &Path) -> BoxStream<'static, Result<Bytes, EngineError>> {
-    folder.pack(&below(TREE, source))
+    folder.pack(&below(TREE, split(source).1))
 }
 
 pub(crate) async fn state(
@@ -60,7 +61,8 @@ pub(crate) async fn state(
     if !engine.has_path(&on_host(project, name)).await? {
         return Ok(CopyState::Missing);
     }
-    let folder = engine.open_folder(&host_folder(project), false).await?;
+    let (root, name) = &place(project, name);
+    let folder = engine.open_folder(root, false).await?;
     let manifest = Manifest::read(&folder).await;
     let manifest = folder.close().await.and(manifest)?;
     let is_known = |path: &Path| manifest.versions.contains_key(path);

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{MountedVolume, PublishedPort};
+use crate::api::host_paths::HELPER_PREFIX;
 use crate::api::listing::ContainerDetails;
 use crate::models;
 use crate::state::labels;
@@ -75,6 +76,11 @@ impl ObservedContainer {
     /// Returns the digest of the definition that the container was created from.
     pub fn digest(&self) -> Option<&String> {
         labels::digest(|label| self.labels.get(label))
+    }
+
+    /// Returns whether Hoist has created the container only to read or write files.
+    pub fn is_helper(&self) -> bool {
+        self.labels.contains_key(labels::HOLDS_VOLUME) || self.name.starts_with(HELPER_PREFIX)
     }
 
     /// Returns whether the container belongs to a Swarm service.

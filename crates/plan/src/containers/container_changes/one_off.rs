@@ -8,7 +8,6 @@ use crate::operations::revision::Digests;
 use crate::placement::{ClaimedPort, PlacementFailure, PlacementRequest, ReplicaCount, Reservation};
 use crate::plan_builder::PlanBuilder;
 use crate::resources::{images, volumes};
-use crate::running_service::RunningService;
 use crate::{ContainerPlan, OneOff, PlanError, Readiness, affinity};
 use hoist_compose::model::Service;
 use hoist_engine::labels;
@@ -90,8 +89,10 @@ fn host(
         None => is_named(node.host_name()),
     };
     let nodes: Vec<ObservedNode> = cluster.nodes.iter().filter(may_get_volumes).cloned().collect();
-    let running = RunningService::of(observed, &service.name).service;
-    let only = volumes::pinned_host(project, service, observed, running, &nodes, &mut builder.pins)?.or(shared);
+    let mut allowed = builder.pin_containers(service, &nodes)?;
+    if allowed.is_empty() {
+        allowed.extend(shared);
+    }
     let mut affinity = affinity::affinity(builder, service, cluster)?;
     let image = images::name(project, service);
     // `--volume` can name volumes that the file does not define.
@@ -134,9 +135,9 @@ fn host(
         most_per_host: None,
         reserved: Reservation::of_service(service),
         ports: &ports.collect::<Vec<ClaimedPort>>(),
-        only: only.as_deref(),
+        only: None,
         present: &BTreeMap::new(),
-        affinity,
+        affinity: affinity.only_on(&allowed, &cluster.nodes),
     };
     match builder.placer.as_mut().map(|placer| placer.place(&demand)).transpose() {
         Ok(chosen) => Ok(chosen.into_iter().flatten().next().unwrap_or_default()),

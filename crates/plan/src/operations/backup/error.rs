@@ -17,6 +17,11 @@ pub enum BackupError {
     /// The new pool has data that a restore would replace.
     #[error("pool `{pool}` already has {}", existing.join(", "))]
     Occupied { pool: String, existing: Vec<String> },
+    #[error("the backup has no copy of volume `{volume}` that this project uses; it has {}", if known.is_empty() { "none".to_owned() } else { known.join(", ") })]
+    NotSaved { volume: String, known: Vec<String> },
+    /// A restore of one volume would replace data.
+    #[error("volume `{volume}` has data on {host}, which a restore never replaces")]
+    NotLost { volume: String, host: String },
     #[error("no host fits all services that use volume `{volume}`")]
     NoHost { volume: String },
     #[error("{what} on {host} does not have the checksum of the backup")]
@@ -35,7 +40,11 @@ impl BackupError {
             }
             BackupError::NotRead { .. } => "run the same command again, without `--live`; an earlier file is unchanged",
             BackupError::Occupied { .. } => {
-                "restore onto other hosts, or remove these first; `hoist down --volumes` deletes a project with its data"
+                "add `--volume NAME` to restore a lost volume into the running project, or restore onto other hosts"
+            }
+            BackupError::NotSaved { .. } => "name it as the Compose file does; `--check` lists all that a backup has",
+            BackupError::NotLost { .. } => {
+                "to give up that data, run `hoist down --volumes` with the names of its services; move a folder away on its host before that"
             }
             BackupError::NoHost { .. } => "give a host the labels and resources that `deploy` of these services needs",
             BackupError::Differs { .. } => {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{BackupError, SavedVolume};
 use crate::containers::shared_host;
+use crate::data;
 use crate::placement;
-use crate::resources::volumes;
 use crate::swarm::service_changes::is_global;
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedVolume};
@@ -44,12 +44,16 @@ pub fn hosts(
     {
         let partners = shared_host::partners(service).filter_map(|name| project.services.get(name));
         let together: Vec<&Service> = partners.chain([service]).collect();
-        let mut by_former_host: BTreeMap<Option<&str>, BTreeSet<usize>> = BTreeMap::new();
+        let mut by_former_host: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
         for (index, volume) in saved.iter().enumerate() {
             if together.iter().any(|service| mounts(project, service, volume)) {
-                let former = is_global(service).then_some(volume.host.as_str());
-                by_former_host.entry(former).or_default().insert(index);
+                by_former_host.entry(&volume.host).or_default().insert(index);
             }
+        }
+        let mut names = BTreeSet::new();
+        let has_one_copy = (by_former_host.values().flatten()).all(|index| names.insert(&saved[*index].name));
+        if has_one_copy && !names.is_empty() && !is_global(service) {
+            by_former_host = [("", by_former_host.into_values().flatten().collect())].into();
         }
         let fitting = placement::fitting(service, nodes).unwrap_or_default();
         for volumes in by_former_host.into_values() {
@@ -58,7 +62,12 @@ pub fn hosts(
             let used = joined.volumes.clone();
             for group in groups.extract_if(.., |group| !group.volumes.is_disjoint(&used)) {
                 joined.volumes.extend(group.volumes);
-                joined.hosts.retain(|host| group.hosts.contains(host));
+                // Of several copies, this one may be that of a service with other constraints.
+                if has_one_copy || !joined.hosts.is_disjoint(&group.hosts) {
+                    joined.hosts.retain(|host| group.hosts.contains(host));
+                } else {
+                    joined.hosts.extend(group.hosts);
+                }
             }
             groups.push(joined);
         }
@@ -115,12 +124,8 @@ fn is_restored(volume: &SavedVolume, found: &ObservedVolume) -> bool {
     label.is_some_and(|label| label.ends_with(&origin("", volume)))
 }
 
-fn mounts(project: &Project, service: &Service, volume: &SavedVolume) -> bool {
-    let found = ObservedVolume {
-        name: volume.name.clone(),
-        labels: volume.labels.clone(),
-        ..ObservedVolume::default()
-    };
-    let mut keys = volumes::local_volumes(project, service).into_iter();
-    keys.any(|key| volumes::is_instance(project, key, &found))
+pub(super) fn mounts(project: &Project, service: &Service, volume: &SavedVolume) -> bool {
+    let mut binds = data::binds(project, service).into_iter();
+    binds.any(|(source, _)| source.overlaps(&volume.name))
+        || (data::of_service(project, service).iter()).any(|source| volume.is_of(project, source))
 }

@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 
 use crate::containers::shared_host;
+use crate::data::location::Location;
+use crate::data::{self, DataSource, Ties};
 use crate::operations::in_service;
 use crate::placement::{ClaimedPort, Placer, Reservation, host_ports};
-use crate::resources::{anonymous_volumes, volumes};
+use crate::resources::anonymous_volumes;
 use hoist_compose::model::{DeployMode, Project, Service};
 use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Observation, labels};
@@ -43,7 +45,13 @@ pub fn running(project: &Project, observed: &Observation, cluster: &Cluster, onl
         // Moving a replica would continue an upgrade that is paused or not confirmed.
         named && !upgraded.contains_key(&service.name)
     };
-    let moves = |service: &&Service| anonymous_volumes::of_service(observed, &service.name).is_empty();
+    let ties = Ties::current(project, observed);
+    let is_written = |source: &DataSource| !Location::of(project, source, observed).hosts_with_files().is_empty();
+    let moves = |service: &&Service| {
+        anonymous_volumes::of_service(observed, &service.name).is_empty()
+            && ties.sources(&service.name).is_empty()
+            && !data::of_service(project, service).iter().any(is_written)
+    };
     let services = project.services.values().filter(wanted).filter(moves);
     let found = services.filter_map(|service| {
         let own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(&service.name);
@@ -99,7 +107,6 @@ fn of_containers(project: &Project, service: &Service, observed: &Observation) -
         || shared
         || !service.volumes_from.is_empty()
         || !service.affinity.containers.is_empty()
-        || !volumes::local_volumes(project, service).is_empty()
     {
         return None;
     }

@@ -11,7 +11,7 @@ use hoist_engine::models;
 /// Services with an ingress route default to start-first, unless a replica and its successor cannot
 /// run at the same time. With Swarm's default, stop-first, requests to a single replica would fail.
 fn order<'a>(given: Option<&'a str>, service: &Service, around: &ServiceInputs) -> Option<&'a str> {
-    let apart = around.pinned_to.is_some() || host_port(service, around.ipvs).is_some();
+    let apart = around.has_data || host_port(service, around.ipvs).is_some();
     match (given, &around.ingress) {
         (None, Some(_)) if !apart => Some(update_order::START_FIRST),
         (given, _) => given,

@@ -22,6 +22,20 @@ pub(in crate::state) struct StoredFile {
 }
 
 impl StoredFile {
+    pub(super) fn with_number(number: u64) -> StoredFile {
+        let (mut header, content) = (Header::new_gnu(), number.to_string().into_bytes());
+        header.set_entry_type(EntryType::Regular);
+        header.set_mode(0o644);
+        header.set_size(content.len() as u64);
+        header.set_uid(0);
+        header.set_gid(0);
+        StoredFile { header, content }
+    }
+
+    pub(super) fn number(&self) -> Option<u64> {
+        str::from_utf8(&self.content).ok()?.parse().ok()
+    }
+
     /// Returns the kind, owner and permissions, and the digest of the content.
     pub(in crate::state) fn summary(&self) -> String {
         let header = &self.header;
@@ -53,8 +67,8 @@ impl State {
     fn path_on_host(&self, host: usize, id: &str, path: &str) -> Option<String> {
         let mounts = self.hosts[host].containers[id].mounts.iter();
         mounts.filter(|mount| mount.text("Type") == "bind").find_map(|mount| {
-            let rest = path.strip_prefix(mount.text("Destination"))?.strip_prefix('/')?;
-            Some(format!("{}/{rest}", mount.text("Source")))
+            let rest = path.strip_prefix(mount.text("Destination"))?;
+            (rest.is_empty() || rest.starts_with('/')).then(|| cleaned(&format!("{}/{rest}", mount.text("Source"))))
         })
     }
 
@@ -65,6 +79,12 @@ impl State {
             let below = format!("{path}/");
             host.paths.retain(|known| !known.starts_with(&below));
             host.files.retain(|known, _| !known.starts_with(&below));
+        }
+        // Engines remove what is at the path of an entry before they find its type unknown.
+        if file.header.entry_type() == EntryType::new(b'Z') {
+            host.paths.remove(&path);
+            host.files.remove(&path);
+            return;
         }
         host.paths.insert(path.clone());
         host.files.insert(path, file);
@@ -96,22 +116,38 @@ impl State {
             };
             entry.read_to_end(&mut file.content).map_err(broken)?;
             let path = cleaned(&format!("{folder}/{path}"));
-            if let Some(path) = self.path_on_host(host, &id, &path) {
-                self.write_on_host(host, path, file);
-                continue;
-            }
-            let (volume, path) = self.location(host, &id, &path);
-            let host = &mut self.hosts[host];
-            let files = match volume.and_then(|volume| host.volumes.get_mut(&volume)) {
-                Some(volume) => &mut volume.files,
-                None => &mut host.containers[&id].files,
-            };
-            // The root folder always exists.
-            if path != "/" {
-                files.insert(path, file);
-            }
+            self.write_file(host, &id, &path, file);
         }
         Ok(SimulatedResponse::Empty(200))
+    }
+
+    pub(super) fn write_file(&mut self, host: usize, id: &str, path: &str, file: StoredFile) {
+        if let Some(path) = self.path_on_host(host, id, path) {
+            return self.write_on_host(host, path, file);
+        }
+        let (volume, path) = self.location(host, id, path);
+        let host = &mut self.hosts[host];
+        let files = match volume.and_then(|volume| host.volumes.get_mut(&volume)) {
+            Some(volume) => &mut volume.files,
+            None => &mut host.containers[id].files,
+        };
+        // The root folder always exists.
+        if path != "/" {
+            files.insert(path, file);
+        }
+    }
+
+    /// Returns the files of the host, volume or container that has a path, and the path among them.
+    pub(super) fn files_at(&self, host: usize, id: &str, path: &str) -> (&StoredFiles, String) {
+        let (own, (volume, inside)) = (&self.hosts[host], self.location(host, id, path));
+        match (
+            self.path_on_host(host, id, path),
+            volume.and_then(|volume| own.volumes.get(&volume)),
+        ) {
+            (Some(on_host), _) => (&own.files, on_host),
+            (None, Some(volume)) => (&volume.files, inside),
+            (None, None) => (&own.containers[id].files, inside),
+        }
     }
 
     /// Returns a folder or file as an archive whose paths begin with the last part of the path.
@@ -119,14 +155,10 @@ impl State {
         let id = self.container_id(host, wanted)?;
         let path = cleaned(call.parameter("path"));
         let name = path.rsplit('/').next().unwrap_or_default().to_owned();
-        let (volume, inside) = self.location(host, &id, &path);
-        let host = &self.hosts[host];
-        let files = match volume.as_ref().and_then(|volume| host.volumes.get(volume)) {
-            Some(volume) => &volume.files,
-            None => &host.containers[&id].files,
-        };
-        let mounts = &host.containers[&id].mounts;
-        let is_mount = mounts.iter().any(|mount| mount.text("Destination") == path);
+        let (files, inside) = self.files_at(host, &id, &path);
+        let mounts = &self.hosts[host].containers[&id].mounts;
+        let exists = mounts.iter().any(|mount| mount.text("Destination") == path)
+            || (self.path_on_host(host, &id, &path)).is_some_and(|on_host| self.has_path(host, &on_host));
         let below: Vec<(String, &StoredFile)> = files
             .iter()
             .filter_map(|(file, content)| {
@@ -134,7 +166,7 @@ impl State {
                 (rest.is_empty() || rest.starts_with('/')).then(|| (format!("{name}{rest}"), content))
             })
             .collect();
-        if below.is_empty() && !is_mount {
+        if below.is_empty() && !exists {
             return Err(Refusal::not_found(format!(
                 "Could not find the file {path} in container {wanted}"
             )));
@@ -154,12 +186,20 @@ impl State {
         }
         for (file, found) in below {
             let mut header = found.header.clone();
+            let file = if header.entry_type().is_dir() {
+                format!("{file}/")
+            } else {
+                file
+            };
             archive
                 .append_data(&mut header, file, found.content.as_slice())
                 .map_err(broken)?;
         }
+        let file = files.get(&inside).filter(|file| !file.header.entry_type().is_dir());
+        // The highest bit of Go's `fs.FileMode` marks a folder.
+        let (size, mode) = file.map_or((0, 1_u32 << 31), |file| (file.content.len(), 0));
         let stat: Value =
-            json!({"name": name, "size": 0, "mode": 0, "mtime": "0001-01-01T00:00:00Z", "linkTarget": ""});
+            json!({"name": name, "size": size, "mode": mode, "mtime": "0001-01-01T00:00:00Z", "linkTarget": ""});
         Ok(SimulatedResponse::Archive {
             stat,
             archive: archive.into_inner().map_err(broken)?,

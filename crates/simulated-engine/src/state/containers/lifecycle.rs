@@ -121,6 +121,7 @@ impl State {
             self.record_event(host, id, "die");
         }
         self.measure_volumes(host, id);
+        self.use_markers(host, id);
         if is_timed {
             self.begin_process(host, id);
         }

@@ -49,7 +49,7 @@ impl State {
         }
     }
 
-    fn has_path(&self, host: usize, path: &str) -> bool {
+    pub(super) fn has_path(&self, host: usize, path: &str) -> bool {
         let path = cleaned(path);
         let paths = &self.hosts[host].paths;
         paths.iter().any(|known| {

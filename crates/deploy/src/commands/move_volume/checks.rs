@@ -1,0 +1,47 @@
+//! Asks the two hosts of a move for obstacles that an observation of the project does not show.
+
+use super::from;
+use crate::deployment::Deployment;
+use crate::error::DeployError;
+use hoist_engine::observation::ObservedContainer;
+use hoist_engine::{Engine, EngineError, labels};
+use hoist_plan::data;
+use hoist_plan::operations::volume_move::{VolumeMove, VolumeMoveError};
+use hoist_plan::resources::project_files;
+
+/// Fails if a container that does not move uses the data, or if the copy would replace a link to
+/// another disk.
+pub(super) async fn check_hosts(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
+    for moving_volume in &planned.volumes {
+        let (name, volume, from) = (
+            &moving_volume.name,
+            moving_volume.key.clone(),
+            from(&moving_volume.stage),
+        );
+        for host in from.into_iter().chain([planned.to.as_str()]) {
+            for user in users(deployment.engine(host)?, name).await? {
+                let service = user.service().to_owned();
+                if user.labels.get(labels::PROJECT) != Some(&deployment.project.name) {
+                    let (host, user) = (host.to_owned(), format!("container `{}`", user.name));
+                    return Err(DeployError::VolumeMove(VolumeMoveError::InUse { volume, host, user }));
+                }
+                if from.is_some() && user.is_running() && !planned.services.contains(&service) {
+                    return Err(DeployError::VolumeMove(VolumeMoveError::UserStays { service, volume }));
+                }
+            }
+        }
+        let is_host_path = data::is_path(name) && project_files::copy_at(name).is_none();
+        if from.is_some() && is_host_path && deployment.engine(&planned.to)?.is_link(name).await? {
+            let (path, host) = (name.clone(), planned.to.clone());
+            return Err(DeployError::VolumeMove(VolumeMoveError::Link { path, host }));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the containers that mount a volume, a path or something in it, whether they run or not.
+pub(super) async fn users(engine: &Engine, name: &str) -> Result<Vec<ObservedContainer>, EngineError> {
+    let mut all = engine.containers(&[]).await?;
+    all.retain(|found| !found.is_helper() && found.details.mounts.iter().any(|own| data::contains(name, own)));
+    Ok(all)
+}

@@ -1,0 +1,166 @@
+//! Observes and protects the [data on hosts](hoist_plan::data), and keeps its records.
+
+pub(crate) mod guard;
+pub(crate) mod on_host;
+pub(crate) mod paths;
+pub(crate) mod remembered;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::event::Event;
+use crate::hosts::pool::PoolSurvey;
+use crate::operator::Operator;
+use crate::state::known_projects;
+use hoist_compose::Project;
+use hoist_engine::observation::ObservedVolume;
+use hoist_engine::{EngineError, Engines, Observation, labels};
+use hoist_plan::data::location::Location;
+use hoist_plan::data::{self, DataSource, LostData, ReplicaCounts};
+use hoist_plan::{DownPlanOptions, Intent};
+
+/// Adds to an observation what the planner must know about data. Once a project has its records,
+/// this needs no call.
+pub(crate) async fn observe(
+    project: &Project,
+    operator: &Operator,
+    engines: &Engines,
+    intent: Option<&Intent>,
+    observed: &mut Observation,
+) -> Result<(), EngineError> {
+    if !project.hosts.is_empty() {
+        remembered::update(project, operator, observed);
+        let unknown = ReplicaCounts::of(project, observed, intent).paths_to_examine(project, observed);
+        paths::examine(&unknown, engines, observed).await?;
+    }
+    let is_own = |found: &ObservedVolume| found.labels.get(labels::PROJECT) == Some(&project.name);
+    let is_deployed = !observed.services.is_empty() || !observed.containers.is_empty();
+    if !is_deployed && observed.data_records.is_empty() && !observed.volumes.iter().any(is_own) {
+        observed.same_folder = same_folder(project, operator, engines, observed).await?;
+    }
+    Ok(())
+}
+
+/// Returns the other projects of the same folder that have data for which this one gets new
+/// volumes.
+async fn same_folder(
+    project: &Project,
+    operator: &Operator,
+    engines: &Engines,
+    observed: &Observation,
+) -> Result<BTreeMap<String, BTreeSet<String>>, EngineError> {
+    let (sources, mut found) = (data::of_project(project), BTreeMap::<_, BTreeSet<_>>::new());
+    if sources.is_empty() {
+        return Ok(found);
+    }
+    let is_doubled = |key: &str, name: &str| sources.iter().any(|own| own.key == key && own.name != name);
+    let volumes = observed.volumes.iter().filter_map(|volume| {
+        let (other, key) = (volume.labels.get(labels::PROJECT)?, volume.labels.get(labels::VOLUME)?);
+        is_doubled(key, &volume.name).then(|| (other.clone(), key.clone()))
+    });
+    // By default, another name is another pool too, which only this machine knows of.
+    let mut records = remembered::of_all_pools(operator);
+    records.retain(|record| !record.holders.is_empty() && is_doubled(&record.key, &record.name));
+    for (other, key) in volumes.chain(records.into_iter().map(|record| (record.project, record.key))) {
+        found.entry(other).or_default().insert(key);
+    }
+    let mut with_containers = BTreeSet::new();
+    if let Some(engine) = observed.engine.as_ref().and_then(|name| engines.hosts.get(name))
+        && !found.is_empty()
+    {
+        // Docker Compose may have started the other project.
+        let folder = format!("{}={}", labels::WORKING_DIRECTORY, project.directory.display());
+        let containers = engine.containers(&[&folder]).await?.into_iter();
+        with_containers.extend(containers.filter_map(|mut container| container.labels.remove(labels::PROJECT)));
+    }
+    found.retain(|other, _| {
+        let known = known_projects::recall(&operator.state, other);
+        let is_here =
+            with_containers.contains(other) || known.is_some_and(|known| known.directory == project.directory);
+        is_here && *other != project.name
+    });
+    Ok(found)
+}
+
+/// Returns the data of a project on hosts that are gone, or down although their provider has not
+/// stopped them. Without a cluster, `observed` is empty, and only missing machines count.
+pub(crate) fn lost(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    mut observed: Observation,
+) -> Vec<LostData> {
+    remembered::add(project, operator, &mut observed);
+    let machine = |name: &str| survey.existing.iter().find(|host| host.name == name);
+    let is_missing =
+        |name: &str| machine(name).is_none() && survey.difference.create.iter().any(|new| new.name == name);
+    if let Some(cluster) = &mut observed.cluster {
+        cluster.nodes.retain(|node| !is_missing(node.host_name()));
+    }
+    let mut lost = data::lost(project, &observed);
+    lost.retain(|lost| match observed.cluster {
+        Some(_) => machine(&lost.host).is_none_or(|host| host.running),
+        None => is_missing(&lost.host),
+    });
+    lost
+}
+
+/// Shows what [`lost`] returns, with the ways on.
+pub(crate) fn warn_of_lost(project: &Project, operator: &Operator, survey: &PoolSurvey, observed: Observation) {
+    for lost in lost(project, operator, survey, observed) {
+        warn(&lost, operator);
+    }
+}
+
+pub(crate) fn warn(lost: &LostData, operator: &Operator) {
+    operator.events.emit(Event::Warning {
+        message: lost.to_string(),
+        hint: Some(lost.hint()),
+    });
+}
+
+/// After `down`: removes the records of deleted volumes, and of paths in which no host has data.
+/// With `--volumes`, data on hosts that are gone counts as deleted.
+pub(crate) async fn forget_removed(
+    project: &Project,
+    operator: &Operator,
+    engines: &Engines,
+    mut observed: Observation,
+    what: &DownPlanOptions,
+) -> Result<(), EngineError> {
+    let Some(manager) = &engines.manager else {
+        return Ok(());
+    };
+    remembered::add(project, operator, &mut observed);
+    let left = hoist_plan::left_running(project, &observed, what);
+    let is_removed = |service: &String| what.is_chosen(service) && !left.contains(service.as_str());
+    let mut unused = observed.data_records.clone();
+    unused.retain(|record| {
+        let mut services = record.holders.values().flat_map(|holder| &holder.services);
+        services.all(is_removed) && (left.is_empty() || !record.holders.is_empty() && !record.spread)
+    });
+    let mut kept = observed.data_records.clone();
+    for record in unused {
+        let source = DataSource::of_record(&record);
+        paths::examine([&source], engines, &mut observed).await?;
+        let location = Location::of(project, &source, &observed);
+        let has_no_data = if source.is_path() {
+            let is_seen =
+                |(host, holder): (&String, _)| location.is_unwritten(host) && location.absence(host, holder).is_none();
+            let is_certain = record.holders.iter().all(is_seen) && observed.nodes().iter().all(|node| node.ready);
+            location.hosts_with_files().is_empty() && (what.volumes || is_certain)
+        } else {
+            what.volumes
+                && (what.whole
+                    || project
+                        .volumes
+                        .get(&record.key)
+                        .is_some_and(|own| own.name == record.name))
+        };
+        if has_no_data {
+            manager.remove_data_record(&record).await?;
+            kept.retain(|other| *other != record);
+        }
+    }
+    remembered::store(project, operator, &kept);
+    Ok(())
+}

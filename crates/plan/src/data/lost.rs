@@ -1,0 +1,118 @@
+//! Describes data that a service cannot use, and the ways on.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use super::DataSource;
+use super::location::Location;
+use crate::diagnosis::word;
+use hoist_compose::Project;
+use hoist_engine::Observation;
+
+/// Why the data on a host cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Absence {
+    Gone,
+    /// Another machine has the name of the host.
+    Replaced,
+    /// The host may come back.
+    Down,
+    Drained,
+    /// A restore to this host was interrupted.
+    Restoring,
+    /// No record says where the data is, and the host does not answer.
+    Unknown,
+}
+
+/// The volumes and paths of a service on a host that cannot provide them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LostData {
+    pub service: String,
+    /// See [`DataSource::key`].
+    pub volumes: Vec<String>,
+    pub host: String,
+    pub absence: Absence,
+}
+
+impl fmt::Display for LostData {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let LostData { service, host, .. } = self;
+        let (is, was) = if self.volumes.len() == 1 {
+            ("is", "was")
+        } else {
+            ("are", "were")
+        };
+        let (verb, state) = match self.absence {
+            Absence::Gone => (was, "which is gone"),
+            Absence::Replaced => (was, "which is gone; a new machine has its name"),
+            Absence::Down => (was, "which is gone or down"),
+            Absence::Drained => (is, "which is drained"),
+            Absence::Restoring => (is, "where a restore has not finished"),
+            Absence::Unknown => ("may be", "which does not answer"),
+        };
+        let volumes = super::listed(&self.volumes);
+        write!(f, "{volumes} of service `{service}` {verb} on host `{host}`, {state}")
+    }
+}
+
+impl LostData {
+    pub fn restore_command(&self) -> String {
+        self.command("restore FILE --identity KEY", "--volume")
+    }
+
+    pub fn start_empty_command(&self) -> String {
+        self.command("up", "--start-empty")
+    }
+
+    fn command(&self, command: &str, option: &str) -> String {
+        let options = self.volumes.iter().map(|key| format!(" {option} {}", word(key)));
+        format!("hoist {command}{}", options.collect::<String>())
+    }
+
+    /// Returns the ways on.
+    pub fn hint(&self) -> String {
+        let (restore, empty) = (self.restore_command(), self.start_empty_command());
+        let ways = format!("restore a backup with `{restore}`, or start without the data with `{empty}`");
+        match self.absence {
+            Absence::Gone | Absence::Replaced | Absence::Restoring => ways,
+            Absence::Down | Absence::Unknown => format!("start the host; if it is lost, {ways}"),
+            Absence::Drained => format!(
+                "run `hoist hosts activate {}`, or `hoist volumes move {} HOST`",
+                word(&self.host),
+                word(self.volumes.first().map_or("VOLUME", String::as_str))
+            ),
+        }
+    }
+}
+
+/// Returns the data of a project that is on hosts that are gone or down. For a project without a
+/// file, the records alone say what it has.
+pub fn lost(project: &Project, observed: &Observation) -> Vec<LostData> {
+    let mut sources = super::of_project(project);
+    if project.services.is_empty() {
+        sources.extend(observed.data_records.iter().map(DataSource::of_record));
+    }
+    let mut found: BTreeMap<(String, String, Absence), Vec<String>> = BTreeMap::new();
+    for source in sources
+        .iter()
+        .filter(|source| !super::pins::is_in_memory(project, source))
+    {
+        let location = Location::of(project, source, observed);
+        for (host, holder) in location.holders() {
+            let Some(absence) = location.absence(&host, &holder) else {
+                continue;
+            };
+            for service in holder.services {
+                let volumes = found.entry((service, host.clone(), absence)).or_default();
+                volumes.push(source.key.clone());
+            }
+        }
+    }
+    let lost = found.into_iter().map(|((service, host, absence), volumes)| LostData {
+        service,
+        volumes,
+        host,
+        absence,
+    });
+    lost.collect()
+}

@@ -1,0 +1,183 @@
+//! Decides which volumes and paths pin each service.
+//!
+//! Local volumes pin all services but global ones. A path pins if a service with one replica can
+//! write to it, and keeps pinning once it was written to. Other replicas use the copy of their
+//! host.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::DataSource;
+use super::location::{Location, hosts_of};
+use crate::containers::shared_host;
+use crate::running_service::RunningService;
+use crate::swarm::runtime::{self, Runtime};
+use crate::swarm::service_changes::{is_global, replicas_wanted};
+use crate::swarm::service_spec;
+use crate::{Intent, placement};
+use hoist_compose::model::{Project, Service};
+use hoist_engine::{Observation, labels};
+
+/// The numbers of replicas after a command, by service name.
+#[derive(Debug, Clone, Default)]
+pub struct ReplicaCounts(BTreeMap<String, u64>);
+
+impl ReplicaCounts {
+    /// Without an intent, deployed services keep their numbers.
+    pub fn of(project: &Project, observed: &Observation, intent: Option<&Intent>) -> Self {
+        let count = |service: &Service| {
+            let running = RunningService::of(observed, &service.name);
+            let containers = Some(running.replicas()).filter(|count| *count > 0);
+            let current = running.service.map_or(containers, replicas_wanted);
+            match intent {
+                // The batches of an upgrade are only steps towards this number.
+                Some(Intent::Replace { replacement, .. }) if replacement.new == service.name => replacement.last,
+                Some(Intent::Replace { replacement, .. }) if replacement.old == service.name => replacement.first,
+                Some(intent) if intent.selects(project, service) => intent.replicas_after(service, current, observed),
+                _ => (current.filter(|count| *count > 0).or(service.deploy.replicas)).unwrap_or(1),
+            }
+        };
+        let services = project.services.values().filter(|service| !service.mounts.is_empty());
+        ReplicaCounts(services.map(|service| (service.name.clone(), count(service))).collect())
+    }
+
+    pub(super) fn get(&self, service: &Service) -> u64 {
+        self.0.get(&service.name).copied().unwrap_or(1)
+    }
+
+    /// Returns the sources that pin regardless of what the hosts have.
+    fn always_pinning(&self, project: &Project) -> BTreeSet<DataSource> {
+        let services = project.services.values().filter(|service| !is_global(service));
+        let sources = services.map(|service| (service, super::of_service(project, service)));
+        let pinned = sources.filter(|(service, own)| self.get(service) <= 1 || own.iter().any(|one| !one.is_path()));
+        pinned.flat_map(|(_, own)| own).collect()
+    }
+
+    /// Returns the paths whose content on the hosts decides about a pin. There are none once each
+    /// path has a record that agrees with the file and the cluster.
+    pub fn paths_to_examine(&self, project: &Project, observed: &Observation) -> BTreeSet<DataSource> {
+        let pinning = self.always_pinning(project);
+        let mut wanted = BTreeSet::new();
+        for service in project.services.values() {
+            for (source, _) in super::binds(project, service) {
+                let is_in_doubt = match Location::of(project, &source, observed).record {
+                    Some(record) if !record.holders.is_empty() => {
+                        let has_changed = record.holders.values().any(|holder| {
+                            let node = observed
+                                .nodes()
+                                .iter()
+                                .find(|node| node.id == holder.node && node.ready);
+                            let is_excluded = |node| placement::broken(&service.deploy.constraints, node).is_some();
+                            node.is_none_or(|node| holder.services.contains(&service.name) && is_excluded(node))
+                        });
+                        has_changed || !record.written && !pinning.contains(&source)
+                    }
+                    _ => pinning.contains(&source),
+                };
+                wanted.extend(is_in_doubt.then_some(source));
+            }
+        }
+        wanted
+    }
+}
+
+/// The sources that pin each service, by service name.
+#[derive(Debug, Clone, Default)]
+pub struct Ties(BTreeMap<String, Vec<DataSource>>);
+
+impl Ties {
+    pub fn of(project: &Project, observed: &Observation, counts: &ReplicaCounts) -> Ties {
+        let services = project.services.values().filter(|service| !is_global(service));
+        let services: Vec<_> = services
+            .map(|service| (service, super::binds(project, service)))
+            .collect();
+        let location = |source| Location::of(project, source, observed);
+        let mut paths = counts.always_pinning(project);
+        paths.retain(DataSource::is_path);
+        let mounted = services.iter().flat_map(|(_, binds)| binds).map(|(source, _)| source);
+        paths.extend(mounted.filter(|source| may_be_written(location(source))).cloned());
+        loop {
+            let (mut ties, known_paths) = (BTreeMap::new(), paths.len());
+            for (service, binds) in &services {
+                let mut own = super::of_service(project, service);
+                let mut pinning = binds.iter().filter(|(source, _)| paths.contains(source));
+                if counts.get(service) <= 1
+                    || own.iter().any(|source| !source.is_path())
+                    || pinning.any(|(source, _)| follows(project, service, location(source), observed))
+                {
+                    paths.extend(own.extract_if(.., |source| source.is_path()));
+                    let is_mounted = |path: &&DataSource| binds.iter().any(|(source, _)| path.overlaps(&source.name));
+                    own.extend(paths.iter().filter(is_mounted).cloned());
+                    ties.insert(service.name.clone(), own);
+                }
+            }
+            if paths.len() == known_paths {
+                return Ties(ties);
+            }
+        }
+    }
+
+    /// Returns the ties of the services as they are deployed.
+    pub fn current(project: &Project, observed: &Observation) -> Ties {
+        Ties::of(project, observed, &ReplicaCounts::of(project, observed, None))
+    }
+
+    pub fn sources(&self, service: &str) -> &[DataSource] {
+        self.0.get(service).map_or(&[], Vec::as_slice)
+    }
+
+    pub fn all_sources(&self) -> BTreeSet<&DataSource> {
+        self.0.values().flatten().collect()
+    }
+
+    /// Returns the names of the services that a source pins.
+    pub fn services<'a>(&'a self, source: &'a DataSource) -> impl Iterator<Item = &'a String> {
+        let users = self.0.iter().filter(|(_, sources)| sources.contains(source));
+        users.map(|(service, _)| service)
+    }
+
+    /// Returns the service, followed by all that need the same host, also through a chain of
+    /// others.
+    pub(super) fn group<'a>(&self, project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
+        let (mut group, mut next) = (vec![service], 0);
+        while let Some(member) = group.get(next).copied() {
+            let sharing = self
+                .sources(&member.name)
+                .iter()
+                .flat_map(|source| self.services(source));
+            let sharing = sharing.filter_map(|name| project.services.get(name));
+            for other in sharing.chain(shared_host::group(project, member)) {
+                if !group.iter().any(|known| known.name == other.name) {
+                    group.push(other);
+                }
+            }
+            next += 1;
+        }
+        group
+    }
+}
+
+/// Returns whether a path has pinned its services, and is not known to be unwritten.
+fn may_be_written(location: Location<'_>) -> bool {
+    let Some(record) = location.record.filter(|record| !record.spread) else {
+        return false;
+    };
+    let mut holders = record.holders.iter();
+    holders.any(|(host, holder)| !location.is_unwritten(host) || location.absence(host, holder).is_some())
+}
+
+/// Returns whether a service with several replicas goes to the host of a path that pins others.
+fn follows(project: &Project, service: &Service, location: Location<'_>, observed: &Observation) -> bool {
+    if location.record.is_some_and(|record| record.spread) {
+        return false;
+    }
+    let mut holders = location.record.iter().flat_map(|record| record.holders.values());
+    if holders.any(|holder| holder.services.contains(&service.name)) {
+        return true;
+    }
+    let has_mesh = placement::every_kernel_has(observed.nodes(), labels::IPVS)
+        && matches!(runtime::of(project, service), Ok(Runtime::Service));
+    let running = RunningService::of(observed, &service.name);
+    service.deploy.max_replicas_per_node.is_none()
+        && service_spec::host_port(service, has_mesh).is_none()
+        && !(location.is_mounted_by(&running) && hosts_of(&running, observed).len() > 1)
+}
