@@ -91,3 +91,36 @@ fn persistent_api_failure_is_reported_with_hint() {
     assert_eq!([count(&existing, "networks"), count(&existing, "routers")], [1, 0]);
     lab.remove_all();
 }
+
+/// Without its tag, a server is missing in Hoist's list, as the servers of a cell that is down are.
+#[test]
+fn server_that_the_list_lacks_keeps_its_port_and_address() {
+    let lab = Lab::with(&format!(
+        "x-hosts: {{web: {{openstack: {{}}}}}}\n{STOPS_AT_DOCKER}\nservices: {{page: {{image: registry.invalid/page}}}}\n"
+    ));
+    lab.up_to_docker();
+    let before = lab.cloud.inventory();
+    let tag = &format!("hoist-pool={POOL}");
+    let change_tag = |verb| {
+        lab.cloud.openstack(&[
+            "--os-compute-api-version",
+            "2.26",
+            "server",
+            verb,
+            "--tag",
+            tag,
+            "trial-web-1",
+        ])
+    };
+    change_tag("unset");
+    let unchecked = "cannot check what would be deleted on host `web-1`";
+    lab.hoist(&["down", "-v", "--hosts"]).fails(15, &[unchecked, "--force"]);
+    lab.hoist(&["up"])
+        .fails(27, &["cannot tell whether host `web-1` exists", tag]);
+    let after = lab.cloud.inventory();
+    for kind in ["servers", "ports", "floating_ips"] {
+        assert_eq!(count(&after, kind), count(&before, kind), "{kind}");
+    }
+    change_tag("set");
+    lab.remove_all();
+}

@@ -14,6 +14,7 @@ mod backups;
 mod bind_mounts;
 mod builders;
 mod changed_attributes;
+mod data;
 mod doctor;
 mod drill;
 mod engine_versions;
