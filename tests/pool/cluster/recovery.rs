@@ -105,12 +105,12 @@ pub fn assert_all_services_run(project: &Project, starts_before: usize) -> usize
     let hosts = project.hosts();
     assert_eq!(hosts.len(), 3);
     // While a host does not answer, the cluster starts its replicas elsewhere, and stops the surplus
-    // when the host is back.
-    let surplus = || match running(&hosts, "page") {
-        3 => Ok(()),
-        count => Err(format!("{count} replicas run")),
+    // when the host is back. A pinned replica gets its successor then, on the same host.
+    let surplus = || match (running(&hosts, "page"), running(&hosts, "store")) {
+        (3, 1) => Ok(()),
+        counts => Err(format!("{counts:?} replicas run")),
     };
-    assert!(running(&hosts, "page") >= 3);
+    assert!(running(&hosts, "page") >= 3 && running(&hosts, "store") >= 1);
     wait_for("surplus replicas to stop", Duration::from_secs(30), surplus);
     let stores = hosts.iter().flat_map(|host| {
         let found = host.running("store");
