@@ -26,11 +26,12 @@ pub fn on_signals() -> CancellationToken {
 pub fn on_each_signal<const N: usize>() -> [CancellationToken; N] {
     let tokens = std::array::from_fn(|_| CancellationToken::new());
     let cancelled: [CancellationToken; N] = tokens.clone();
+    // Not in the task: on a busy machine, it can start after the command has changed something.
+    let (Ok(mut interrupt), Ok(mut terminate)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
+    else {
+        return tokens;
+    };
     tokio::spawn(async move {
-        let (Ok(mut interrupt), Ok(mut terminate)) = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()))
-        else {
-            return;
-        };
         for seen in 0.. {
             tokio::select! {
                 _ = interrupt.recv() => {}
