@@ -150,7 +150,7 @@ fn choose(session: &Session, random: &mut fastrand::Rng) -> Step {
 /// Does what the errors of `up` advise, until all replicas have started once more.
 async fn follow_hints(session: &mut Session, way_on: Step) -> Result<(), String> {
     let mut last = String::new();
-    for _ in 0..5 {
+    for _ in 0..STEPS + 3 {
         let Ending::Failed(error) = session.run(Step::Up).await else {
             return Ok(());
         };
@@ -174,7 +174,9 @@ async fn follow_hints(session: &mut Session, way_on: Step) -> Result<(), String>
             _ => return Err(error),
         };
         session.run(step).await;
-        last = error;
+        if drained.is_none() {
+            last = error;
+        }
     }
     Err(last)
 }

@@ -81,8 +81,9 @@ impl Markers {
         }
     }
 
+    /// A volume on several hosts never moves.
     pub fn may_move_to(&mut self, host: &str) {
-        for set in self.sets.values_mut().flatten() {
+        for set in self.sets.values_mut().filter(|sets| sets.len() == 1).flatten() {
             set.hosts.insert(host.to_owned());
         }
     }
