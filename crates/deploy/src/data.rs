@@ -12,9 +12,9 @@ use crate::hosts::pool::PoolSurvey;
 use crate::operator::Operator;
 use crate::state::known_projects;
 use hoist_compose::Project;
-use hoist_engine::observation::ObservedVolume;
-use hoist_engine::{EngineError, Engines, Observation, labels};
-use hoist_plan::data::location::Location;
+use hoist_engine::observation::{ObservedNode, ObservedVolume};
+use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
+use hoist_plan::data::location::{DELETED_NODE, Location};
 use hoist_plan::data::{self, DataSource, LostData, ReplicaCounts};
 use hoist_plan::{DownPlanOptions, Intent};
 
@@ -116,6 +116,24 @@ pub(crate) fn warn(lost: &LostData, operator: &Operator) {
         message: lost.to_string(),
         hint: Some(lost.hint()),
     });
+}
+
+/// Records that an operator has deleted these volumes and paths with the machine of a node.
+pub(crate) async fn record_deletion(
+    manager: &Engine,
+    node: &ObservedNode,
+    names: &[String],
+) -> Result<(), EngineError> {
+    for mut record in manager.data_records(None).await? {
+        if let Some(holder) = record.holders.get_mut(node.host_name())
+            && holder.node == node.id
+            && names.contains(&record.name)
+        {
+            DELETED_NODE.clone_into(&mut holder.node);
+            manager.store_data_record(&record).await?;
+        }
+    }
+    Ok(())
 }
 
 /// After `down`: removes the records of deleted volumes, and of paths in which no host has data.

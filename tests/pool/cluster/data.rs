@@ -122,6 +122,9 @@ fn postgres_keeps_its_rows_in_a_bind_mount() {
     says(&project, "logs --tail 1", 0, "the logs on host `store-2` are left out");
     says(&project, "doctor", 57, lost);
     says(&project, "up", 12, lost);
+    // The new machine never had the data, so its removal gives nothing up.
+    project.hoist(&["hosts", "rm", "--force", "store-2"]);
+    says(&project, "plan", 12, lost);
     says(&project, "restore pool.age -i key", 15, "add `--volume NAME`");
     says(&project, "restore pool.age -i key --volume ./data", 0, "./data");
     add_rows(&project, "store-2");

@@ -243,6 +243,7 @@ fn hosts_are_replaced_only_on_request(project: &Project) {
     let planned = project.hoist(&["plan"]);
     let difference = format!("image: hoist-test-host → {other}");
     assert!(planned.contains(&difference), "{planned}");
+    assert!(planned.contains("volume `data` starts empty on lab-1"), "{planned}");
     assert!(!planned.contains("~ lab-2"), "{planned}");
     assert!(project.hoist(&["plan", "--replace-hosts"]).contains("~ lab-2"));
 

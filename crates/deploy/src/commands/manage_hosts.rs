@@ -23,6 +23,7 @@ use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, labels};
 use hoist_hosts::groups::difference;
 use hoist_hosts::{Host, ProviderKind};
+use hoist_plan::resources::host_data::HostData;
 
 /// Makes the pool match the Compose file, without changing services.
 ///
@@ -131,6 +132,15 @@ async fn remove_with_lock(
     settle_managers(&project.pool.name, &mut engines, managers).await?;
     lock.take_if_led(&engines, &[]).await?;
     machines::remember(project, operator, &left);
+    // Data that nobody could see, or that stays on the machine of an SSH host, counts as lost.
+    for host in named.iter().filter(|host| host.provider != ProviderKind::Ssh) {
+        if let (Some(manager), Some(HostData::Volumes(names))) = (&engines.manager, data.get(&host.name))
+            && let Some(node) = ObservedNode::of_host(&survey.nodes, &host.name)
+            && !left.iter().any(|other| other.name == host.name)
+        {
+            crate::data::record_deletion(manager, node, names).await?;
+        }
+    }
     Box::pin(firewall::update(project, operator, &left, &survey.nodes, &engines)).await?;
     warn_if_still_in_file(project, operator, &left);
     ended(failed, named.len())?;

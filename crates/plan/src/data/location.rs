@@ -15,6 +15,10 @@ use hoist_engine::data_records::{DataHolder, DataRecord};
 use hoist_engine::observation::{ObservedNode, ObservedVolume, PathContent, TaskState};
 use hoist_engine::{Observation, labels};
 
+/// Replaces [`DataHolder::node`] after an operator has deleted the machine, knowing that it had the
+/// data. The services may then start empty.
+pub const DELETED_NODE: &str = "deleted";
+
 /// By host name.
 pub type Holders = BTreeMap<String, DataHolder>;
 

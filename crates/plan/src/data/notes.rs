@@ -137,13 +137,14 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
 fn note_given_up(builder: &mut PlanBuilder<'_>) {
     let (project, observed) = (builder.project, builder.situation.observed);
     for word in builder.intent.up().iter().flat_map(|options| &options.start_empty) {
-        let Some(source) = builder.pins.given_up.keys().find(|source| source.is_called(word)) else {
-            builder.note(
-                format!("`--start-empty {word}` has no effect: no such volume is lost"),
-                None,
-            );
-            continue;
-        };
+        if !builder.pins.given_up.keys().any(|source| source.is_called(word)) {
+            let message = format!("`--start-empty {word}` has no effect: no such volume is lost");
+            builder.note(message, None);
+        }
+    }
+    let mut sources = Vec::from_iter(builder.pins.given_up.keys().cloned());
+    sources.retain(|source| !super::pins::is_in_memory(project, source));
+    for source in &sources {
         let location = Location::of(project, source, observed);
         let (key, former) = (&source.key, location.used_holders());
         let holders = builder.pins.records[source].holders.iter();

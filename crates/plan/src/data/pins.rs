@@ -1,11 +1,10 @@
 //! Chooses the hosts of the services that data pins, and the records that say so.
 //!
-//! The first placement decides where data is. Only a move, a restore or `--start-empty` changes
-//! that.
+//! The first placement decides where data is, until an operator moves, restores or gives it up.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::location::{Location, hosts_of};
+use super::location::{DELETED_NODE, Location, hosts_of};
 use super::{Absence, DataSource, LostData, ReplicaCounts, Ties};
 use crate::resources::volumes;
 use crate::running_service::RunningService;
@@ -103,7 +102,7 @@ impl Pins {
             for (host, mut holder) in std::mem::take(&mut record.holders) {
                 match location.absence(&host, &holder) {
                     None => holder.node = location.new_holder(&host).node,
-                    Some(_) if gives_up => {
+                    Some(_) if gives_up || holder.node == DELETED_NODE => {
                         self.given_up.entry(source.clone()).or_default().extend(holder.services);
                         continue;
                     }

@@ -59,7 +59,7 @@ impl ReplicaCounts {
         let mut wanted = BTreeSet::new();
         for service in project.services.values() {
             for (source, _) in super::binds(project, service) {
-                let is_in_doubt = match Location::of(project, &source, observed).record {
+                let is_uncertain = match Location::of(project, &source, observed).record {
                     Some(record) if !record.holders.is_empty() => {
                         let has_changed = record.holders.values().any(|holder| {
                             let node = observed
@@ -73,7 +73,7 @@ impl ReplicaCounts {
                     }
                     _ => pinning.contains(&source),
                 };
-                wanted.extend(is_in_doubt.then_some(source));
+                wanted.extend(is_uncertain.then_some(source));
             }
         }
         wanted

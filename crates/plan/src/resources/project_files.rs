@@ -87,8 +87,8 @@ pub fn copied(project: &Project, mount: &Mount) -> Option<PathBuf> {
     // A project in `/run/ci/shop` has its own files in `/run/ci`.
     let folder = project.directory.parent().unwrap_or(Path::new("/"));
     let is_of_hosts = || {
-        let is_neighbour = folder.parent().is_some() && Path::new(path).starts_with(folder);
-        path.contains("{{") || crate::data::is_system_path(path) && !is_neighbour
+        let is_nearby = folder.parent().is_some() && Path::new(path).starts_with(folder);
+        path.contains("{{") || crate::data::is_system_path(path) && !is_nearby
     };
     match project.canonical.outer_sources.get(path) {
         Some(relative) if !is_of_hosts() => Some(relative.clone()),
