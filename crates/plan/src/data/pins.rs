@@ -111,6 +111,11 @@ impl Pins {
                 record.written |= source.is_path() && location.hosts_with_files().contains(&host.as_str());
                 record.holders.insert(host, holder);
             }
+            // A move ends with the loss of its original, even if that host gets new data.
+            let hosts = BTreeSet::from_iter(record.holders.keys().cloned());
+            for holder in record.holders.values_mut() {
+                holder.copied_from.take_if(|original| !hosts.contains(original));
+            }
             self.records.insert(source.clone(), record);
         }
     }

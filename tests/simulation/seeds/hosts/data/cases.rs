@@ -354,3 +354,9 @@ fn recorded_backups_restore_a_pool_or_a_volume() {
         });
     }
 }
+
+/// This seed interrupts a move, erases the former host, and restores the data onto that host.
+#[test]
+fn restore_ends_a_move_whose_original_is_lost() {
+    assert_eq!(super::run(478).violations, []);
+}
