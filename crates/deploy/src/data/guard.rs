@@ -3,18 +3,22 @@
 //! This covers the services of all projects, so it reads no Compose file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::future::{BoxFuture, try_join_all};
+use tokio::time::Instant;
 
 use super::paths;
 use crate::event::Event;
 use crate::operator::Operator;
 use hoist_bootstrap::Admission;
 use hoist_engine::data_records::DataRecord;
-use hoist_engine::observation::{ObservedNode, ObservedService, ObservedVolume, PathContent};
+use hoist_engine::observation::{ObservedNode, ObservedService, ObservedVolume, PathContent, TaskState};
 use hoist_engine::{Engine, EngineError, labels, models};
 use hoist_plan::data;
 use hoist_plan::swarm::pin;
+
+const REPLACEMENT_LIMIT: Duration = Duration::from_secs(60);
 
 /// Checks the data of hosts before their new nodes get their names.
 pub(crate) struct DataAdmission {
@@ -107,10 +111,60 @@ impl NewNode<'_> {
 
 /// Makes sure that a pinned service does not start on a host.
 pub(crate) async fn keep_off(manager: &Engine, service: &ObservedService, host: &str) -> Result<(), EngineError> {
-    if pin::without_host(service, host).is_some() {
-        manager
-            .modify_service(&service.id, |found| pin::without_host(found, host))
-            .await?;
+    if pin::without_host(service, host).is_none() {
+        return Ok(());
+    }
+    let waiting = match service.replicas {
+        Some(2..) => waiting_tasks(manager, service).await?,
+        _ => BTreeSet::new(),
+    };
+    // A waiting task keeps its constraints until the update reaches it, and a rolling update stops
+    // at the first task that fits no host. Running tasks that still fit are never replaced.
+    let excluding = |found: &ObservedService| {
+        let mut spec = pin::without_host(found, host)?;
+        if !waiting.is_empty() {
+            let update = spec.update_config.get_or_insert_default();
+            (update.parallelism, update.order) = (Some(0), None);
+        }
+        Some(spec)
+    };
+    manager.modify_service(&service.id, excluding).await?;
+    if waiting.is_empty() {
+        return Ok(());
+    }
+    let replaced = until_replaced(manager, service, &waiting).await;
+    let with_own_pace = |found: &ObservedService| {
+        Some(models::ServiceSpec {
+            update_config: service.spec.update_config.clone(),
+            ..found.spec.clone()
+        })
+    };
+    manager.modify_service(&service.id, with_own_pace).await.and(replaced)
+}
+
+/// Returns the ids of a service's tasks that would start on any host that fits.
+async fn waiting_tasks(manager: &Engine, service: &ObservedService) -> Result<BTreeSet<String>, EngineError> {
+    let mut tasks = manager.tasks_of(&[&service.id]).await?;
+    tasks.retain(|task| task.node_id.is_none() && task.desired_state <= TaskState::Running);
+    Ok(tasks.into_iter().map(|task| task.id).collect())
+}
+
+async fn until_replaced(
+    manager: &Engine,
+    service: &ObservedService,
+    tasks: &BTreeSet<String>,
+) -> Result<(), EngineError> {
+    let deadline = Instant::now() + REPLACEMENT_LIMIT;
+    while !waiting_tasks(manager, service).await?.is_disjoint(tasks) {
+        if Instant::now() > deadline {
+            return Err(EngineError::Call {
+                engine: manager.name.clone(),
+                action: format!("keep service {} off a host without its data", service.name),
+                status: None,
+                message: "the cluster does not replace its waiting replicas; scale it to 0".to_owned(),
+            });
+        }
+        tokio::time::sleep(Duration::from_millis(250)).await;
     }
     Ok(())
 }

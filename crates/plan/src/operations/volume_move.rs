@@ -161,6 +161,10 @@ pub fn volume_move(
                 reason: format!("does not answer, and volume `{key}` may be there"),
             });
         }
+        // Another volume of the same services may be deleted, or not created yet.
+        if holders.is_empty() && *source != sources[0] && observed.unreachable.is_empty() {
+            continue;
+        }
         let is_complete = |from: &str, to: &str| {
             let has_mark = valid.iter().any(|mark| {
                 let is = |label: &str, host: &str| mark.labels.get(label).map(String::as_str) == Some(host);

@@ -360,3 +360,22 @@ fn recorded_backups_restore_a_pool_or_a_volume() {
 fn restore_ends_a_move_whose_original_is_lost() {
     assert_eq!(super::run(478).violations, []);
 }
+
+/// This seed interrupts a move of a path and a volume, and deletes the volume.
+#[test]
+fn move_continues_without_a_deleted_volume() {
+    assert_eq!(super::run(1530).violations, []);
+}
+
+#[test]
+fn no_waiting_replica_starts_on_an_empty_machine() {
+    for (scenario, step) in [
+        (ProjectFolder, Step::Scale(3)),
+        (VolumeOnEachHost, Step::Drain("lab-2")),
+    ] {
+        story(scenario, async |session| {
+            session.succeed(&[step, Step::Erase("lab-1")]).await;
+            fails(session.run(Step::Up).await, "a new machine has its name");
+        });
+    }
+}
