@@ -60,13 +60,17 @@ impl Markers {
 
     /// Checks those of all reads that are new.
     pub fn check(&mut self, reads: &[MarkerRead]) {
-        for read in &reads[std::mem::replace(&mut self.checked, reads.len())..] {
+        let new = &reads[std::mem::replace(&mut self.checked, reads.len())..];
+        for read in new {
             let sets = self.sets.entry(read.target.clone());
             let sets = sets.or_insert_with(|| vec![DataSet::default(); self.copies]);
             let same = sets.iter().position(|set| set.marker == read.found);
             let accepting = (0..sets.len()).filter(|index| sets[*index].accepted.contains(&read.found));
-            let nearest =
-                accepting.min_by_key(|index| (!sets[*index].hosts.contains(&read.host), !sets[*index].is_erased));
+            let nearest = accepting.min_by_key(|index| {
+                let set = &sets[*index];
+                let still_exists = new.iter().any(|other| other.found == set.marker);
+                (still_exists, !set.hosts.contains(&read.host), !set.is_erased)
+            });
             let Some(index) = same.or(nearest) else {
                 let expected: Vec<_> = sets.iter().map(|set| set.marker).collect();
                 self.problems
@@ -81,7 +85,7 @@ impl Markers {
         }
     }
 
-    /// A volume on several hosts never moves.
+    /// Ignores volumes on several hosts, whose move is refused.
     pub fn may_move_to(&mut self, host: &str) {
         for set in self.sets.values_mut().filter(|sets| sets.len() == 1).flatten() {
             set.hosts.insert(host.to_owned());
