@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::stopped::constraints;
 use crate::data;
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedService};
@@ -33,16 +34,6 @@ pub(crate) fn is_part(constraint: &str, label: &str) -> bool {
 
 fn on(label: &str, operator: &str, value: &str) -> String {
     format!("node.labels.{label} {operator} {value}")
-}
-
-/// Returns the constraints of a service.
-fn constraints(spec: &mut models::ServiceSpec) -> &mut Vec<String> {
-    let placement = spec
-        .task_template
-        .get_or_insert_default()
-        .placement
-        .get_or_insert_default();
-    placement.constraints.get_or_insert_default()
 }
 
 /// Replaces the pin of a service. Without hosts, removes it. Only several hosts need the `nodes`.

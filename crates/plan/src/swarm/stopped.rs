@@ -67,7 +67,7 @@ fn replicas(spec: &mut ServiceSpec) -> Option<&mut Option<i64>> {
     mode.replicated.as_mut().map(|own| &mut own.replicas).or(of_job)
 }
 
-fn constraints(spec: &mut ServiceSpec) -> &mut Vec<String> {
+pub(super) fn constraints(spec: &mut ServiceSpec) -> &mut Vec<String> {
     let placement = spec
         .task_template
         .get_or_insert_default()
