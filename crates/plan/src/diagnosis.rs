@@ -191,6 +191,10 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
     findings.extend(ingress::check(examined));
     findings.extend(leftovers::check(examined));
     findings.extend(probes::not_run(examined));
+    findings.extend(examined.data_unchecked.iter().map(|reason| {
+        let cause = format!("cannot check whether data is lost: {reason}");
+        Finding::new(Severity::Unknown, Check::Data, "pool", cause, "hoist doctor".to_owned())
+    }));
     for lost in &examined.lost_data {
         let name = crate::swarm::service_spec::name(&examined.project, &lost.service);
         // That finding would advise `hoist up`, which refuses.
@@ -273,5 +277,21 @@ fn some_of(items: impl IntoIterator<Item = impl ToString>) -> String {
     match all.len().saturating_sub(SHOWN) {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_that_was_not_checked_is_a_finding() {
+        let findings = diagnose(&Examination {
+            data_unchecked: Some("no answer within 8 s".to_owned()),
+            ..Examination::default()
+        });
+        let finding = findings.iter().find(|finding| finding.check == Check::Data).unwrap();
+        assert_eq!(finding.severity, Severity::Unknown);
+        assert!(finding.cause.ends_with("no answer within 8 s"));
     }
 }

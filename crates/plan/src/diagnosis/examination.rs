@@ -26,6 +26,8 @@ pub struct Examination {
     pub cluster: Option<Result<ClusterState, String>>,
     /// The data of the project on hosts that are gone.
     pub lost_data: Vec<crate::data::LostData>,
+    /// Why [`Self::lost_data`] is not known.
+    pub data_unchecked: Option<String>,
     /// The running containers on overlay networks.
     pub replicas: Vec<Replica>,
     pub probes: Vec<Probe>,

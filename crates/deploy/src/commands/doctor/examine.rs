@@ -82,7 +82,10 @@ pub(super) async fn examine(
         cluster,
         ..Examination::default()
     };
-    examined.lost_data = Box::pin(lost_data(project, operator, &survey)).await;
+    match Box::pin(lost_data(project, operator, &survey)).await {
+        Ok(lost) => examined.lost_data = lost,
+        Err(reason) => examined.data_unchecked = Some(reason),
+    }
     let replicas = stream::iter(examined.running_replicas()).map(|replica| inspected(replica, &survey.engines));
     examined.replicas = replicas.buffered(INSPECTIONS).collect().await;
     examined.probes = probes::plan(&examined, thorough);
@@ -90,16 +93,12 @@ pub(super) async fn examine(
     Ok(examined)
 }
 
-/// Returns nothing if the cluster stops answering, which is a finding of its own.
-async fn lost_data(project: &Project, operator: &Operator, survey: &pool::PoolSurvey) -> Vec<LostData> {
-    let observed = match survey.engines.manager {
-        Some(_) => within(observe_reachable(&survey.engines, &project.name)).await,
-        None => Ok(Default::default()),
+async fn lost_data(project: &Project, operator: &Operator, survey: &pool::PoolSurvey) -> Result<Vec<LostData>, String> {
+    let (observed, _) = match survey.engines.manager {
+        Some(_) => within(observe_reachable(&survey.engines, &project.name)).await?,
+        None => Default::default(),
     };
-    observed.map_or_else(
-        |_| Vec::new(),
-        |(observed, _)| data::lost(project, operator, survey, observed),
-    )
+    Ok(data::lost(project, operator, survey, observed))
 }
 
 async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Result<T, String> {
