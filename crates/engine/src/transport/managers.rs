@@ -351,13 +351,15 @@ fn is_no_manager(message: &str) -> bool {
 }
 
 /// Returns whether a manager, or the leader to which it passes calls, starts or stops. A change may
-/// have taken effect before that (swarmkit: `raft.ErrStopped`, `raft.ErrNoRaftMember`; gRPC's codes
-/// for a closed connection; etcd: `raft.ErrProposalDropped`).
+/// have taken effect before that (swarmkit: `raft.ErrStopped`, `raft.ErrNoRaftMember`, and the
+/// context of a proposal, which ends with the node; gRPC's codes for a closed connection; etcd:
+/// `raft.ErrProposalDropped`).
 fn is_between_leaders(message: &str) -> bool {
     let words = [
         "Manager is being prepared",
         "code = Unavailable",
         "code = Canceled",
+        "code = Unknown desc = context canceled",
         "node is stopped",
         "not yet part of a raft cluster",
         "raft proposal dropped",
@@ -463,6 +465,15 @@ mod tests {
         let (leader, calls) = engine("lab-1", vec![CLOSING, (201, r#"{"Id":"n1","Warning":""}"#)]).await;
         leader.backed_by([]).create_network(network()).await.unwrap_err();
         assert_eq!(calls.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn change_outlasts_a_leader_that_stops_while_it_commits() {
+        const STOPS: (u16, &str) = (500, "rpc error: code = Unknown desc = context canceled");
+        let (leader, _) = engine("lab-1", vec![STOPS]).await;
+        let (follower, calls) = engine("lab-2", vec![STOPS, (204, "")]).await;
+        leader.backed_by([&follower]).remove_config("c1").await.unwrap();
+        assert_eq!(calls.load(Ordering::Relaxed), 2);
     }
 
     #[tokio::test]
