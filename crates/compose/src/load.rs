@@ -248,8 +248,7 @@ fn run(
         files: request.files.iter().map(|(file, _)| file.clone()).collect(),
         variables: &variables,
     };
-    let mut project = typed::project(Arc::new(tree), frame, findings, unusable);
-    project.disabled = disabled.into_keys().collect();
+    let mut project = typed::project(Arc::new(tree), &disabled, frame, findings, unusable);
     for source in relative_sources {
         let relative = paths::relative(&project.directory, &source);
         if relative.starts_with("..") && !project.hosts.is_empty() {

@@ -56,6 +56,8 @@ pub struct Project {
     pub services: IndexMap<String, Service>,
     /// The names of inactive services: none of their profiles is active, or they are not selected.
     pub disabled: Vec<String>,
+    /// The mounts of each inactive service. `volumes` may lack those that only such services use.
+    pub disabled_mounts: Vec<Vec<Mount>>,
     /// The networks that services use. Includes `default` if a service names no network.
     pub networks: IndexMap<String, Network>,
     /// The named volumes that services use, by their key in the file.

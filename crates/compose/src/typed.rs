@@ -23,6 +23,7 @@ use super::findings::Findings;
 use super::model::{Project, Service};
 use super::paths::Base;
 use super::places::Places;
+use super::profiles::Disabled;
 use super::tree::Node;
 use super::{hosts, output};
 
@@ -38,6 +39,7 @@ pub struct ProjectContext<'a> {
 /// run.
 pub fn project(
     tree: Arc<Node>,
+    disabled: &Disabled,
     frame: ProjectContext<'_>,
     findings: &mut Findings,
     unusable: &mut Findings,
@@ -65,10 +67,13 @@ pub fn project(
             .map(|(key, entry)| (key.clone(), resources::file_object(&entry.value, frame.variables)))
             .collect()
     };
+    // As in docker compose, the values of an inactive service cause no errors.
+    let unchecked_mounts = |service| mounts::mounts(service, &mut Findings::default());
     let extensions = read::extensions(&tree, &["x-hosts", "x-pool", "x-openstack"]);
     Project {
         services,
-        disabled: Vec::new(),
+        disabled: disabled.keys().cloned().collect(),
+        disabled_mounts: disabled.values().map(|entry| unchecked_mounts(&entry.value)).collect(),
         networks: networks.collect(),
         volumes: volumes.collect(),
         configs: objects("configs"),

@@ -9,7 +9,7 @@ pub(crate) mod notes;
 mod pins;
 mod ties;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub use lost::{Absence, LostData, lost};
@@ -25,12 +25,15 @@ use hoist_engine::{labels, models};
 /// These belong to the operating system or the engine, with everything in them.
 const SYSTEM_TREES: &str = "/bin /boot /dev /lib /lib64 /proc /run /sbin /sys /tmp/.X11-unix \
     /usr/bin /usr/lib /usr/lib64 /usr/libexec /usr/local/bin /usr/sbin /usr/share/ca-certificates \
-    /usr/share/fonts /usr/share/zoneinfo /etc/ca-certificates /etc/docker /etc/pki /etc/ssl/certs \
-    /var/lib/containerd /var/lib/dbus /var/lib/docker/containers /var/lock /var/log/journal /var/run";
+    /usr/share/fonts /usr/share/zoneinfo /etc/ca-certificates /etc/docker/certs.d /etc/docker/plugins \
+    /etc/pki /etc/ssl/certs /var/lib/containerd /var/lib/dbus /var/lib/docker/containers /var/lock \
+    /var/log/journal /var/run";
+/// udisks mounts disks here, so it is an exception to [`SYSTEM_TREES`].
+const MOUNTED_DISKS: &str = "/run/media";
 /// These belong to the system too, but a folder in them may have data, as `/etc/letsencrypt` does.
 const SYSTEM_PATHS: &str = "/ /etc /tmp /usr /usr/src /var /var/lib /var/lib/docker /var/lib/docker/volumes \
-    /var/log /var/tmp /etc/group /etc/hostname /etc/hosts /etc/localtime /etc/machine-id /etc/os-release \
-    /etc/passwd /etc/resolv.conf /etc/shadow /etc/timezone /etc/TZ";
+    /var/log /var/tmp /etc/docker /etc/docker/daemon.json /etc/group /etc/hostname /etc/hosts /etc/localtime \
+    /etc/machine-id /etc/os-release /etc/passwd /etc/resolv.conf /etc/shadow /etc/timezone /etc/TZ";
 
 /// A local volume, or the source of a bind mount.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -105,7 +108,7 @@ pub fn contains(outer: &str, inner: &str) -> bool {
 pub fn is_system_path(path: &str) -> bool {
     let path = Path::new(path);
     path.extension().is_some_and(|end| end == "sock" || end == "socket")
-        || SYSTEM_TREES.split(' ').any(|tree| path.starts_with(tree))
+        || SYSTEM_TREES.split(' ').any(|tree| path.starts_with(tree)) && !path.starts_with(MOUNTED_DISKS)
         || SYSTEM_PATHS.split(' ').any(|other| path == Path::new(other))
 }
 
@@ -146,12 +149,26 @@ pub fn of_project(project: &Project) -> BTreeSet<DataSource> {
     services.flat_map(|service| of_service(project, service)).collect()
 }
 
+/// Several keys with the same `name` are one source, which has the first of them.
 pub(crate) fn of_volume(project: &Project, key: &str) -> DataSource {
+    let name = &project.volumes[key].name;
+    let first = project.volumes.iter().find(|(_, volume)| volume.name == *name);
     DataSource {
-        key: key.to_owned(),
-        name: project.volumes[key].name.clone(),
+        key: first.map_or(key, |(first, _)| first).to_owned(),
+        name: name.clone(),
         former_path: None,
     }
+}
+
+/// Returns the folder in which a volume with these driver options keeps its data, if they bind one.
+pub fn bound_folder<'a>(options: impl IntoIterator<Item = (&'a String, &'a String)>) -> Option<String> {
+    let options = BTreeMap::from_iter(options.into_iter().map(|(name, value)| (name.as_str(), value)));
+    let binds = options
+        .get("o")?
+        .split(',')
+        .any(|flag| flag == "bind" || flag == "rbind");
+    let folder = hoist_compose::normal_path(options.get("device")?);
+    (binds && !is_system_path(&folder)).then_some(folder)
 }
 
 /// Returns the volume names and host paths that a Swarm service mounts, and whether it can write to

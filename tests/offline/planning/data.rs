@@ -12,7 +12,14 @@ fn on_pool(services: &str) -> Project {
     project(&format!(
         "x-hosts: {{lab: {{count: 3, local: {{}}}}}}
 services: {{{services}}}
-volumes: {{one: {{}}, two: {{}}, slot: {{name: 'slot-{{{{.Task.Slot}}}}'}}}}"
+volumes:
+  one: {{}}
+  two: {{}}
+  link: {{}}
+  slot: {{name: 'slot-{{{{.Task.Slot}}}}'}}
+  also-one: {{name: shop_one}}
+  media: {{driver_opts: {{type: none, o: bind, device: /srv/media/}}}}
+  films: {{driver_opts: {{type: none, o: 'rw,rbind', device: /srv/media/films}}}}"
     ))
 }
 
@@ -34,6 +41,8 @@ fn only_writable_paths_outside_the_system_pin() {
         "/srv/data/",
         "/data",
         "/etc/letsencrypt",
+        "/etc/docker/gitea",
+        "/run/media/disk/data",
         "/var/log/app",
         "./dev",
     ];
@@ -52,6 +61,9 @@ fn only_writable_paths_outside_the_system_pin() {
         "'../var/run/docker.sock:/x'",
         "'/srv/app.sock:/x'",
         "'/etc/localtime:/x'",
+        "'/etc/docker:/x'",
+        "'/etc/docker/daemon.json:/x'",
+        "'/run/udev:/x'",
         "'/dev/dri:/x'",
         "'/:/x'",
         "{type: bind, source: /mnt/nfs, target: /x, x-shared: true}",
@@ -73,6 +85,39 @@ fn services_that_share_data_get_one_host() {
             format!("a: {{volumes: [{a}]}}, b: {{volumes: [{b}]}}, c: {{volumes: [{c}], depends_on: [a, b], {third}}}");
         let plan = up(&on_pool(&services), &cluster(3));
         assert_eq!(["a", "b", "c"].map(|name| pin(&plan, name)), ["lab-3"; 3], "{services}");
+    }
+}
+
+#[test]
+fn services_of_inactive_profiles_keep_their_data_together() {
+    for (b, inactive, host) in [
+        ("two", &["'one:/1:ro', 'two:/2:ro'"][..], "lab-1"),
+        ("./data/b", &["'one:/1', './data:/2:ro'"], "lab-1"),
+        ("two", &["'link:/1', 'two:/2'", "'one:/1', 'link:/2'"], "lab-1"),
+        ("two", &["'one:/1', '/:/host'", "'two:/2', '/:/host'"], "lab-2"),
+    ] {
+        let mut services = format!("a: {{volumes: ['one:/1']}}, b: {{volumes: ['{b}:/2']}}");
+        for (number, mounts) in inactive.iter().enumerate() {
+            services += &format!(", tool{number}: {{volumes: [{mounts}], profiles: [tools]}}");
+        }
+        let plan = up(&on_pool(&services), &cluster(3));
+        assert_eq!([pin(&plan, "a"), pin(&plan, "b")], ["lab-1", host], "{services}");
+    }
+}
+
+#[test]
+fn the_same_files_under_two_names_get_one_host() {
+    for (a, b, host, records) in [
+        ("one", "also-one", "lab-1", 1),
+        ("media", "/srv/media", "lab-1", 2),
+        ("/srv/media/music", "media", "lab-1", 2),
+        ("films", "media", "lab-1", 2),
+        ("films", "/srv/media/music", "lab-2", 2),
+    ] {
+        let services = format!("a: {{volumes: ['{a}:/1']}}, b: {{volumes: ['{b}:/2']}}");
+        let plan = up(&on_pool(&services), &cluster(3));
+        assert_eq!([pin(&plan, "a"), pin(&plan, "b")], ["lab-1", host], "{services}");
+        assert_eq!(plan.data_records.len(), records, "{services}");
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{ProjectContext, project};
 use crate::findings::Findings;
 use crate::model::Project;
+use crate::profiles::Disabled;
 use crate::schema::{Implementer, Support};
 use crate::support::table;
 use crate::testing::loaded;
@@ -24,6 +25,7 @@ fn typed(tree: Node) -> Project {
     };
     project(
         Arc::new(tree),
+        &Disabled::default(),
         frame,
         &mut Findings::default(),
         &mut Findings::default(),

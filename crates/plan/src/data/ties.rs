@@ -14,7 +14,7 @@ use crate::swarm::runtime::{self, Runtime};
 use crate::swarm::service_changes::{is_global, replicas_wanted};
 use crate::swarm::service_spec;
 use crate::{Intent, placement};
-use hoist_compose::model::{Project, Service};
+use hoist_compose::model::{Mount, MountKind, Project, Service};
 use hoist_engine::{Observation, labels};
 
 /// The numbers of replicas after a command, by service name.
@@ -136,15 +136,22 @@ impl Ties {
     }
 
     /// Returns the service, followed by all that need the same host, also through a chain of
-    /// others.
+    /// others. Inactive services link a chain too, such as a backup that runs only on demand.
     pub(super) fn group<'a>(&self, project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
+        let active: BTreeMap<&String, Vec<String>> = (self.0.iter())
+            .map(|(name, sources)| (name, sources.iter().flat_map(|one| names_of(project, one)).collect()))
+            .collect();
+        let mut inactive: Vec<Vec<String>> = (project.disabled_mounts.iter())
+            .map(|mounts| mounts.iter().flat_map(|one| names_of_mount(project, one)).collect())
+            .collect();
         let (mut group, mut next) = (vec![service], 0);
         while let Some(member) = group.get(next).copied() {
-            let sharing = self
-                .sources(&member.name)
-                .iter()
-                .flat_map(|source| self.services(source));
-            let sharing = sharing.filter_map(|name| project.services.get(name));
+            let mut reached = active.get(&member.name).cloned().unwrap_or_default();
+            while let Some(link) = inactive.iter().position(|names| overlap(names, &reached)) {
+                reached.extend(inactive.swap_remove(link));
+            }
+            let sharing = active.iter().filter(|(_, names)| overlap(names, &reached));
+            let sharing = sharing.filter_map(|(name, _)| project.services.get(*name));
             for other in sharing.chain(shared_host::group(project, member)) {
                 if !group.iter().any(|known| known.name == other.name) {
                     group.push(other);
@@ -154,6 +161,30 @@ impl Ties {
         }
         group
     }
+}
+
+/// Returns the volume name and the host path through which the files of a source can be mounted.
+fn names_of(project: &Project, source: &DataSource) -> Vec<String> {
+    let volume = project.volumes.get(&source.key);
+    let folder = volume.and_then(|volume| super::bound_folder(&volume.driver_opts));
+    std::iter::once(source.name.clone()).chain(folder).collect()
+}
+
+/// Does the same as [`names_of`] for a mount. The key stands for a volume that the project lacks.
+fn names_of_mount(project: &Project, mount: &Mount) -> Vec<String> {
+    let source = match &mount.kind {
+        MountKind::Volume { volume: Some(key), .. } if !project.volumes.contains_key(key) => return vec![key.clone()],
+        MountKind::Volume { volume: Some(key), .. } => Some(super::of_volume(project, key)),
+        _ => DataSource::of_bind(project, mount),
+    };
+    source.map(|source| names_of(project, &source)).unwrap_or_default()
+}
+
+fn overlap(names: &[String], others: &[String]) -> bool {
+    let mut pairs = names
+        .iter()
+        .flat_map(|name| others.iter().map(move |other| (name, other)));
+    pairs.any(|(name, other)| super::contains(name, other) || super::contains(other, name))
 }
 
 /// Returns whether a path has pinned its services, and is not known to be unwritten.

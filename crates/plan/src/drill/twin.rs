@@ -71,6 +71,7 @@ pub fn of(real: &Project, options: &TwinOptions) -> Result<Twin, Vec<Diagnostic>
     };
     let project = Project {
         services: real.services.clone(),
+        disabled_mounts: real.disabled_mounts.clone(),
         networks: real.networks.clone(),
         volumes: real.volumes.clone(),
         configs: real.configs.clone(),

@@ -199,7 +199,10 @@ pub fn volume_move(
 fn find(project: &Project, observed: &Observation, ties: &Ties, word: &str) -> Result<DataSource, VolumeMoveError> {
     let mut paths = data::of_project(project);
     paths.extend(ties.all_sources().into_iter().cloned());
-    let volumes = project.volumes.keys().map(|key| data::of_volume(project, key));
+    let volumes = project.volumes.keys().filter_map(|key| {
+        let source = data::of_volume(project, key);
+        (source.key == *key).then_some(source)
+    });
     let all: Vec<DataSource> = volumes.chain(paths.into_iter().filter(DataSource::is_path)).collect();
     let has_name = |source| names(project, observed, source).iter().any(|(_, name)| *name == word);
     let found = all.iter().find(|source| source.is_called(word) || has_name(source));
