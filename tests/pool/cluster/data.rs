@@ -233,9 +233,21 @@ fn all_kinds_of_paths_are_copied_moved_and_saved() {
     inside(&first, "mkdir /disk && ln -s /disk /rows");
     says(&project, "volumes move /rows lab-1", 12, "is a symbolic link");
     inside(&first, "rm /rows && mkdir /rows && mount --bind /disk /rows");
+    let holder = host(&project, "lab-2").id;
+    inside(
+        &holder,
+        "docker volume create -o type=none -o o=bind -o device=/rows view",
+    );
+    says(
+        &project,
+        "volumes move /rows lab-1",
+        12,
+        "volume `view` on `lab-2` keeps its data in `/rows`",
+    );
+    inside(&holder, "docker volume rm view");
     says(&project, "volumes move /rows lab-1", 0, "compared by SHA-256");
     inside(&first, "test -e /disk/row");
-    inside(&host(&project, "lab-2").id, "test ! -e /rows");
+    inside(&holder, "test ! -e /rows");
     project.write("seeded/b", "second");
     project.hoist(&["down"]);
     project.hoist(&["up"]);

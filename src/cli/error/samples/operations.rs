@@ -53,6 +53,11 @@ pub fn volume_moves() -> Vec<Sample> {
             path: "/srv/data".into(),
             host: "lab-2".into()
         },
+        Bound {
+            volume: "shop_media".into(),
+            host: "lab-1".into(),
+            folder: "/srv/media".into()
+        },
         HostUnfit {
             host: "lab-2".into(),
             reason: "is drained and accepts no replicas".into()

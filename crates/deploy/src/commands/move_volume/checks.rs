@@ -9,8 +9,8 @@ use hoist_plan::data;
 use hoist_plan::operations::volume_move::{VolumeMove, VolumeMoveError};
 use hoist_plan::resources::project_files;
 
-/// Fails if a container that does not move uses the data, or if the copy would replace a link to
-/// another disk.
+/// Fails if a container or a volume that does not move uses the data, or if the copy would replace
+/// a link to another disk.
 pub(super) async fn check_hosts(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
     for moving_volume in &planned.volumes {
         let (name, volume, from) = (
@@ -30,10 +30,28 @@ pub(super) async fn check_hosts(deployment: &Deployment, planned: &VolumeMove) -
                 }
             }
         }
+        if let Some(from) = from.filter(|_| data::is_path(name)) {
+            check_not_bound(deployment.engine(from)?, name).await?;
+        }
         let is_host_path = data::is_path(name) && project_files::copy_at(name).is_none();
         if from.is_some() && is_host_path && deployment.engine(&planned.to)?.is_link(name).await? {
             let (path, host) = (name.clone(), planned.to.clone());
             return Err(DeployError::VolumeMove(VolumeMoveError::Link { path, host }));
+        }
+    }
+    Ok(())
+}
+
+/// Fails if a volume binds the path, or a folder in or around it. Its containers name only the
+/// volume, so [`users`] does not find them.
+async fn check_not_bound(engine: &Engine, path: &str) -> Result<(), DeployError> {
+    for found in engine.volumes(&[]).await? {
+        let Some(folder) = data::bound_folder(&found.options) else {
+            continue;
+        };
+        if data::contains(path, &folder) || data::contains(&folder, path) {
+            let (volume, host) = (found.name, found.host);
+            return Err(DeployError::VolumeMove(VolumeMoveError::Bound { volume, host, folder }));
         }
     }
     Ok(())

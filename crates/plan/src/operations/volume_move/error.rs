@@ -35,6 +35,12 @@ pub enum VolumeMoveError {
     UserStays { service: String, volume: String },
     #[error("`{path}` is a symbolic link on `{host}`")]
     Link { path: String, host: String },
+    #[error("volume `{volume}` on `{host}` keeps its data in `{folder}`, and would not move with it")]
+    Bound {
+        volume: String,
+        host: String,
+        folder: String,
+    },
     #[error("host `{host}` {reason}")]
     HostUnfit { host: String, reason: String },
     #[error("service `{service}` cannot run on `{host}`: {rule}")]
@@ -73,6 +79,10 @@ impl VolumeMoveError {
                 "enable its profile if it has one; otherwise run `hoist down {service}` before the move, and `hoist up` after it"
             ),
             VolumeMoveError::Link { .. } => "replace the link with a folder or a mount point".into(),
+            VolumeMoveError::Bound { folder, .. } => format!(
+                "let its services mount `{folder}` directly and run `hoist up`; then run `docker volume rm` on that \
+                 host, which keeps the folder"
+            ),
             VolumeMoveError::Several { volume, .. } | VolumeMoveError::Taken { volume, .. }
                 if volume.starts_with(['.', '/']) =>
             {
