@@ -92,6 +92,8 @@ fn postgres_keeps_its_rows_in_a_bind_mount() {
     project.hoist(&["hosts", "activate", "store-1"]);
     project.hoist(&["up"]);
     add_rows(&project, "store-1");
+    project.hoist(&["hosts", "patch", "--reboot", "store-1"]);
+    add_rows(&project, "store-1");
     says(&project, "volumes move ./data store-2", 0, "compared by SHA-256");
     add_rows(&project, "store-2");
     says(&project, "plan", 0, "2 services up to date");
