@@ -7,7 +7,7 @@ use hoist::deploy::commands::patch_hosts;
 use hoist::deploy::state::lock;
 use hoist::plan::operations::host_patches::PatchRequest;
 use hoist_engine::labels;
-use hoist_simulated_engine::{Fault, Snapshot, State};
+use hoist_simulated_engine::{Fault, Refusal, Snapshot, State};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
@@ -105,6 +105,65 @@ fn up_stops_if_its_lock_is_removed() {
         });
         let ending = up("ann", new_version()).run(pool, state).await.ending;
         assert_eq!(ending, Ending::Failed("the lock was lost".to_owned()));
+        assert!(pool.with(lock_of_shop).is_null());
+    });
+}
+
+fn lock_of_shop(state: &mut State) -> Value {
+    observed::of_cluster(state, "/configs/hoist-lock-shop").unwrap()
+}
+
+#[test]
+fn former_lock_in_the_log_of_a_new_leader_is_no_loss() {
+    on_pool(async |pool, _, state| {
+        inject(pool, &[("POST /services/*/update", Fault::Kill)]);
+        assert_eq!(up("ann", new_version()).run(pool, state).await.ending, Ending::Killed);
+        let former = pool.with(lock_of_shop);
+        observed::settle(pool).await;
+        pool.observe(move |state, change| {
+            if change.call.starts_with("POST /services/") && change.is_done {
+                for host in HOSTS {
+                    state.answer_instead(host, "GET /configs/*", 2, Ok(former.clone()));
+                }
+            }
+        });
+        let third = Shop {
+            version: 2,
+            ..Shop::default()
+        };
+        assert_eq!(up("eve", third).run(pool, state).await.ending, Ending::Succeeded);
+    });
+}
+
+#[test]
+fn lock_that_a_new_leader_does_not_show_yet_is_no_loss() {
+    on_pool(async |pool, _, state| {
+        let catching_up = async {
+            while pool.with(lock_of_shop).is_null() {
+                sleep(Duration::from_millis(50)).await;
+            }
+            // By then, the command has created its other configs.
+            sleep(Duration::from_secs(15)).await;
+            let lock = pool.with(lock_of_shop);
+            // Reads miss the lock. A change waits for the whole log, and then finds the name taken.
+            pool.with(|state| {
+                (state.send(HOSTS[0], "DELETE", "/configs/hoist-lock-shop", &Value::Null)).unwrap();
+                for host in HOSTS {
+                    let message = "name conflicts with an existing object".to_owned();
+                    state.answer_instead(host, "POST /configs/*", 9, Err(Refusal { status: 409, message }));
+                }
+            });
+            sleep(Duration::from_secs(6)).await;
+            // These calls also use up the prepared answers.
+            for host in HOSTS.repeat(10) {
+                let _ = pool.with(|state| state.send(host, "POST", "/configs/create", &lock["Spec"]));
+            }
+        };
+        let deployment = up("ann", new_version());
+        let (deployed, ()) = tokio::join!(deployment.run(pool, state), catching_up);
+        assert_eq!(deployed.ending, Ending::Succeeded);
+        let trace = pool.trace().join("\n");
+        assert!(trace.contains("create hoist-lock-shop: name conflicts"), "{trace}");
     });
 }
 

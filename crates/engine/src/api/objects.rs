@@ -47,6 +47,12 @@ impl VersionedConfig {
         observed_object(Some(self.id), self.spec.name, self.spec.labels)
     }
 
+    /// Returns whether this state is from before the other one. Versions are positions in the log of
+    /// the cluster, so this also compares different configs, and needs no clock.
+    pub fn is_older_than(&self, other: &VersionedConfig) -> bool {
+        self.version < other.version
+    }
+
     /// Returns the content.
     pub fn content(&self) -> Vec<u8> {
         // The engine itself encodes the content.

@@ -5,6 +5,9 @@
 //!
 //! The clocks of the managers tell the age of a lease at once, but they can jump. So a command takes
 //! over a lease only after it has seen for itself that the renewals have ended.
+//!
+//! A leader that has just restarted answers reads while it still replays its log. It can then show a
+//! former lock or none, so the holder does not take such an answer alone for the loss of its lock.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -26,8 +29,9 @@ const RENEWAL: Duration = Duration::from_secs(10);
 pub(super) const RENEWAL_LIMIT: Duration = RENEWAL.saturating_mul(2);
 /// Time limit for releasing the lock at the end of a command.
 const LAST_CALL: Duration = Duration::from_secs(5);
-/// How long to wait for any manager to confirm that a seemingly lost lock is still held.
+/// How long to wait for the clock of each manager.
 const CONFIRM_LIMIT: Duration = Duration::from_secs(2);
+const CONTENT: &[u8] = b"See the labels.\n";
 
 /// The lock of a project whose pool has a cluster.
 pub(super) struct ClusterLock {
@@ -38,6 +42,8 @@ pub(super) struct ClusterLock {
     engines: Mutex<Engines>,
     renewed: Mutex<Instant>,
     observed: Mutex<Option<ObservedLease>>,
+    /// The newest state of the lock that this command has read.
+    newest: Mutex<Option<VersionedConfig>>,
 }
 
 /// The lease of another command, as this one has last read it.
@@ -57,6 +63,7 @@ impl ClusterLock {
             engines: Mutex::new(engines.clone()),
             renewed: Mutex::new(Instant::now()),
             observed: Mutex::default(),
+            newest: Mutex::default(),
         }
     }
 
@@ -72,7 +79,7 @@ impl ClusterLock {
         let labels = self.labels();
         let mut from = None;
         loop {
-            let created = manager.create_config(&self.name, &labels, b"See the labels.\n").await;
+            let created = manager.create_config(&self.name, &labels, CONTENT).await;
             let error = match created {
                 Ok(_) => return Ok(Attempt::Taken { from }),
                 Err(error) if error.is_conflict() => error,
@@ -86,6 +93,7 @@ impl ClusterLock {
                 // Someone else uses a config with this name.
                 return Err(error);
             }
+            self.remember(&found);
             let holder = Holder::of_labels(&found.labels);
             if holder == self.holder {
                 return Ok(Attempt::Taken { from: None });
@@ -147,17 +155,22 @@ impl ClusterLock {
         let Some(manager) = self.engines().manager else {
             return LockCheck::Ours;
         };
-        let found = match manager.with_timeout(LEASE / 2).versioned_config(&self.name).await {
+        let manager = manager.with_timeout(LEASE / 2);
+        let found = match manager.versioned_config(&self.name).await {
             Ok(Some(found)) => found,
-            Ok(None) => return self.confirm_loss(None).await,
+            Ok(None) => return self.confirm_removal(&manager).await,
             Err(_) => {
                 self.find_another_manager().await;
                 return LockCheck::Ours;
             }
         };
+        if self.is_outdated(&found) {
+            return LockCheck::Ours;
+        }
+        self.remember(&found);
         let holder = Holder::of_labels(&found.labels);
         if holder != self.holder {
-            return self.confirm_loss(Some(holder)).await;
+            return LockCheck::Lost(Some(holder));
         }
         let due = self.renewed().elapsed() >= RENEWAL;
         // The next check detects or repeats a failed renewal.
@@ -167,22 +180,29 @@ impl ClusterLock {
         LockCheck::Ours
     }
 
-    /// Asks all managers before the lock counts as lost. One that has just restarted can answer
-    /// with a state from before the lock was taken.
-    async fn confirm_loss(&self, to: Option<Holder>) -> LockCheck {
-        let engines = self.engines();
-        let mut asked = Vec::new();
-        for engine in engines.hosts.values() {
-            asked.push(tokio::time::timeout(CONFIRM_LIMIT, engine.versioned_config(&self.name)));
-        }
-        let mut found = join_all(asked)
-            .await
-            .into_iter()
-            .filter_map(|answer| answer.ok()?.ok()?);
-        match found.any(|found| Holder::of_labels(&found.labels) == self.holder) {
-            true => LockCheck::Ours,
-            false => LockCheck::Lost(to),
-        }
+    /// Returns whether a lock is the one that preceded that of this command, or is older than one
+    /// that this command has read.
+    fn is_outdated(&self, found: &VersionedConfig) -> bool {
+        let newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
+        newest.as_ref().is_some_and(|newest| {
+            let is_predecessor = found.id == newest.id && Holder::of_labels(&newest.labels) != self.holder;
+            found.is_older_than(newest) || is_predecessor
+        })
+    }
+
+    fn remember(&self, found: &VersionedConfig) {
+        *self.newest.lock().unwrap_or_else(PoisonError::into_inner) = Some(found.clone());
+    }
+
+    /// Checks that a missing lock was removed. Unlike a read, its creation succeeds only on a leader
+    /// that knows the whole log. If that fails, the next check decides.
+    async fn confirm_removal(&self, manager: &Engine) -> LockCheck {
+        let Ok(id) = manager.create_config(&self.name, &self.labels(), CONTENT).await else {
+            return LockCheck::Ours;
+        };
+        // The end of the command tries again, and reports a failure.
+        let _ = manager.with_timeout(LAST_CALL).remove_config(&id).await;
+        LockCheck::Lost(None)
     }
 
     /// Removes the lock if this process still holds it.
