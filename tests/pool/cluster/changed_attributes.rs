@@ -2,8 +2,9 @@
 //! afterwards. `tests/simulation` does the same for every single attribute on simulated engines.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use hoist_test_support::{Project, docker};
+use hoist_test_support::{Project, docker, wait_for};
 use serde_json::Value;
 
 use crate::cluster::project;
@@ -194,6 +195,21 @@ fn changed_attributes_on_a_pool_are_shown_and_applied() {
         "--filter",
         "label=com.docker.compose.service=web",
     ]);
+    // The end of the update changes the service's version, and `docker service update` tries only once.
+    wait_for("the end of the update", Duration::from_secs(60), || {
+        let status = manager.docker(&[
+            "service",
+            "inspect",
+            "--format",
+            "{{json .UpdateStatus}}",
+            service.trim(),
+        ]);
+        if status.contains(r#""State":"updating""#) {
+            Err(status)
+        } else {
+            Ok(())
+        }
+    });
     let change = [
         "service",
         "update",
