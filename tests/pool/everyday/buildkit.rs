@@ -245,7 +245,8 @@ fn git_context_is_fetched_over_ssh(project: &Project, host: &LocalHost) {
         useradd -m -p '*' git; cd /home/git; mkdir -p .ssh app.git/sub; echo '{key}' >.ssh/authorized_keys
         cd app.git; printf 'FROM busybox\\nCOPY file /\\nRUN rev /file' | tee Dockerfile >sub/Dockerfile
         echo top >file; echo below >sub/file
-        git init -b main; git add .; git -c user.name=a -c user.email=a@example.org commit -m a; chown -R git .."
+        git init -b main; git config maintenance.auto false
+        git add .; git -c user.name=a -c user.email=a@example.org commit -m a; chown -R git .."
     );
     inside(&host.id, &script);
     build(urls[0], &[]).fails(1, &["`build.ssh` has no `default`"]);
