@@ -96,7 +96,8 @@ fn test_runtime(project: &Project, host: &LocalHost, base: &Value, runtime: Runt
             report(format!("something is left to do:\n{left}"));
         }
     }
-    project.hoist(&["down", "--volumes"]);
+    let down = project.run(&["down", "--volumes", "--wait-timeout", "60"]);
+    assert_eq!(down.code, Some(0), "{}\nbefore that: {wrong:#?}", down.stderr);
     println!(
         "Docker {version}, {runtime:?}: {} attributes changed, {} excluded, {} need a newer engine",
         cases.len(),

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::deployment::Deployment;
 use crate::error::StepError;
-use hoist_engine::{Engine, EngineError, RetryPolicy, retry};
+use hoist_engine::{Engine, EngineError, RetryPolicy, models, retry};
 use hoist_plan::NetworkPlan;
 
 /// Interval between two queries.
@@ -19,6 +19,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 const LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for a host, which may be down.
 const ANSWER: Duration = Duration::from_secs(5);
+/// How long a container waits for its host to remove an unused copy of a network.
+const UNUSED_COPY: Duration = Duration::from_secs(5);
 /// Retries for a container that starts while its host removes the copy of a network.
 const COPY_REMOVED: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(500),
@@ -88,12 +90,39 @@ async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> 
 /// after the removal of the container that it replaces.
 pub(crate) async fn start_container(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), EngineError> {
     let in_cluster = deployment.engines.manager.is_some();
+    if in_cluster {
+        wait_for_unused_copies(engine, id).await?;
+    }
     let lacks_network = |error: &EngineError| {
         let is_gone = message_contains(error, "network ") && message_contains(error, " not found");
-        // Docker 20.10 reports this instead, after 20 seconds.
+        // The engine may report this instead, after 20 seconds.
         in_cluster && (is_gone || message_contains(error, "attaching to network failed"))
     };
     retry(COPY_REMOVED, lacks_network, || engine.start_container(id)).await
+}
+
+/// Waits until the host has removed its unused copies of a container's networks. If the container
+/// starts during the removal, the cluster can keep its attachment, and with it the network, forever.
+async fn wait_for_unused_copies(engine: &Engine, container: &str) -> Result<(), EngineError> {
+    let settings = engine.inspect_container(container).await?.network_settings;
+    let started = Instant::now();
+    for network in settings
+        .and_then(|settings| settings.networks)
+        .unwrap_or_default()
+        .keys()
+    {
+        while started.elapsed() < UNUSED_COPY && engine.inspect_network(network).await.is_ok_and(is_unused_copy) {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+/// A copy has an endpoint for the host's load balancer, which goes first, and knows its peers.
+fn is_unused_copy(network: models::NetworkInspect) -> bool {
+    let endpoints = network.containers.unwrap_or_default();
+    let is_copy = !endpoints.is_empty() || network.peers.is_some_and(|peers| !peers.is_empty());
+    is_copy && endpoints.keys().all(|name| name.starts_with("lb-"))
 }
 
 /// Disconnects a container. A stopped one is not connected to the networks of a cluster.
