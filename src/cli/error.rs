@@ -14,6 +14,7 @@ use crate::plan::operations::backup::BackupError;
 use crate::plan::operations::in_service::Decision;
 use crate::plan::operations::volume_move::VolumeMoveError;
 use crate::ui::output::{Output, Stream};
+use crate::ui::style::hint_line;
 use crate::ui::{diagnostics, error as shown};
 use hoist_compose::Diagnostic;
 use hoist_engine::EngineError;
@@ -165,7 +166,11 @@ impl CliError {
             CliError::Exit(_) => {}
             CliError::Compose(found) => diagnostics::report(output, found),
             // Without the blank line, a hint would seem to belong to the next error.
-            CliError::Deploy(error) => output.message(&failure_texts(error, output).join("\n\n")),
+            CliError::Deploy(error) => {
+                let mut text = failure_texts(error, output).join("\n\n");
+                text.extend(output.take_last_hint().map(|hint| format!("\n{}", hint_line(&hint))));
+                output.message(&text);
+            }
             other => shown::report(output, other, &[], other.hint().as_deref()),
         }
     }
@@ -418,7 +423,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::ImageMissing { .. } | StepError::Glance { .. } => 30,
         StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } | StepError::DependencyFailed { .. } => 32,
         StepError::PortTaken { .. } => 33,
-        StepError::Unhealthy { .. } => 34,
+        StepError::Unhealthy { .. } | StepError::RouteFailed { .. } => 34,
         StepError::NetworkKept { .. } | StepError::NetworkNotAllocated { .. } => 36,
         StepError::NoHost { .. } | StepError::WaitsForData(_) | StepError::NoAddress { .. } => 38,
         StepError::TimedOut { .. } => 39,

@@ -139,6 +139,7 @@ fn service_fields(progress: &ServiceProgress) -> Value {
         ServiceProgress::Waiting { services } => json!({"state": "waiting", "services": services}),
         ServiceProgress::Creating => json!({"state": "creating"}),
         ServiceProgress::Updating => json!({"state": "updating"}),
+        ServiceProgress::Checking { reason } => json!({"state": "checking", "message": reason}),
         ServiceProgress::Converging {
             running,
             desired,

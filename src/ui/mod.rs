@@ -28,7 +28,7 @@ pub mod recovery;
 pub mod rolling;
 #[cfg(test)]
 mod samples;
-mod style;
+pub(crate) mod style;
 pub mod support;
 pub mod survival;
 pub mod tables;

@@ -11,6 +11,7 @@ use std::io::{self, IsTerminal, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 
 use super::{style, text};
+use crate::deploy::event::Dialogue;
 
 const HIDE_CURSOR: &str = "\x1b[?25l";
 const SHOW_CURSOR: &str = "\x1b[?25h";
@@ -63,6 +64,8 @@ struct Sinks {
     cursor_hidden: bool,
     /// Whether something else writes to the terminal. Nothing is drawn until `settle` is called.
     released: bool,
+    /// A hint for the end of the error of the command.
+    last_hint: Option<String>,
 }
 
 struct Sink {
@@ -124,6 +127,7 @@ impl Output {
             region: Vec::new(),
             cursor_hidden: false,
             released: false,
+            last_hint: None,
         };
         Output {
             quiet,
@@ -280,6 +284,11 @@ impl Output {
         self.lock().release();
     }
 
+    /// Takes the hint that [`Dialogue::add_to_error`] has left.
+    pub fn take_last_hint(&self) -> Option<String> {
+        self.lock().last_hint.take()
+    }
+
     /// Releases the terminal before a panic's message is written, so that the message is not
     /// overwritten.
     pub fn release_on_panic(&self) {
@@ -406,3 +415,27 @@ fn ended(text: &str) -> String {
 
 #[cfg(test)]
 pub(crate) mod tests;
+
+impl Dialogue for Output {
+    fn agrees(&self, question: &str) -> bool {
+        if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+            return true;
+        }
+        // The region would be drawn over the answer.
+        let mut sinks = self.lock();
+        let region = std::mem::take(&mut sinks.region);
+        sinks.stderr.write(&self.erased(&region));
+        sinks.release();
+        sinks.stderr.write(&format!("{question} [y/N] "));
+        drop(sinks);
+        let mut answer = String::new();
+        let agrees =
+            io::stdin().read_line(&mut answer).is_ok() && ["y", "yes"].contains(&&*answer.trim().to_lowercase());
+        self.lock().released = false;
+        agrees
+    }
+
+    fn add_to_error(&self, hint: String) {
+        self.lock().last_hint = Some(hint);
+    }
+}

@@ -39,7 +39,8 @@ pub fn requested(requested: &EnrolmentResult) -> String {
     let next = match &requested.waiting {
         None => "This machine is enrolled.".to_owned(),
         Some(request) => format!(
-            "Ask the holder of the CA key to approve `{}`:\n  hoist hosts trust --approve {}",
+            "If no machine has the CA key any more, replace it with `hoist pki rotate --ca --adopt`.\n\
+             Otherwise, ask the holder of the CA key to approve `{}`:\n  hoist hosts trust --approve {}",
             request.name,
             request.fingerprint()
         ),

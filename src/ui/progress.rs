@@ -63,7 +63,7 @@ impl ProgressDisplay {
     /// Shows events in the given mode. Live progress needs stderr. If `output` is quiet, `auto`
     /// means quiet.
     pub fn start(mode: ProgressMode, stream: Stream, output: &Output) -> Self {
-        match mode {
+        let mut display = match mode {
             ProgressMode::Auto if output.is_quiet() => ProgressDisplay::quiet(output),
             ProgressMode::Auto | ProgressMode::Live if stream == Stream::Stderr && output.is_terminal(stream) => {
                 ProgressDisplay::live(output)
@@ -71,7 +71,9 @@ impl ProgressDisplay {
             ProgressMode::Auto | ProgressMode::Live | ProgressMode::Plain => ProgressDisplay::plain(stream, output),
             ProgressMode::Json => ProgressDisplay::json(stream, output),
             ProgressMode::Quiet => ProgressDisplay::quiet(output),
-        }
+        };
+        display.events = display.events().with_dialogue(output.clone());
+        display
     }
 
     /// Writes events as JSON lines to the given stream.
@@ -138,6 +140,7 @@ impl ProgressDisplay {
             shown.emit(event);
         });
         self.events = events
+            .with_dialogue(output.clone())
             .with_timing_reader(move |timing| of_steps.lock().unwrap_or_else(PoisonError::into_inner).add(timing));
         self.timings = Some(TimingsReport {
             timings,

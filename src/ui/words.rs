@@ -362,6 +362,7 @@ fn service_line(service: &str, progress: &ServiceProgress) -> StatusLine {
         ServiceProgress::Waiting { services } => line(&format!("waiting for {}", services.join(", ")), Tone::Waiting),
         ServiceProgress::Creating => line("creating", Tone::Active),
         ServiceProgress::Updating => line("updating", Tone::Active),
+        ServiceProgress::Checking { reason } => line(&format!("checking its route: {reason}"), Tone::Active),
         ServiceProgress::Converging {
             running,
             desired,

@@ -247,6 +247,7 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
             registry_mirror: registry_mirror::upstream(node, findings),
         },
         host_updates: host_updates(node, findings),
+        secrets_in_memory: text(node, "container_secrets").as_deref() == Some("memory"),
         prune: node.get("prune").map(|node| image_pruning(node, findings)),
     }
 }

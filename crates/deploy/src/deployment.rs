@@ -43,7 +43,8 @@ pub struct Deployment {
     /// Images that earlier steps provided: the name in the Compose file and the image reference
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
-    pub(super) secret_folders: Arc<super::steps::container_files::locks::FolderLocks>,
+    /// For folders of secrets and for layers of images.
+    pub(super) locks: Arc<super::steps::named_locks::NamedLocks>,
     pub(super) tasks: super::wait::task_watch::TaskWatch,
     pub(super) containers: Arc<ContainerWatch>,
     /// Cancelled when the step with this context no longer counts towards `parallel`.
@@ -81,7 +82,7 @@ impl Deployment {
             hosts: Arc::default(),
             operator: Arc::new(operator.clone()),
             references: Arc::default(),
-            secret_folders: Arc::default(),
+            locks: Arc::default(),
             tasks,
             definitions: Arc::new(definitions),
             failed_hooks: Arc::default(),
@@ -112,6 +113,14 @@ impl Deployment {
     /// The host did not answer when this run began.
     pub(super) fn engine(&self, host: &str) -> Result<&Engine, EngineError> {
         engine_of(&self.engines, host)
+    }
+
+    /// Returns the operator's own engine if it answers, also in a command that has not asked for it.
+    pub(super) async fn local_engine(&self) -> Option<Engine> {
+        match &self.builder {
+            Some(builder) => Some(builder.clone()),
+            None => self.operator.builder().await,
+        }
     }
 
     /// Returns the engines of the hosts that may run a service.

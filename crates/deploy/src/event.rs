@@ -2,6 +2,7 @@
 //!
 //! Events contain no formatting. The plain, live and JSON outputs in `ui` display them.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hoist_bootstrap as bootstrap;
@@ -168,6 +169,10 @@ pub enum ServiceProgress {
         desired: u64,
         message: Option<String>,
     },
+    /// A replica runs, and does not pass the check of a route yet.
+    Checking {
+        reason: String,
+    },
     /// All replicas run. `healthy` is set if the service has a healthcheck.
     Running {
         replicas: u64,
@@ -247,9 +252,19 @@ pub struct Events {
     /// Output of hooks is no progress: it may be secret, so only an attached `up` shows it.
     hook_reader: Option<EventHandler<HookLine>>,
     timing_reader: Option<EventHandler<Timing>>,
+    dialogue: Option<Arc<dyn Dialogue>>,
 }
 
-type EventHandler<T> = std::sync::Arc<dyn Fn(T) + Send + Sync>;
+type EventHandler<T> = Arc<dyn Fn(T) + Send + Sync>;
+
+/// What a command needs from its operator, besides showing events.
+pub trait Dialogue: Send + Sync {
+    /// Blocks until the operator has answered. Returns true at once if nobody can be asked.
+    fn agrees(&self, question: &str) -> bool;
+
+    /// Shows a hint at the end of the error with which the command is about to fail.
+    fn add_to_error(&self, hint: String);
+}
 
 /// A line of output of a `post_start` or `pre_stop` hook.
 #[derive(Debug, Clone)]
@@ -269,16 +284,17 @@ impl Events {
     /// Creates a handle for this reader.
     pub fn new(reader: impl Fn(Event) + Send + Sync + 'static) -> Self {
         Events {
-            reader: std::sync::Arc::new(reader),
+            reader: Arc::new(reader),
             hook_reader: None,
             timing_reader: None,
+            dialogue: None,
         }
     }
 
     /// Returns a handle that also passes the output of hooks to a handler.
     pub fn with_hook_reader(self, reader: impl Fn(HookLine) + Send + Sync + 'static) -> Self {
         Events {
-            hook_reader: Some(std::sync::Arc::new(reader)),
+            hook_reader: Some(Arc::new(reader)),
             ..self
         }
     }
@@ -286,16 +302,47 @@ impl Events {
     /// Returns a handle that also passes the times of phases and steps to a handler.
     pub fn with_timing_reader(self, reader: impl Fn(Timing) + Send + Sync + 'static) -> Self {
         Events {
-            timing_reader: Some(std::sync::Arc::new(reader)),
+            timing_reader: Some(Arc::new(reader)),
             ..self
         }
     }
 
-    /// Returns a handle that passes times to the same handler as `other`.
-    pub(super) fn with_timing_reader_of(self, other: &Events) -> Self {
+    /// Returns a handle that can also ask the operator.
+    pub fn with_dialogue(self, dialogue: impl Dialogue + 'static) -> Self {
+        Events {
+            dialogue: Some(Arc::new(dialogue)),
+            ..self
+        }
+    }
+
+    /// Returns a handle that passes times and questions to the same handlers as `other`.
+    pub(super) fn with_handlers_of(self, other: &Events) -> Self {
         Events {
             timing_reader: other.timing_reader.clone(),
+            dialogue: other.dialogue.clone(),
             ..self
+        }
+    }
+
+    /// See [`Dialogue::agrees`].
+    pub(super) async fn agrees(&self, question: &'static str) -> bool {
+        let Some(dialogue) = self.dialogue.clone() else {
+            return true;
+        };
+        let (answer, answered) = tokio::sync::oneshot::channel();
+        // The process would wait at its end for a blocking task that still reads.
+        std::thread::spawn(move || answer.send(dialogue.agrees(question)));
+        answered.await.unwrap_or(false)
+    }
+
+    /// See [`Dialogue::add_to_error`].
+    pub(super) fn add_to_error(&self, hint: String) {
+        match &self.dialogue {
+            Some(dialogue) => dialogue.add_to_error(hint),
+            None => self.emit(Event::Note {
+                message: hint,
+                place: None,
+            }),
         }
     }
 

@@ -12,6 +12,7 @@ pub mod error;
 pub mod event;
 pub mod hosts;
 pub mod operator;
+pub mod pipeline;
 mod session;
 pub mod state;
 pub mod steps;

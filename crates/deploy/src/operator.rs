@@ -14,7 +14,7 @@ use super::state::audit::Audit;
 use hoist_bootstrap::pki::{CaAccess, CertificateStore};
 use hoist_engine::error::cause_chain;
 use hoist_engine::read_ahead::ReadAhead;
-use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins};
+use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins, Progress, WaitError, wait_until};
 use hoist_hosts::UnknownHostKeys;
 use hoist_hosts::openstack::{Caller, CloudInputs};
 use hoist_plan::digest;
@@ -107,7 +107,7 @@ impl Operator {
             } if options.quiet_pull => {}
             _ => all.emit(event),
         });
-        let events = events.with_timing_reader_of(&self.events);
+        let events = events.with_handlers_of(&self.events);
         Operator { events, ..self.clone() }
     }
 
@@ -120,6 +120,42 @@ impl Operator {
         let done = self.interrupt.run_until_cancelled(work).await;
         done.ok_or_else(|| DeployError::Interrupted {
             unfinished: vec![subject.to_owned()],
+        })
+    }
+
+    /// Does the same as [`wait_until`], and returns `None` if the operator interrupts.
+    pub(super) async fn wait<T, E, Check: Future<Output = Result<Progress<T>, E>>>(
+        &self,
+        limit: Duration,
+        interval: Duration,
+        condition: impl FnMut() -> Check,
+    ) -> Option<Result<T, WaitError<E>>> {
+        self.interrupt
+            .run_until_cancelled(wait_until(limit, interval, condition))
+            .await
+    }
+
+    /// Says which services are about to be interrupted, and asks whether to continue.
+    ///
+    /// # Errors
+    ///
+    /// [`DeployError::Interrupted`] if the operator declines.
+    pub(super) async fn announce_outages(&self, outages: &[String]) -> Result<(), DeployError> {
+        const SUBJECT: &str = "the change that interrupts services";
+        if outages.is_empty() {
+            return Ok(());
+        }
+        for message in outages.iter().cloned() {
+            self.events.emit(Event::Warning { message, hint: None });
+        }
+        if self
+            .unless_interrupted(SUBJECT, self.events.agrees("Interrupt these services?"))
+            .await?
+        {
+            return Ok(());
+        }
+        Err(DeployError::Interrupted {
+            unfinished: vec![SUBJECT.to_owned()],
         })
     }
 

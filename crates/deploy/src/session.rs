@@ -1,15 +1,16 @@
-//! Deploys a project to a ready pool: observes it, plans the changes and executes them.
-//!
-//! Shared by all commands that change services, such as `up`, `upgrade` and `rebalance`.
+//! A project on its ready pool: observes it, and plans and executes changes of its services.
 
+mod addresses;
 mod pull_policies;
 mod read_back;
 mod revision;
+mod stale;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::builders::Builders;
@@ -24,12 +25,11 @@ use super::state::digest_key;
 use super::steps::execute;
 use super::steps::images::{aliases, origin};
 use super::steps::mirror;
-use super::wait::address_probe::{self, ProbeOutcome};
-use super::wait::published;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::NEW_LEADER;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPolicy, observe, retry};
+use hoist_hosts::providers::Providers;
 use hoist_plan::operations::revision::Digests;
 use hoist_plan::preflight::external;
 use hoist_plan::resources::images;
@@ -65,13 +65,17 @@ fn has_silent_hosts(observed: &Observation) -> bool {
         .any(|node| !node.ready)
 }
 
-/// A project, the pool it is deployed to, and the contents of its configs and secrets.
-pub(super) struct DeploymentSession<'a> {
-    pub project: &'a Arc<Project>,
-    pub operator: &'a Operator,
-    pub pool: &'a Pool,
+/// The context of a command whose hosts are ready.
+pub(crate) struct Session {
+    pub project: Arc<Project>,
+    pub operator: Operator,
+    pub pool: Pool,
     /// The operator's own engine, if it answers.
-    pub builder: Option<&'a Engine>,
+    pub builder: Option<Engine>,
+    /// `None` without a pool.
+    pub providers: Option<Arc<Providers>>,
+    /// Nothing is built, and no host is waited for.
+    pub is_dry_run: bool,
     builders: Arc<Builders>,
     contents: Arc<Contents>,
     /// Images to query in addition to those that the Compose file names.
@@ -79,29 +83,31 @@ pub(super) struct DeploymentSession<'a> {
     /// See [`Observation::pulled`].
     pulled: BTreeMap<ImageName, ImageName>,
     /// The change that the observations are for, if it may change the numbers of replicas.
-    intent: Option<&'a Intent>,
+    intent: Option<Intent>,
 }
 
-impl<'a> DeploymentSession<'a> {
-    /// Creates a deployment session and computes the digests of `contents`.
+impl Session {
+    /// Creates a session and computes the digests of `contents`.
     ///
     /// # Errors
     ///
     /// The key for the digests cannot be read.
     pub(super) fn new(
-        project: &'a Arc<Project>,
-        operator: &'a Operator,
-        pool: &'a Pool,
-        builder: Option<&'a Engine>,
+        project: &Arc<Project>,
+        operator: &Operator,
+        pool: Pool,
+        builder: Option<Engine>,
         contents: Contents,
     ) -> Result<Self, DeployError> {
         // A new pool has its key only at this point.
         let contents = Arc::new(contents.with_digests(&digest_key::of_project(project, operator)?));
-        Ok(DeploymentSession {
-            project,
-            operator,
+        Ok(Session {
+            project: Arc::clone(project),
+            operator: operator.clone(),
             pool,
             builder,
+            providers: None,
+            is_dry_run: false,
             builders: Arc::default(),
             contents,
             exact_images: Vec::new(),
@@ -110,35 +116,12 @@ impl<'a> DeploymentSession<'a> {
         })
     }
 
-    /// Reads the project's contents, and creates a session for a command that builds and copies no image.
-    ///
-    /// # Errors
-    ///
-    /// A content or the key for the digests cannot be read.
-    pub(super) fn without_builder(
-        project: &'a Arc<Project>,
-        operator: &'a Operator,
-        pool: &'a Pool,
-    ) -> Result<Self, DeployError> {
-        let contents = Contents::read(project)?.with_sources(project, true)?;
-        Self::new(project, operator, pool, None, contents)
-    }
-
-    /// Queries these images too.
-    pub(super) fn with_images<'i>(mut self, images: impl IntoIterator<Item = &'i ImageName>) -> Self {
-        self.exact_images = images.into_iter().cloned().collect();
-        self
-    }
-
-    /// Also observes what only this change depends on.
-    pub(super) fn with_intent(mut self, intent: &'a Intent) -> Self {
-        self.intent = Some(intent);
-        self
-    }
-
-    /// Takes the images with `x-build` from these builders.
-    pub(super) fn with_builders(mut self, builders: Builders) -> Self {
+    /// Also observes the images of these builders and of this change.
+    pub(super) fn with_images(mut self, builders: Builders, intent: &Intent) -> Self {
+        let exact = intent.exact_images().into_iter().flat_map(BTreeMap::values);
+        self.exact_images = exact.cloned().chain(builders.own_names()).collect();
         self.builders = Arc::new(builders);
+        self.intent = Some(intent.clone());
         self
     }
 
@@ -154,40 +137,66 @@ impl<'a> DeploymentSession<'a> {
     ///
     /// Waits until a silent host of the cluster answers or is marked as down, because its replicas
     /// then start on other hosts. Also gives a newly elected leader time to hear from all hosts.
-    pub(super) async fn observe(&self) -> Result<Observation, DeployError> {
-        let mut images = images::names(self.project);
-        images.extend(self.exact_images.iter().cloned());
-        images.extend(self.builders.own_names());
-        let engines = &self.pool.engines;
-        let observe = || observe_project(self.operator, engines, self.project, &images, self.builder);
-        let started = Instant::now();
-        loop {
-            let mut observed = until_hosts_answer(engines, observe).await?;
+    pub(super) fn observe(&self) -> BoxFuture<'_, Result<Observation, DeployError>> {
+        Box::pin(async {
+            let (project, engines, started) = (&*self.project, &self.pool.engines, Instant::now());
+            let mut observed = loop {
+                if self.is_dry_run {
+                    break self.ask_engines().await?;
+                }
+                let observed = until_hosts_answer(engines, || self.ask_engines()).await?;
+                if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
+                    break observed;
+                }
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            };
             observed.pulled.clone_from(&self.pulled);
-            observed.builds.extend(self.builders.observed(self.project));
-            if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
-                mirror::observe(engines, &self.project.name, &self.contents, &mut observed).await?;
-                Box::pin(crate::data::observe(
-                    self.project,
-                    self.operator,
-                    engines,
-                    self.intent,
-                    &mut observed,
-                ))
-                .await?;
-                return Ok(observed);
+            observed.builds.extend(self.builders.observed(project));
+            mirror::observe(engines, &project.name, &self.contents, &mut observed).await?;
+            crate::data::observe(project, &self.operator, engines, self.intent.as_ref(), &mut observed).await?;
+            if let Some(intent) = self.intent.as_ref().filter(|_| self.is_dry_run) {
+                self.foresee_builds(intent, &mut observed).await;
             }
-            tokio::time::sleep(Duration::from_secs(1)).await;
+            Ok(observed)
+        })
+    }
+
+    async fn ask_engines(&self) -> Result<Observation, EngineError> {
+        let (project, engines, builder) = (&*self.project, &self.pool.engines, self.builder.as_ref());
+        let images = [images::names(project), self.exact_images.clone()].concat();
+        let mut observed = Observation::default();
+        if let Some(manager) = &engines.manager {
+            let configs = external::object_names(project, ObjectKind::Config);
+            let secrets = external::object_names(project, ObjectKind::Secret);
+            let (found, configs, secrets) = tokio::try_join!(
+                observe::observe(engines, &project.name, &images, builder),
+                manager.existing_configs(&configs),
+                manager.existing_secrets(&secrets)
+            )?;
+            observed = found;
+            (observed.external_configs, observed.external_secrets) = (configs, secrets);
+        } else if project.hosts.is_empty() {
+            observed = observe::observe(engines, &project.name, &images, builder).await?;
+        } else if let Some(builder) = builder {
+            // Only a dry run gets here: the pool has no cluster yet.
+            observed
+                .images
+                .insert(builder.name.clone(), builder.images(&images).await?);
         }
+        origin::observe(&self.operator, project, builder, &mut observed).await;
+        if observed.cluster.is_some() || project.hosts.is_empty() {
+            aliases::observe(engines, project, builder, &mut observed).await?;
+        }
+        Ok(observed)
     }
 
     /// Returns the context that steps need to run.
     pub(super) fn deployment(&self) -> Deployment {
         let mut deployment = Deployment::new(
-            Arc::clone(self.project),
-            self.operator,
+            Arc::clone(&self.project),
+            &self.operator,
             self.pool.engines.clone(),
-            self.builder.cloned(),
+            self.builder.clone(),
             Arc::clone(&self.contents),
         )
         .with_hosts(&self.pool.hosts);
@@ -195,114 +204,40 @@ impl<'a> DeploymentSession<'a> {
         deployment
     }
 
-    /// Plans the changes from the observed state to the requested one. Images are built already.
+    /// Plans the changes from the observed state to the requested one.
     pub(super) fn plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
-        let situation = situation(observed, self.builder, &self.contents);
-        plan::up(self.project, situation, &intent.with_built_images())
-            .map_err(|errors| LocatedError::all(self.project, errors))
-    }
-
-    /// Plans the changes, and checks that the hosts meet their new requirements.
-    pub(super) async fn checked_plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
-        self.check(observed, self.plan(observed, intent)?).await
+        let situation = Situation {
+            observed,
+            builder: self.builder.as_ref().map(|builder| builder.name.as_str()),
+            configs: &self.contents.config_digests,
+            secrets: &self.contents.secret_digests,
+        };
+        let intent = if self.is_dry_run {
+            intent
+        } else {
+            &intent.with_built_images()
+        };
+        plan::up(&self.project, situation, intent).map_err(|errors| LocatedError::all(&self.project, errors))
     }
 
     /// Checks that the hosts meet the new requirements of a plan.
     pub(super) async fn check(&self, observed: &Observation, plan: Plan) -> Result<Plan, DeployError> {
         let preflight = Preflight {
-            operator: self.operator,
+            operator: &self.operator,
             engines: &self.pool.engines,
             hosts: &self.pool.hosts,
-            builder: self.builder,
+            builder: self.builder.as_ref(),
         };
-        preflight.check(self.project, observed, plan).await
+        preflight.check(&self.project, observed, plan).await
     }
 
-    /// Plans and executes the changes. Returns their number.
-    pub(super) async fn apply(&self, observed: &Observation, intent: &Intent) -> Result<usize, DeployError> {
-        let plan = self.plan(observed, intent)?;
+    /// Plans and executes one step of a sequence on the present state. Returns the number of changes.
+    pub(super) async fn apply(&self, intent: &Intent) -> Result<usize, DeployError> {
+        let plan = self.plan(&self.observe().await?, intent)?;
         execute::execute(&plan, &self.deployment()).await
     }
 
-    /// Probes the project's published addresses and reports which of them answer.
-    pub(super) async fn report_addresses(&self, observed: &Observation) {
-        for (service, outcome) in self.probe_addresses(observed).await {
-            for (reason, addresses) in outcome.silent {
-                let waits = self
-                    .project
-                    .services
-                    .get(&service)
-                    .is_some_and(|found| found.healthcheck.is_some());
-                let hint = match waits {
-                    true => format!("see `hoist ps {service}` and `hoist logs {service}`"),
-                    false => format!(
-                        "see `hoist logs {service}`; add a `healthcheck`, so that `up` waits until the service is ready"
-                    ),
-                };
-                self.operator.events.emit(Event::Warning {
-                    message: format!("`{service}` does not answer on {}: {reason}", addresses.join(", ")),
-                    hint: Some(hint),
-                });
-            }
-            self.report_answering(service, outcome.answering);
-        }
-    }
-
-    /// Reports the published addresses that still answer after a failed change. The others are part
-    /// of the reported failure.
-    pub(super) async fn report_remaining_addresses(&self) {
-        let Ok(observed) = self.observe().await else { return };
-        for (service, outcome) in self.probe_addresses(&observed).await {
-            self.report_answering(service, outcome.answering);
-        }
-    }
-
-    async fn probe_addresses(&self, observed: &Observation) -> Vec<(String, ProbeOutcome)> {
-        address_probe::run(published::addresses(self.project, observed, &self.pool.hosts)).await
-    }
-
-    fn report_answering(&self, service: String, addresses: Vec<String>) {
-        if !addresses.is_empty() {
-            self.operator.events.emit(Event::Published { service, addresses });
-        }
-    }
-}
-
-/// Observes a project, and which of its external configs and secrets the cluster has.
-pub(super) async fn observe_project(
-    operator: &Operator,
-    engines: &Engines,
-    project: &Project,
-    images: &[ImageName],
-    builder: Option<&Engine>,
-) -> Result<Observation, EngineError> {
-    let configs = external::object_names(project, ObjectKind::Config);
-    let secrets = external::object_names(project, ObjectKind::Secret);
-    let external = async {
-        match &engines.manager {
-            Some(manager) => tokio::try_join!(manager.existing_configs(&configs), manager.existing_secrets(&secrets)),
-            None => Ok(Default::default()),
-        }
-    };
-    let observed = observe::observe(engines, &project.name, images, builder);
-    let (mut observed, (configs, secrets)) = tokio::try_join!(observed, external)?;
-    observed.external_configs = configs;
-    observed.external_secrets = secrets;
-    origin::observe(operator, project, builder, &mut observed).await;
-    aliases::observe(engines, project, builder, &mut observed).await?;
-    Ok(observed)
-}
-
-/// Returns the input of the planner.
-pub(super) fn situation<'a>(
-    observed: &'a Observation,
-    builder: Option<&'a Engine>,
-    contents: &'a Contents,
-) -> Situation<'a> {
-    Situation {
-        observed,
-        builder: builder.map(|builder| builder.name.as_str()),
-        configs: &contents.config_digests,
-        secrets: &contents.secret_digests,
+    pub(super) fn note(&self, message: String) {
+        self.operator.events.emit(Event::Note { message, place: None });
     }
 }

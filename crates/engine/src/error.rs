@@ -219,3 +219,24 @@ pub fn cause_chain(error: &dyn std::error::Error) -> String {
     }
     text
 }
+
+/// Cuts a message of Swarm, the engine or its runtime where it begins to quote the environment. What
+/// follows can have the value, or parts of it.
+pub(crate) fn without_environment(message: String) -> String {
+    const SIGNS: [&str; 3] = ["expanding env", "invalid environment variable", "setenv"];
+    let Some(start) = SIGNS.iter().filter_map(|sign| message.find(sign)).min() else {
+        return message;
+    };
+    let is_name =
+        |name: &&str| !name.is_empty() && name.chars().all(|one| one.is_alphanumeric() || "_.-".contains(one));
+    let quoted = message[start..]
+        .split_once('"')
+        .and_then(|(_, rest)| rest.split(['=', '"']).next());
+    match quoted.filter(is_name) {
+        Some(name) => format!(
+            "{}the value of the variable `{name}` is not accepted",
+            &message[..start]
+        ),
+        None => format!("{}a variable of the environment is not accepted", &message[..start]),
+    }
+}

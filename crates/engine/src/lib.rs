@@ -29,6 +29,7 @@ pub use api::host_paths::HostFolder;
 pub use api::image_name::ImageName;
 pub use api::signing::Signer;
 pub use build::dockerignore::Ignore;
+pub use build::fingerprint::Fingerprint;
 pub use build::service_image::{BuildEnvironment, BuildEvent, BuildInputs};
 pub use cluster::SwarmState;
 pub use credentials::Credentials;

@@ -246,6 +246,7 @@ mod tests {
             networks: Default::default(),
             host_updates: Default::default(),
             prune: None,
+            secrets_in_memory: false,
         }
     }
 

@@ -26,7 +26,7 @@ pub use groups::{HostDifference, HostReplacement, difference};
 pub use local::LocalProvider;
 pub use openstack::OpenstackProvider;
 pub use providers::Providers;
-pub use resources::{HostChanges, OnChange, ResourceAction, ResourceChange};
+pub use resources::{HostChanges, OnChange, PortUse, ResourceAction, ResourceChange};
 pub use ssh::{SshProvider, UnknownHostKeys};
 
 /// One machine of a pool.
@@ -187,6 +187,17 @@ pub trait Provider: Send + Sync {
         _done: OnChange<'a>,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
         self.resources(pool, hosts)
+    }
+
+    /// Returns the rules that [`Self::update_ports`] would create and remove.
+    fn port_changes<'a>(&'a self, _ports: &'a PortUse) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
+        Box::pin(ready(Ok(Vec::new())))
+    }
+
+    /// Opens the ports that the project needs, and closes those that nothing uses any more.
+    /// [`Self::update_resources`] opens the ports of the file, but leaves others open.
+    fn update_ports<'a>(&'a self, _ports: &'a PortUse, _done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
+        Box::pin(ready(Ok(())))
     }
 
     /// Creates one host, or reuses what an interrupted run has left of it. Callers may create

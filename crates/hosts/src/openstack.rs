@@ -48,11 +48,11 @@ use tokio::sync::{Mutex, OnceCell};
 use super::groups::sort_hosts;
 use super::providers::OperatorMachine;
 use super::{
-    CreateProgress, Host, HostChanges, HostError, HostKey, HostRequest, Login, OnChange, OnProviderProgress, Provider,
-    ProviderKind, ResourceChange,
+    CreateProgress, Host, HostChanges, HostError, HostKey, HostRequest, Login, OnChange, OnProviderProgress, PortUse,
+    Provider, ProviderKind, ResourceChange,
 };
 pub use caller::Caller;
-use change::CloudChange;
+use change::{CloudAction, CloudChange};
 use cloud_spec::CloudSpec;
 pub use cloud_spec::PublishedHostPort;
 pub use cloud_spec::SpecInputs;
@@ -63,7 +63,7 @@ use group_inputs::GroupInputs;
 use hoist_compose::model::GroupProvider;
 use location::LocationRecord;
 use login_key::{identity_file, login_key};
-use observed::{ObservedCloud, Server};
+use observed::{ObservedCloud, SecurityGroup, Server};
 use ownership::Ownership;
 use quota::AddedUsage;
 use request::{CloudRequest, CloudService};
@@ -82,6 +82,8 @@ pub struct OpenstackProvider {
     creator: OnceCell<ResourceCreator>,
     /// The last list of servers. Queries of shared resources reuse it.
     listed: Mutex<Vec<Server>>,
+    /// The security groups that the last plan has found and not changed. The next query of ports reuses them.
+    unchanged_groups: Mutex<Option<Vec<SecurityGroup>>>,
     watch: ServerPoller,
     caller: Caller,
     location: LocationRecord,
@@ -141,6 +143,7 @@ impl OpenstackProvider {
             caller: machine.caller.clone(),
             creator: OnceCell::new(),
             listed: Mutex::default(),
+            unchanged_groups: Mutex::default(),
             watch: ServerPoller::default(),
             server_inputs: Mutex::default(),
         }))
@@ -262,6 +265,8 @@ impl OpenstackProvider {
             demand.add_server(&group_inputs[group], Server::of_host(&cloud.servers, &request.name));
         }
         demand.check(session).await?;
+        let is_unchanged = difference.all().next().is_none();
+        *self.unchanged_groups.lock().await = is_unchanged.then(|| cloud.security_groups.clone());
         Ok(CloudPlan {
             cloud,
             difference,
@@ -332,6 +337,39 @@ impl OpenstackProvider {
         self.ownership.pin(&host.id, current, next)
     }
 
+    /// Returns the pool's security group with the changes for these ports; `None` if it has none yet.
+    async fn rules_for(&self, ports: &PortUse) -> Result<Option<(String, Vec<CloudChange>)>, CloudError> {
+        let known = self.unchanged_groups.lock().await.take();
+        let security_groups = match known {
+            Some(groups) => groups,
+            None => survey::of_project(&self.creator().await?.session, resource_creator::SECURITY_GROUP).await?,
+        };
+        let cloud = ObservedCloud {
+            security_groups,
+            ..ObservedCloud::default()
+        };
+        let group = lookup::own_security_group(&self.cloud_spec, &cloud);
+        Ok(group.map(|group| {
+            (
+                group.id.clone(),
+                rules::of_ports(&self.cloud_spec, ports, group).changes(),
+            )
+        }))
+    }
+
+    async fn change_rules(&self, ports: &PortUse, done: OnChange<'_>) -> Result<(), CloudError> {
+        let (creator, (group, changes)) = (self.creator().await?, self.rules_for(ports).await?.unwrap_or_default());
+        for change in changes {
+            match &change.action {
+                CloudAction::OpenPort(rule) => apply::open(creator, &creator.pool, &group, rule).await?,
+                CloudAction::Remove { kind, id } => creator.remove(*kind, id).await?,
+                _ => continue,
+            }
+            done(change.shown());
+        }
+        Ok(())
+    }
+
     async fn withdraw(&self, project: &str) -> Result<usize, CloudError> {
         let creator = self.creator().await?;
         let cloud = self.observe().await?;
@@ -367,6 +405,18 @@ impl Provider for OpenstackProvider {
         done: OnChange<'a>,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
         async move { Ok(self.update(hosts, done).await?) }.boxed()
+    }
+
+    fn port_changes<'a>(&'a self, ports: &'a PortUse) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
+        async {
+            let (_, changes) = self.rules_for(ports).await?.unwrap_or_default();
+            Ok(changes.iter().map(CloudChange::shown).collect())
+        }
+        .boxed()
+    }
+
+    fn update_ports<'a>(&'a self, ports: &'a PortUse, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
+        async move { Ok(self.change_rules(ports, done).await?) }.boxed()
     }
 
     fn create<'a>(

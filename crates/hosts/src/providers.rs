@@ -94,6 +94,11 @@ impl Providers {
             .ok_or_else(|| unsupported(group, kind))
     }
 
+    /// Returns whether a provider has rules for the ports of its hosts.
+    pub fn filter_ports(&self) -> bool {
+        self.all().any(|provider| provider.kind() == ProviderKind::Openstack)
+    }
+
     /// Returns every provider that the file needs.
     pub fn all(&self) -> impl Iterator<Item = &Arc<dyn Provider>> {
         self.by_kind.iter()
@@ -136,6 +141,7 @@ mod tests {
             networks: Default::default(),
             host_updates: Default::default(),
             prune: None,
+            secrets_in_memory: false,
         };
         let asked = SpecInputs {
             groups: &[(group.name.clone(), group.clone())].into(),

@@ -3,6 +3,9 @@
 //!
 //! Plain data: providers return it, and `plan` turns it into steps.
 
+use std::collections::BTreeSet;
+
+use super::openstack::PublishedHostPort;
 use super::{Host, HostRequest};
 use hoist_base::difference::Reason;
 
@@ -17,6 +20,16 @@ pub struct HostChanges {
     /// Existing hosts that get a new machine.
     pub replace: Vec<HostRequest>,
     pub remove: Vec<Host>,
+}
+
+/// The ports of the hosts that a project's rules must let through.
+#[derive(Debug, Clone, Default)]
+pub struct PortUse {
+    pub needed: BTreeSet<PublishedHostPort>,
+    /// The other ports whose rules stay, such as those of other projects. `None`: all rules stay.
+    pub kept: Option<BTreeSet<PublishedHostPort>>,
+    /// Ports of the project whose rule may bear the mark of another project. A port has only one.
+    pub shared: BTreeSet<PublishedHostPort>,
 }
 
 /// Receives each change of a resource when it is complete.

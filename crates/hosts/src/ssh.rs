@@ -201,6 +201,7 @@ mod tests {
             networks: Default::default(),
             host_updates: Default::default(),
             prune: None,
+            secrets_in_memory: false,
         };
         SshProvider::new(&[("db".to_owned(), group)].into(), &pool, &unknown, &[])
     }

@@ -29,7 +29,7 @@ pub(crate) fn without_ignored(differences: &mut Vec<Difference>, ignored: &[Stri
 }
 
 /// Returns whether replicas are replaced because of these differences.
-pub(crate) fn replaces_replicas(differences: &[Difference]) -> bool {
+pub fn replaces_replicas(differences: &[Difference]) -> bool {
     let mut all = differences.iter();
     all.any(|difference| difference.consequence >= Consequence::ReplicasReplaced)
 }

@@ -146,7 +146,8 @@ impl From<PreflightError> for PlanError {
 impl PlanError {
     /// Returns whether a program or container outside the project uses a published port.
     pub fn is_port_in_use(&self) -> bool {
-        matches!(self, PlanError::Preflight(error) if matches!(**error, PreflightError::PortInUse { .. }))
+        use PreflightError::{PortInUse, PortOfOrphan};
+        matches!(self, PlanError::Preflight(error) if matches!(**error, PortInUse { .. } | PortOfOrphan { .. }))
     }
 
     /// Returns the attribute path that the error is about. If the file does not contain that

@@ -19,6 +19,7 @@ mod clash;
 mod difference;
 mod error;
 mod networks;
+pub mod questions;
 mod render;
 mod system;
 mod validate;
@@ -26,7 +27,7 @@ mod validate;
 pub use claims::{
     Claim, ClaimedRoute, RouteProtocol, certificate_key, certificate_name, certificates_in_use, claims, routes,
 };
-pub use difference::{ImageRefresh, IngressChange, IngressPlan, is_outdated};
+pub use difference::{ImageRefresh, IngressChange, IngressPlan, is_outdated, repair};
 pub use error::IngressError;
 pub use networks::{network, network_of};
 pub use system::{System, SystemConfig, system};

@@ -186,6 +186,7 @@ impl Intent {
         }
         // A service with 0 replicas was stopped by hand or by an upgrade. `up` starts it again.
         let running = running.filter(|running| *running > 0);
+        let requested = requested.or(running.filter(|_| self.keeps_definitions() && self.one_off().is_some()));
         let before = || replacement::replicas_before(observed, &service.name);
         let asked = requested.or(service.deploy.replicas).or(running).or_else(before);
         asked.unwrap_or(1)
@@ -251,6 +252,11 @@ impl Intent {
     /// Returns whether this is an `up` with an option.
     pub fn has(&self, option: fn(&UpOptions) -> bool) -> bool {
         self.up().is_some_and(option)
+    }
+
+    /// Returns whether the command is for one engine and does not wait until services are up.
+    pub fn detaches(&self, observed: &Observation) -> bool {
+        observed.cluster.is_none() && self.has(|options| options.detach || options.no_start)
     }
 
     /// Returns the options of an upgrade in place.

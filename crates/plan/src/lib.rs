@@ -117,6 +117,18 @@ pub struct Note {
     pub differences: Vec<Difference>,
 }
 
+impl Note {
+    /// Returns a note that is about no place in the file.
+    pub fn of(message: String) -> Note {
+        Note {
+            message,
+            path: None,
+            place: None,
+            differences: Vec::new(),
+        }
+    }
+}
+
 /// The action of a step.
 #[derive(Debug, Clone)]
 pub enum Action {
@@ -287,6 +299,23 @@ impl Action {
     fn image(&self) -> Option<&ImageName> {
         match self {
             Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => Some(image),
+            _ => None,
+        }
+    }
+
+    /// Returns the service that the action changes or waits for, by its name in the file.
+    pub fn service(&self) -> Option<&str> {
+        match self {
+            Action::CreateService { service }
+            | Action::UpdateService { service, .. }
+            | Action::AwaitService { service, .. } => Some(&service.service),
+            Action::CreateContainer { container } => Some(&container.service),
+            Action::ReplaceContainers { service, .. }
+            | Action::StartContainer { service, .. }
+            | Action::AwaitDependency { service, .. }
+            | Action::RemoveContainer { service, .. }
+            | Action::SetAsideContainer { service, .. }
+            | Action::RemoveService { service, .. } => Some(service),
             _ => None,
         }
     }

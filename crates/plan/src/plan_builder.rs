@@ -74,7 +74,7 @@ pub(super) struct StoppedService {
 impl PlanBuilder<'_> {
     /// Returns whether the plan is for one engine and does not wait until services are up.
     pub(super) fn detaches(&self) -> bool {
-        self.situation.observed.cluster.is_none() && self.intent.has(|options| options.detach || options.no_start)
+        self.intent.detaches(self.situation.observed)
     }
 
     /// Adds a step and returns its index.
@@ -98,6 +98,38 @@ impl PlanBuilder<'_> {
             reason: reason.into(),
         });
         self.plan.steps.len() - 1
+    }
+
+    /// Makes the steps of a service wait until these hosts have an image. All services with that image
+    /// share one step.
+    pub(super) fn provide_image(&mut self, service: &Service, image: ImageName, hosts: Vec<String>, reason: &str) {
+        let name = images::name(self.project, service);
+        for (index, step) in self.plan.steps.iter_mut().enumerate() {
+            if let Action::ProvideImage {
+                image: same,
+                hosts: all,
+                ..
+            } = &mut step.action
+                && *same == image
+            {
+                let missing: Vec<String> = hosts.into_iter().filter(|host| !all.contains(host)).collect();
+                all.extend(missing);
+                self.images.insert(name, index);
+                return;
+            }
+        }
+        let (after, of) = if image == name {
+            (self.images.get(&name).copied(), images::source(self.project, service))
+        } else {
+            (None, service)
+        };
+        let service = of.name.clone();
+        let index = self.push(
+            Action::ProvideImage { image, service, hosts },
+            Vec::from_iter(after),
+            reason,
+        );
+        self.images.insert(name, index);
     }
 
     /// Returns the steps that must finish before the steps of a service.

@@ -11,11 +11,12 @@ use crate::plan::operations::in_service::Decision;
 use crate::ui::output::Output;
 use crate::ui::plan as shown;
 
-/// Roll back in-service upgrades, or restore a revision of the project.
+/// Undo a failed change or an in-service upgrade, or restore a revision of the project.
 ///
-/// A service gets its previous image, environment and number of replicas. Replicas are replaced
-/// according to `deploy.rollback_config`. If a replica does not start, the rollback stops; run the
-/// same command to try again.
+/// After a failed change, the project returns to its last applied revision. An upgraded service gets
+/// its previous image, environment and number of replicas. Replicas are replaced according to
+/// `deploy.rollback_config`. If a replica does not start, the rollback stops; run the same command to
+/// try again.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -75,22 +75,27 @@ pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &
         scale: arguments.scale,
         update_links: arguments.update_links,
     };
-    if arguments.dry_run {
-        let steps =
-            deploy::commands::rolling_upgrade::steps(&project, &settings.read_only_operator(output), &upgrade).await?;
-        output.data(
-            &arguments
-                .format
-                .choose(shown::steps(&upgrade, &steps), shown::steps_json(&steps))?,
-        );
-        return Ok(());
-    }
     let request = RollingUpgrade {
         upgrade,
         interval: arguments.interval,
         pull: arguments.pull,
         cleanup: arguments.cleanup,
     };
+    if arguments.dry_run {
+        let operator = settings.read_only_operator(output);
+        let planned = deploy::commands::rolling_upgrade::planned(&project, &operator, &request).await?;
+        let (begun, upgrade) = (&planned.sequence, &request.upgrade);
+        let steps: Vec<_> = begun.now.steps(begun.last, upgrade.batch).collect();
+        // Scripts read the table.
+        if !planned.plan.is_empty() {
+            output.remark(&crate::ui::plan::render(&planned.plan));
+        }
+        if request.cleanup && begun.old_exists {
+            output.remark(&format!("`{}` is removed after the last step", upgrade.old));
+        }
+        output.data(&(arguments.format).choose(shown::steps(upgrade, &steps), shown::steps_json(&steps))?);
+        return Ok(());
+    }
     let progress = settings.progress(output);
     let operator = arguments
         .lock

@@ -60,6 +60,7 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
         networks: Default::default(),
         host_updates: Default::default(),
         prune: None,
+        secrets_in_memory: false,
     };
     difference(&[("lab".to_owned(), group)].into(), &pool, existing)
 }

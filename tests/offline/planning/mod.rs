@@ -309,6 +309,7 @@ fn definition_of(container: &plan::ContainerPlan) -> ContainerDefinition {
         networks: networks.collect(),
         image: Some(Arc::default()),
         started: None,
+        error: String::new(),
     }
 }
 

@@ -45,9 +45,24 @@ fn on_host(user: &str, command: &str, path: &str) -> CommandResult {
 }
 
 #[test]
+fn secret_on_disk_is_only_for_root_and_goes_with_its_container() {
+    let project = project("on-disk");
+    project.compose(FILE);
+    project.write("token", "first-swordfish");
+    project.hoist(&["up"]);
+    let (id, source) = container(&project);
+    assert!(source.starts_with("/var/lib/hoist-secrets/"), "{source}");
+    assert!(!docker(&["export", &id]).contains("swordfish"));
+    on_host("0", "cat", &source).succeeds();
+    on_host("1000", "cat", &source).exits(1);
+    project.hoist(&["down"]);
+    on_host("0", "cat", &source).exits(1);
+}
+
+#[test]
 fn secret_is_in_memory_only() {
     let project = project("tmpfs");
-    project.compose(FILE);
+    project.compose(&format!("x-pool: {{container_secrets: memory}}{FILE}"));
     project.write("token", "first-swordfish");
     project.hoist(&["up"]);
     let (id, source) = container(&project);

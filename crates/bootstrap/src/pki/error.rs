@@ -73,7 +73,8 @@ impl TrustError {
                  /etc/hoist on them"
             }
             TrustError::NotApproved { .. } | TrustError::Revoked { .. } => {
-                "run `hoist hosts trust`, and ask the holder of the CA key to approve the request"
+                "run `hoist hosts trust`, and ask the holder of the CA key to approve the request; if no machine has \
+                 that key any more, run `hoist pki rotate --ca --adopt`"
             }
             TrustError::OtherCa { .. } => {
                 "if an operator has replaced the CA, run `hoist hosts trust --adopt` and verify the fingerprint with \

@@ -81,6 +81,8 @@ pub struct Pool {
     pub host_updates: HostUpdates,
     /// Which old images Hoist removes after a deployment. `None`: it removes none.
     pub prune: Option<ImagePruning>,
+    /// Whether hosts keep the secrets of containers only in memory, so that a reboot loses them.
+    pub secrets_in_memory: bool,
 }
 
 /// The settings of `x-pool.networks`.

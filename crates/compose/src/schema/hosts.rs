@@ -45,6 +45,7 @@ const POOL: Object = closed(&[
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),
     key("prune", In(&PRUNE)),
+    key("container_secrets", choice(&["disk", "memory"])),
 ]);
 
 const POOL_NETWORKS: Object = closed(&[key("pool", TEXT), key("size", INTEGER), key("mtu", INTEGER)]);

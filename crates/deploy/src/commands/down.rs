@@ -13,7 +13,7 @@ use crate::data;
 use crate::deployment::Deployment;
 use crate::error::DeployError;
 use crate::event::Event;
-use crate::hosts::{pool, remove_hosts};
+use crate::hosts::{pool, ports, remove_hosts, resources};
 use crate::operator::Operator;
 use crate::session::until_hosts_answer;
 use crate::state::command_text;
@@ -77,6 +77,7 @@ async fn remove(
 ) -> Result<(), DeployError> {
     let started = Instant::now();
     let mut all_goes = true;
+    let mut ports = ports::usage(&Observation::default(), ports::Ports::new());
     let mut hooks_outcome = Ok(());
     let mut changes = match lock.reach(project, operator).await {
         Ok(pool) => {
@@ -91,6 +92,7 @@ async fn remove(
                 });
             }
             all_goes = removal.is_complete;
+            ports = ports::usage(&removal.observed, ports::Ports::new());
             let deployment = Deployment::new(
                 Arc::clone(project),
                 operator,
@@ -143,9 +145,7 @@ async fn remove(
         Err(error) => return Err(error),
     };
     if all_goes && !options.hosts && !project.hosts.is_empty() {
-        for provider in pool::providers(project, operator)?.all() {
-            changes += provider.withdraw(&project.name).await.map_err(DeployError::Provider)?;
-        }
+        changes += resources::update_ports(operator, &pool::providers(project, operator)?, &ports).await?;
     }
     if options.hosts && !project.hosts.is_empty() {
         lock.leave_to_the_cluster().await;

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use super::{plan_up, up};
+use super::up::FromFile;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::pipeline::{self, Command};
 use crate::state::contents::{Contents, in_cluster};
+use crate::state::digest_key;
+use crate::state::lock::{self, Lock};
 use crate::state::revisions::{self, Revisions};
-use crate::state::{digest_key, lock};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::model::DeployMode;
 use hoist_compose::model::{FileObject, FileReference, FileSource};
@@ -172,7 +174,7 @@ pub fn compare<'a>(
 ///
 /// # Errors
 ///
-/// [`DeployError::NoSuchRevision`], a revision that cannot be loaded, and all errors of [`up::up`].
+/// [`DeployError::NoSuchRevision`], a revision that cannot be loaded, and all errors of [`up`](super::up::up).
 pub fn roll_back_to(
     project: Arc<Project>,
     operator: &Operator,
@@ -182,15 +184,34 @@ pub fn roll_back_to(
         let words = format!("rollback --to {number}");
         lock::while_holding(&project.name, operator, &words, async |lock, operator| {
             let pool = lock.reach(&project, operator).await?;
-            let (former, contents, restore) = former(&project, operator, &pool, number, false).await?;
-            let named = up::CommandName {
-                command: "rollback",
-                words: &words,
-            };
-            up::change_with(&Arc::new(former), contents, operator, &restore, lock, named).await
+            restore(&project, operator, &pool, number, &words, lock).await
         })
         .await
     })
+}
+
+/// Does the work of [`roll_back_to`] for a caller that holds the lock.
+pub(super) async fn restore(
+    project: &Project,
+    operator: &Operator,
+    pool: &Pool,
+    number: u64,
+    words: &str,
+    lock: &Lock,
+) -> Result<(), DeployError> {
+    let (former, contents, intent) = former(project, operator, pool, number, false).await?;
+    let command = Command {
+        project: &Arc::new(former),
+        operator,
+        name: Some("rollback"),
+        words,
+    };
+    let planner = FromFile {
+        intent: &intent,
+        contents: Some(&contents),
+        words,
+    };
+    command.change_with(&planner, lock).await.map(drop)
 }
 
 /// Plans [`roll_back_to`] without changing anything.
@@ -205,8 +226,15 @@ pub fn planned<'a>(
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
         let pool = pool::reached(project, operator).await?;
-        let (former, contents, restore) = former(project, operator, &pool, number, true).await?;
-        plan_up::plan_with(&former, contents, operator, &restore, |_| ()).await
+        let (former, contents, intent) = former(project, operator, &pool, number, true).await?;
+        let planner = FromFile {
+            intent: &intent,
+            contents: Some(&contents),
+            words: "",
+        };
+        Ok(pipeline::dry_run(&former, operator, &planner, &mut Plan::default())
+            .await?
+            .plan)
     })
 }
 

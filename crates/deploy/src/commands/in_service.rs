@@ -6,30 +6,32 @@
 
 mod cluster;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
 
+use super::history;
 use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
-use crate::event::Event;
 use crate::hosts::pool::{self, Pool};
+use crate::hosts::ports;
 use crate::operator::Operator;
-use crate::session::DeploymentSession;
-use crate::session::until_hosts_answer;
-use crate::state::audit;
+use crate::pipeline::{self, Command, Locking, Planned, Planner};
+use crate::session::{Session, until_hosts_answer};
 use crate::state::contents::Contents;
 use crate::state::lock;
+use crate::state::revisions::Revisions;
 use crate::steps::{ingress, previous_containers, previous_version};
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, Observation, labels, observe};
-use hoist_plan as plan;
 use hoist_plan::operations::in_service::{self, Decision};
+use hoist_plan::operations::revision;
 use hoist_plan::swarm::runtime::{self, Runtime};
+use hoist_plan::{self as plan, Plan};
 
 /// Applies a decision to the named services, or to all services that allow it if none is named.
+/// Without an unconfirmed upgrade, a rollback of all services undoes a failed change.
 ///
 /// # Errors
 ///
@@ -48,101 +50,197 @@ pub fn decide<'a>(
             .chain(services.iter().map(String::as_str));
         let words = words.collect::<Vec<_>>().join(" ");
         lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-            let pool = match decision {
-                // The command to be cancelled holds the lock.
-                Decision::Cancel => {
-                    audit::begin(operator).await;
-                    pool::reached(&project, operator).await?
+            if decision == Decision::RollBack && services.is_empty() {
+                let pool = lock.reach(&project, operator).await?;
+                if let Some(number) = before_failure(&project, operator, &pool).await? {
+                    return history::restore(&project, operator, &pool, number, &words, lock).await;
                 }
-                _ => lock.reach(&project, operator).await?,
+            }
+            let command = Command {
+                project: &project,
+                operator,
+                name: Some(decision.as_str()),
+                words: &words,
             };
-            carry_out(&project, operator, &pool, decision, services).await
+            command
+                .change_with(&Deciding { decision, services }, lock)
+                .await
+                .map(drop)
         })
         .await
     })
 }
 
-async fn carry_out(
-    project: &Arc<Project>,
-    operator: &Operator,
-    pool: &Pool,
+/// Plans [`decide`] without changing anything. The sequence has the services that get the decision.
+///
+/// # Errors
+///
+/// [`DeployError::NotUpgraded`], or no engine answers.
+pub fn planned<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
     decision: Decision,
-    services: &[String],
-) -> Result<(), DeployError> {
-    let started = Instant::now();
+    services: &'a [String],
+) -> BoxFuture<'a, Result<Planned<Vec<String>>, DeployError>> {
+    Box::pin(async move {
+        if decision == Decision::RollBack
+            && services.is_empty()
+            && let Some(number) = before_failure(project, operator, &pool::reached(project, operator).await?).await?
+        {
+            return Ok(Planned::new(
+                history::planned(project, operator, number).await?,
+                Vec::new(),
+            ));
+        }
+        pipeline::dry_run(
+            project,
+            operator,
+            &Deciding { decision, services },
+            &mut Plan::default(),
+        )
+        .await
+    })
+}
+
+/// Returns the last revision if a change has failed since, and no upgrade waits for a decision.
+async fn before_failure(project: &Project, operator: &Operator, pool: &Pool) -> Result<Option<u64>, DeployError> {
+    let kept = Revisions::of(&project.name, operator, &pool.engines);
+    let failed = kept.failed().await?;
+    if failed.is_empty() {
+        return Ok(None);
+    }
     let observe = || observe::observe(&pool.engines, &project.name, &[], None);
     let observed = until_hosts_answer(&pool.engines, observe).await?;
-    let chosen = choose(&observed, decision, services)?;
-    let contents = Arc::new(Contents::default());
-    let deployment = Deployment::new(Arc::clone(project), operator, pool.engines.clone(), None, contents);
-    let mut failed = match decision {
-        Decision::Confirm | Decision::RollBack if has_containers(project, &observed, services) => {
-            hosts_left_out(pool, &observed)
-        }
-        // These change only Swarm services, for which the managers are enough.
-        _ => Vec::new(),
-    };
-    for service in &chosen {
-        match one(&deployment, &observed, decision, service).await {
-            Ok(()) => {}
-            Err(StepError::Interrupted) => {
-                let unfinished = vec![format!("the {} of `{service}`", decision.as_str())];
-                return Err(DeployError::Interrupted { unfinished });
-            }
-            Err(error) => failed.push(StepFailure {
-                subject: format!("service `{service}`"),
-                error,
-            }),
+    if !in_service::states(&observed).is_empty() {
+        return Ok(None);
+    }
+    Ok(revision::before_failure(&kept.all().await?, &failed, &observed))
+}
+
+struct Deciding<'a> {
+    decision: Decision,
+    services: &'a [String],
+}
+
+impl Planner for Deciding<'_> {
+    type Sequence = Vec<String>;
+
+    fn locking(&self) -> Locking {
+        match self.decision {
+            // The command to be cancelled holds the lock.
+            Decision::Cancel => Locking::Never,
+            _ => Locking::First,
         }
     }
-    if decision == Decision::RollBack {
-        let now = until_hosts_answer(&pool.engines, observe).await?;
+
+    fn contents(&self, _: &Project) -> Result<Contents, DeployError> {
+        Ok(Contents::default())
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Vec<String>>, DeployError> {
+        let chosen = choose(observed, self.decision, self.services)?;
+        let mut planned = Planned::new(Plan::default(), chosen.clone());
+        // A cancelled upgrade is meant to stay incomplete.
+        if self.decision != Decision::Cancel {
+            planned.services = chosen.iter().cloned().collect();
+        }
+        if self.decision != Decision::RollBack {
+            return Ok(planned);
+        }
+        if chosen.is_empty() {
+            // An interrupted run may have restored the services, but not their routes.
+            planned.plan.steps.extend(plan::ingress::repair(observed));
+        }
+        for service in &chosen {
+            let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(service);
+            let aside = observed.set_aside.iter().filter(|found| own(&found.labels));
+            let mut before: ports::Ports = aside.flat_map(ports::of_container).collect();
+            for found in observed.services.iter().filter(|found| own(&found.labels)) {
+                let previous = previous_version::of_service(session.deployment().manager()?, service, found).await;
+                match previous {
+                    Ok(previous) => before.extend(ports::of_spec(&previous.spec)),
+                    // The rollback of this service reports it, and the others go ahead.
+                    Err(StepError::PreviousVersionLost { .. }) => before.extend(ports::of_spec(&found.spec)),
+                    Err(error) => return Err(error.of_service(service)),
+                }
+            }
+            planned.ports.insert(service.clone(), before);
+        }
+        // An earlier rollback may have restored services and stopped before its revision. Each takes
+        // its definition from the revision that it was rolled back to.
+        planned.covered = revision::running(observed).into_keys().collect();
+        planned
+            .covered
+            .retain(|name| self.services.is_empty() || self.services.contains(name));
+        planned.revision = Some(format!("rollback {}", chosen.join(" ")).trim_end().to_owned());
+        Ok(planned)
+    }
+
+    async fn carry_out(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        chosen: &Vec<String>,
+    ) -> Result<usize, DeployError> {
+        let (project, pool, decision) = (&session.project, &session.pool, self.decision);
+        let deployment = session.deployment();
+        let mut failed = match decision {
+            Decision::Confirm | Decision::RollBack if has_containers(project, observed, self.services) => {
+                hosts_left_out(pool, observed)
+            }
+            // These change only Swarm services, for which the managers are enough.
+            _ => Vec::new(),
+        };
+        for service in chosen {
+            match one(&deployment, observed, decision, service).await {
+                Ok(()) => {}
+                Err(StepError::Interrupted) => {
+                    let unfinished = vec![format!("the {} of `{service}`", decision.as_str())];
+                    return Err(DeployError::Interrupted { unfinished });
+                }
+                Err(error) => failed.push(StepFailure {
+                    subject: format!("service `{service}`"),
+                    error,
+                }),
+            }
+        }
         // The previous version may have had other routes. An interrupted run may have restored it.
-        if (any_has_ingress_route(&observed, &chosen) || plan::ingress::is_outdated(&now))
+        if decision == Decision::RollBack
+            && (any_has_ingress_route(observed, chosen) || plan::ingress::is_outdated(&session.observe().await?))
             && let Err(error) = ingress::settle(&deployment).await
         {
             let subject = "the ingress".to_owned();
             failed.push(StepFailure { subject, error });
         }
-    }
-    if !failed.is_empty() {
-        let skipped = Vec::new();
-        return Err(DeployError::Steps { failed, skipped });
-    }
-    if let (Decision::Confirm | Decision::RollBack, Some(manager)) = (decision, &pool.engines.manager) {
-        previous_version::remove_unused(manager, &project.name, None).await?;
-    }
-    if decision == Decision::RollBack && chosen.is_empty() {
-        // An earlier rollback may have restored everything and stopped before its revision.
-        let session = DeploymentSession::new(project, operator, pool, None, Contents::default())?;
-        let observed = session.observe().await?;
-        session.keep_missed_revision("rollback", &observed, &|_| false).await;
-    }
-    if decision == Decision::RollBack && !chosen.is_empty() {
-        let session = DeploymentSession::new(project, operator, pool, None, Contents::default())?;
-        let words = format!("rollback {}", chosen.join(" "));
-        // A rollback applies nothing from the Compose file. Each service takes its definition from
-        // the revision that it was rolled back to.
-        let observed = session.observe().await?;
-        session.keep_revision(&words, &observed, &|_| false).await;
-        for service in &chosen {
-            operator.events.emit(Event::Note {
-                message: format!(
-                    "`{service}`: {}",
-                    previous_containers::restored_replicas(&observed, service)
-                ),
-                place: None,
-            });
+        if !failed.is_empty() {
+            let skipped = Vec::new();
+            return Err(DeployError::Steps { failed, skipped });
         }
-        session.report_addresses(&observed).await;
+        if let (Decision::Confirm | Decision::RollBack, Some(manager)) = (decision, &pool.engines.manager) {
+            previous_version::remove_unused(manager, &project.name, None).await?;
+        }
+        Ok(chosen.len())
     }
-    operator.events.emit(Event::Finished {
-        command: decision.as_str(),
-        project: project.name.clone(),
-        changes: chosen.len(),
-        took: started.elapsed(),
-    });
-    Ok(())
+
+    fn reports_addresses(&self) -> bool {
+        self.decision == Decision::RollBack
+    }
+
+    fn report(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        chosen: &Vec<String>,
+        _: usize,
+    ) -> Result<(), DeployError> {
+        for service in chosen.iter().filter(|_| self.decision == Decision::RollBack) {
+            session.note(format!(
+                "`{service}`: {}",
+                previous_containers::restored_replicas(observed, service)
+            ));
+        }
+        Ok(())
+    }
 }
 
 /// Returns whether one of the named services, or any if none is named, runs as containers.

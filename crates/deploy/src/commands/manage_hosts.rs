@@ -3,13 +3,16 @@
 //! Checks whether the hosts may be removed, and warns if the Compose file would bring them back.
 //! `drain_host` drains single hosts and `decommission` decommissions them.
 
+mod drain;
+
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use crate::error::{DeployError, HostFailure, HostFailureCause};
+pub use self::drain::{drain, planned_drain};
+use crate::error::{DeployError, HostFailure};
 use crate::event::{Event, HostProgress};
 use crate::hosts::decommission::{ProviderRemoval, decommission, settle_managers};
-use crate::hosts::drain_host::{self, Purpose};
+use crate::hosts::drain_host;
 use crate::hosts::make_ready::HostOptions;
 use crate::hosts::pool::{PoolSurvey, machines, survey};
 use crate::hosts::{engine_warnings, firewall, make_ready, remove_hosts, serving};
@@ -166,52 +169,11 @@ fn warn_if_still_in_file(project: &Project, operator: &Operator, left: &[Host]) 
     }
 }
 
-/// Drains hosts. They get no new replicas until they are activated again.
-///
-/// # Errors
-///
-/// [`DeployError::NoSuchHost`]; [`DeployError::NotReady`] if no manager answers or a host is not in
-/// the cluster; the failures of single hosts.
-pub fn drain<'a>(
-    project: &'a Project,
-    operator: &'a Operator,
-    names: &'a [String],
-) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        let started = Instant::now();
-        let (survey, manager, nodes) = members(project, operator, names).await?;
-        let closed = match nodes.len() {
-            1 => Vec::new(),
-            _ => drain_host::close(&manager, nodes.iter().map(|(_, node)| node)).await?,
-        };
-        let (mut failed, mut changed) = (Vec::new(), 0);
-        for (turn, (host, _)) in nodes.iter().enumerate() {
-            match drain_host::drain(host, &survey.engines, operator, Purpose::Leave).await {
-                Ok(drained) => changed += usize::from(drained),
-                Err(HostFailureCause::Interrupted) => {
-                    let later = |node: &&&ObservedNode| nodes[turn + 1..].iter().any(|(_, other)| other.id == node.id);
-                    for node in closed.iter().filter(later) {
-                        drain_host::activate(&manager, &node.id).await?;
-                    }
-                    return Err(interrupted());
-                }
-                Err(error) => failed.push(HostFailure {
-                    host: host.clone(),
-                    error,
-                }),
-            }
-        }
-        ended(failed, nodes.len())?;
-        finished("hosts drain", project, operator, changed, started);
-        Ok(())
-    })
-}
-
 /// Activates hosts, so that they take replicas again.
 ///
 /// # Errors
 ///
-/// The same as [`drain`], or a failed call to the manager.
+/// The same as [`drain()`], or a failed call to the manager.
 pub fn activate<'a>(
     project: &'a Project,
     operator: &'a Operator,
@@ -244,7 +206,7 @@ pub struct LabelChange {
 ///
 /// # Errors
 ///
-/// The same as [`drain`]; [`DeployError::LabelReserved`] for labels from the Compose file and for
+/// The same as [`drain()`]; [`DeployError::LabelReserved`] for labels from the Compose file and for
 /// Hoist's own labels.
 pub fn label<'a>(
     project: &'a Project,
@@ -305,8 +267,16 @@ async fn members(
 ) -> Result<(PoolSurvey, Engine, Vec<(String, ObservedNode)>), DeployError> {
     needs_groups(project)?;
     let survey = survey(project, operator).await?;
-    let all = survey.existing.clone();
-    let named = named(project, &all, names)?;
+    let (manager, nodes) = nodes_of(project, &survey, names)?;
+    Ok((survey, manager, nodes))
+}
+
+fn nodes_of(
+    project: &Project,
+    survey: &PoolSurvey,
+    names: &[String],
+) -> Result<(Engine, Vec<(String, ObservedNode)>), DeployError> {
+    let named = named(project, &survey.existing, names)?;
     let Some(manager) = survey.engines.manager.clone() else {
         return Err(survey.not_ready(project));
     };
@@ -320,7 +290,7 @@ async fn members(
         };
         nodes.push((host.name.clone(), node.clone()));
     }
-    Ok((survey, manager, nodes))
+    Ok((manager, nodes))
 }
 
 pub(super) fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) -> Result<Vec<&'a Host>, DeployError> {

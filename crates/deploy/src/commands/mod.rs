@@ -20,7 +20,6 @@ pub mod logs;
 pub mod manage_hosts;
 pub mod monitor;
 pub mod move_volume;
-mod needed_builds;
 pub mod one_off;
 pub mod patch_hosts;
 pub mod pki;

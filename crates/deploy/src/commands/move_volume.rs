@@ -16,28 +16,27 @@ mod records;
 mod starting;
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use crate::data::paths;
 use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
-use crate::hosts::pool::{self, Pool};
+
 use crate::operator::Operator;
-use crate::session::DeploymentSession;
-use crate::state::lock;
+use crate::pipeline::{self, Command, Planned, Planner};
+use crate::session::Session;
 use crate::steps::container_files;
 use crate::steps::{hooks, remove_resource};
 use crate::wait::condition::at_most;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
-use hoist_engine::observation::{ObservedObject, ObservedService};
+use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, Observation, labels};
 use hoist_plan::data::{self, Ties};
-use hoist_plan::digest;
 use hoist_plan::operations::volume_move::{self, MovingVolume, Stage, VolumeMove, VolumeMoveError};
 use hoist_plan::swarm::replicas::Replicas;
+use hoist_plan::{Plan, digest};
 
 /// Moves a volume to a host, together with other volumes that its services use.
 ///
@@ -52,21 +51,14 @@ pub fn move_volume<'a>(
     to: &'a str,
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
-        let started = Instant::now();
         check(&project)?;
-        let words = format!("volumes move {volume} {to}");
-        let changes = lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-            let pool = lock.reach(&project, operator).await?;
-            change(&project, operator, &pool, volume, to).await
-        });
-        let changes = changes.await?;
-        operator.events.emit(Event::Finished {
-            command: "volumes move",
-            project: project.name.clone(),
-            changes,
-            took: started.elapsed(),
-        });
-        Ok(())
+        let command = Command {
+            project: &project,
+            operator,
+            name: Some("volumes move"),
+            words: &format!("volumes move {volume} {to}"),
+        };
+        command.change(&Moving { volume, to }).await
     })
 }
 
@@ -83,12 +75,11 @@ pub fn planned<'a>(
 ) -> BoxFuture<'a, Result<VolumeMove, DeployError>> {
     Box::pin(async move {
         check(project)?;
-        let pool = pool::reached(project, operator).await?;
-        let session = DeploymentSession::without_builder(project, operator, &pool)?;
-        let (observed, marks) = observe(&session).await?;
-        let planned = plan(project, &observed, &marks, volume, to)?;
-        checks::check_hosts(&session.deployment(), &planned).await?;
-        Ok(planned)
+        Ok(
+            pipeline::dry_run(project, operator, &Moving { volume, to }, &mut Plan::default())
+                .await?
+                .sequence,
+        )
     })
 }
 
@@ -101,56 +92,80 @@ fn check(project: &Project) -> Result<(), DeployError> {
     }
 }
 
-async fn observe(session: &DeploymentSession<'_>) -> Result<(Observation, Vec<ObservedObject>), DeployError> {
-    let mut observed = session.observe().await?;
-    // The new host may have data of its own at a path.
-    let ties = Ties::current(session.project, &observed);
-    paths::examine(ties.all_sources(), &session.pool.engines, &mut observed).await?;
-    let marks = match &session.pool.engines.manager {
-        Some(manager) => manager.configs(&[labels::MOVED_VOLUME]).await?,
-        None => Vec::new(),
-    };
-    Ok((observed, marks))
+struct Moving<'a> {
+    volume: &'a str,
+    to: &'a str,
 }
 
-fn plan(
-    project: &Project,
-    observed: &Observation,
-    marks: &[ObservedObject],
-    volume: &str,
-    to: &str,
-) -> Result<VolumeMove, DeployError> {
-    volume_move::volume_move(project, observed, marks, volume, to).map_err(DeployError::VolumeMove)
+impl Planner for Moving<'_> {
+    type Sequence = VolumeMove;
+
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
+        let mut observed = session.observe().await?;
+        // The new host may have data of its own at a path.
+        let ties = Ties::current(&session.project, &observed);
+        paths::examine(ties.all_sources(), &session.pool.engines, &mut observed).await?;
+        Ok(observed)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeMove>, DeployError> {
+        let deployment = session.deployment();
+        let marks = deployment.manager()?.configs(&[labels::MOVED_VOLUME]).await?;
+        let moving = volume_move::volume_move(&session.project, observed, &marks, self.volume, self.to);
+        let mut planned = Planned::new(Plan::default(), moving.map_err(DeployError::VolumeMove)?);
+        let moving = &planned.sequence;
+        checks::check_hosts(&deployment, moving).await?;
+        let running = RunningMove {
+            session,
+            deployment: &deployment,
+            planned: moving,
+        };
+        if !running.is_done(observed) {
+            planned.services = moving.services.iter().cloned().collect();
+        }
+        if running.copies() {
+            let runs = |name: &&String| {
+                let mut all = observed.replicas.iter().chain(observed.replica_containers());
+                all.any(|found| found.service() == *name && found.is_running())
+            };
+            let stops = |name| format!("service `{name}` stops while its data is copied");
+            planned.outages = moving.services.iter().filter(runs).map(stops).collect();
+        }
+        Ok(planned)
+    }
+
+    async fn carry_out(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        planned: &VolumeMove,
+    ) -> Result<usize, DeployError> {
+        Box::pin(change(session, observed, planned)).await
+    }
+
+    fn reports_addresses(&self) -> bool {
+        false
+    }
 }
 
-async fn change(
-    project: &Arc<Project>,
-    operator: &Operator,
-    pool: &Pool,
-    volume: &str,
-    to: &str,
-) -> Result<usize, DeployError> {
-    let session = DeploymentSession::without_builder(project, operator, pool)?;
+async fn change(session: &Session, observed: &Observation, planned: &VolumeMove) -> Result<usize, DeployError> {
     let deployment = session.deployment();
-    let (observed, marks) = observe(&session).await?;
-    let planned = plan(project, &observed, &marks, volume, to)?;
-    checks::check_hosts(&deployment, &planned).await?;
     for mark in &planned.stale_marks {
         unless_missing(deployment.manager()?.remove_config(mark).await)?;
     }
     let running = RunningMove {
-        session: &session,
+        session,
         deployment: &deployment,
-        planned: &planned,
+        planned,
     };
-    if planned.is_complete() && running.runs_on_target(&observed) {
+    if running.is_done(observed) {
         return Ok(0);
     }
     let from = planned
         .volumes
         .iter()
         .find_map(|moving_volume| from(&moving_volume.stage));
-    if let Err(error) = running.stop_and_copy(&observed).await {
+    if let Err(error) = running.stop_and_copy(observed).await {
         // Start the stopped services again on the host that has their data.
         let has_all = |host: &&str| {
             (planned.volumes.iter()).all(|one| matches!(&one.stage, Stage::Copy { from, .. } if from == host))
@@ -162,7 +177,7 @@ async fn change(
     }
     // Once the first copy is marked as complete, the move cannot be rolled back.
     running.mark_all().await?;
-    running.hand_over(&observed).await?;
+    running.hand_over(observed).await?;
     running.start(&planned.to).await?;
     running.clean_up().await?;
     Ok(planned
@@ -187,12 +202,20 @@ fn mark(volume: &str) -> String {
 
 /// A volume move in progress.
 struct RunningMove<'a> {
-    session: &'a DeploymentSession<'a>,
+    session: &'a Session,
     deployment: &'a Deployment,
     planned: &'a VolumeMove,
 }
 
 impl RunningMove<'_> {
+    fn is_done(&self, observed: &Observation) -> bool {
+        self.planned.is_complete() && self.runs_on_target(observed)
+    }
+
+    fn copies(&self) -> bool {
+        (self.planned.volumes.iter()).any(|one| matches!(one.stage, Stage::Copy { .. }))
+    }
+
     /// Returns whether all services already run on the new host and none is stopped for the move.
     fn runs_on_target(&self, observed: &Observation) -> bool {
         let services = self.services(observed).all(|service| {
@@ -216,12 +239,7 @@ impl RunningMove<'_> {
 
     /// Stops the services and copies all volumes that are not copied yet.
     async fn stop_and_copy(&self, observed: &Observation) -> Result<(), DeployError> {
-        if self
-            .planned
-            .volumes
-            .iter()
-            .any(|moving_volume| matches!(moving_volume.stage, Stage::Copy { .. }))
-        {
+        if self.copies() {
             // A credential helper may take long, so ask it while the services still run.
             for service in self.services(observed) {
                 let _asked_only_once = self.deployment.credentials.for_service(&service.spec).await;

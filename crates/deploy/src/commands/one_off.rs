@@ -61,7 +61,7 @@ impl OneOffContainer {
             && let Err(error) = container_files::delete_unused_secrets(&self.engine, mounts, Some(self.id())).await
         {
             self.deployment.events.emit(Event::Warning {
-                message: format!("the secrets of the container stay in the memory of its host: {error}"),
+                message: format!("the secrets of the container stay on its host: {error}"),
                 hint: None,
             });
         }

@@ -12,6 +12,7 @@ use hoist_hosts::Host;
 use hoist_plan::ingress;
 use hoist_plan::operations::in_service;
 use hoist_plan::resources::images::short_id;
+use hoist_plan::swarm::replicas;
 
 /// The address of ingress routes, which answer on every host.
 const EVERY_HOST: &str = "*";
@@ -80,11 +81,14 @@ pub fn replicas(observed: &Observation, hosts: &[Host], mesh: &MeshPorts) -> Vec
     for service in &observed.services {
         let mut shared = ingress_routes(service);
         shared.extend(mesh.get(&service.id).into_iter().flatten().cloned());
-        for task in observed.tasks.iter().filter(|task| task.service_id == service.id) {
+        let tasks = || observed.tasks.iter().filter(|task| task.service_id == service.id);
+        let missing = replicas::missing(service, tasks(), observed.nodes());
+        for task in tasks() {
             let mut row = task_row(service, task, observed);
             if row.is_current {
                 row.container.details.ports.extend_from_slice(&shared);
             }
+            row.is_current |= missing.iter().any(|other| other.id == task.id);
             rows.push(row);
         }
     }
@@ -133,17 +137,14 @@ fn ingress_routes(service: &ObservedService) -> Vec<ListedPort> {
 }
 
 fn container_row(container: &ObservedContainer) -> ReplicaStatus {
-    // The list of containers has the exit code only in this text.
-    let exited = container.status.strip_prefix("Exited (");
     ReplicaStatus {
         name: replica_name(container),
         service: container.service().to_owned(),
         number: container.number(),
         container: container.clone(),
-        is_current: container.is_running() && !container.is_one_off(),
-        exit_code: exited
-            .and_then(|rest| rest.split(')').next()?.parse().ok())
-            .unwrap_or(0),
+        is_current: container.is_running() && !container.is_one_off() || container.failed_start().is_some(),
+        message: container.failed_start().map(str::to_owned),
+        exit_code: container.exit_code().filter(|_| !container.is_running()).unwrap_or(0),
         ..ReplicaStatus::default()
     }
 }

@@ -17,22 +17,22 @@ use super::up;
 use crate::data::paths;
 use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
-use crate::event::{Event, ServiceProgress};
+use crate::event::ServiceProgress;
 use crate::hosts::drain_host;
-use crate::hosts::pool::{self, Pool};
+
 use crate::operator::Operator;
-use crate::session::DeploymentSession;
-use crate::state::lock;
+use crate::pipeline::{self, Command, Planned, Planner};
+use crate::session::Session;
 use crate::steps::images::from_hosts;
 use crate::wait::condition::{all_run_once, is_alive};
 use hoist_compose::Project;
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, Observation, Progress, labels};
-use hoist_plan::Intent;
 use hoist_plan::data;
 use hoist_plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
 use hoist_plan::resources::images;
+use hoist_plan::{Intent, Plan};
 
 /// Time after which a replica that Swarm has not scheduled counts as unschedulable.
 const PENDING_LIMIT: Duration = Duration::from_secs(10);
@@ -52,79 +52,121 @@ pub fn rebalance<'a>(
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         check(&project, services)?;
-        lock::while_holding(&project.name, operator, "rebalance", async |lock, operator| {
-            let pool = lock.reach(&project, operator).await?;
-            spread(&project, operator, &pool, services).await
-        })
-        .await
+        let command = Command {
+            project: &project,
+            operator,
+            name: Some("rebalance"),
+            words: "rebalance",
+        };
+        command.change(&Spreading { services }).await
     })
 }
 
-async fn spread(
-    project: &Arc<Project>,
-    operator: &Operator,
-    pool: &Pool,
-    services: &[String],
-) -> Result<(), DeployError> {
-    let started = Instant::now();
-    let session = DeploymentSession::without_builder(project, operator, pool)?;
-    let deployment = session.deployment();
-    let manager = deployment.manager()?;
-    let mut observed = session.observe().await?;
-    let interrupted = repair(&deployment, &observed).await?;
-    if interrupted {
-        observed = session.observe().await?;
-    }
-    paths::examine(&data::of_project(project), &pool.engines, &mut observed).await?;
-    let (running, moves) = plan_moves(project, &observed, manager, services).await?;
-    let runs_as: BTreeMap<&str, &RunsAs> = running
-        .iter()
-        .map(|running| (running.service.as_str(), &running.runs_as))
-        .collect();
-    let mut placed = BTreeMap::new();
-    for one in &moves {
-        let ReplicaMove {
-            service,
-            number,
-            from,
-            to,
-        } = one;
-        operator.events.emit(Event::Note {
-            message: format!("`{service}.{number}` moves from {from} to {to}"),
-            place: None,
-        });
-        match runs_as.get(service.as_str()) {
-            Some(RunsAs::Service(id)) => {
-                let at = ClusterService {
-                    id,
-                    cluster: observed.cluster.as_ref(),
-                    engines: &pool.engines,
-                };
-                let left = leave(&deployment, &at, one).await;
-                left.map_err(|error| error.of_service(service))?;
-            }
-            _ => drop(placed.insert((service.clone(), *number), to.clone())),
+/// The steps of [`rebalance()`].
+#[derive(Debug, Default)]
+pub struct Rebalancing {
+    pub moves: Vec<ReplicaMove>,
+    /// The ids of the Swarm services among them, by name.
+    in_swarm: BTreeMap<String, String>,
+}
+
+struct Spreading<'a> {
+    services: &'a [String],
+}
+
+impl Planner for Spreading<'_> {
+    type Sequence = Rebalancing;
+
+    /// Where replicas run counts only after an interrupted move has been undone.
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
+        let mut observed = session.observe().await?;
+        if !session.is_dry_run && repair(&session.deployment(), &observed).await? {
+            observed = session.observe().await?;
         }
+        paths::examine(
+            &data::of_project(&session.project),
+            &session.pool.engines,
+            &mut observed,
+        )
+        .await?;
+        Ok(observed)
     }
-    if !placed.is_empty() {
-        let moved = Intent::Move {
-            containers: placed,
-            volumes: BTreeMap::new(),
-        };
-        session.apply(&session.observe().await?, &moved).await?;
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Rebalancing>, DeployError> {
+        let (running, moves) = plan_moves(
+            &session.project,
+            observed,
+            session.deployment().manager()?,
+            self.services,
+        )
+        .await?;
+        let in_swarm = running.into_iter().filter_map(|running| match running.runs_as {
+            RunsAs::Service(id) => Some((running.service, id)),
+            _ => None,
+        });
+        let in_swarm = in_swarm.collect();
+        let mut planned = Planned::new(Plan::default(), Rebalancing { moves, in_swarm });
+        planned.services = planned.sequence.moves.iter().map(|one| one.service.clone()).collect();
+        let interrupted = observed
+            .services
+            .iter()
+            .filter(|found| rebalance::excludes_node(&found.spec));
+        (planned.services).extend(interrupted.filter_map(|found| found.labels.get(labels::SERVICE).cloned()));
+        Ok(planned)
     }
-    let observed = match moves.is_empty() {
-        true => observed,
-        false => session.observe().await?,
-    };
-    session.report_addresses(&observed).await;
-    operator.events.emit(Event::Finished {
-        command: "rebalance",
-        project: project.name.clone(),
-        changes: moves.len(),
-        took: started.elapsed(),
-    });
-    Ok(())
+
+    async fn carry_out(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        planned: &Rebalancing,
+    ) -> Result<usize, DeployError> {
+        let (deployment, mut placed) = (session.deployment(), BTreeMap::new());
+        for one in &planned.moves {
+            let ReplicaMove {
+                service,
+                number,
+                from,
+                to,
+            } = one;
+            session.note(format!("`{service}.{number}` moves from {from} to {to}"));
+            let Some(id) = planned.in_swarm.get(service) else {
+                placed.insert((service.clone(), *number), to.clone());
+                continue;
+            };
+            let at = ClusterService {
+                id,
+                cluster: observed.cluster.as_ref(),
+                engines: &session.pool.engines,
+            };
+            let left = leave(&deployment, &at, one).await;
+            left.map_err(|error| error.of_service(service))?;
+        }
+        if !placed.is_empty() {
+            let moved = Intent::Move {
+                containers: placed,
+                volumes: BTreeMap::new(),
+            };
+            session.apply(&moved).await?;
+        }
+        Ok(planned.moves.len())
+    }
+}
+
+/// Plans [`rebalance()`] without changing anything.
+///
+/// # Errors
+///
+/// The errors of [`rebalance()`] that occur while it queries the engines.
+pub fn planned<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    services: &'a [String],
+) -> BoxFuture<'a, Result<Planned<Rebalancing>, DeployError>> {
+    Box::pin(async move {
+        check(project, services)?;
+        pipeline::dry_run(project, operator, &Spreading { services }, &mut Plan::default()).await
+    })
 }
 
 /// Returns the moves that [`rebalance()`] would make, without changing anything.
@@ -137,15 +179,7 @@ pub fn moves<'a>(
     operator: &'a Operator,
     services: &'a [String],
 ) -> BoxFuture<'a, Result<Vec<ReplicaMove>, DeployError>> {
-    Box::pin(async move {
-        check(project, services)?;
-        let pool = pool::reached(project, operator).await?;
-        let session = DeploymentSession::without_builder(project, operator, &pool)?;
-        let mut observed = session.observe().await?;
-        paths::examine(&data::of_project(project), &pool.engines, &mut observed).await?;
-        let (_, moves) = plan_moves(project, &observed, session.deployment().manager()?, services).await?;
-        Ok(moves)
-    })
+    Box::pin(async move { Ok(planned(project, operator, services).await?.sequence.moves) })
 }
 
 fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {
@@ -162,12 +196,9 @@ fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {
 /// their replicas run. Returns whether there were any.
 async fn repair(deployment: &Deployment, observed: &Observation) -> Result<bool, DeployError> {
     let manager = deployment.manager()?;
-    let mut found = observed
-        .services
-        .iter()
-        .filter(|service| rebalance::excludes_node(&service.spec))
-        .peekable();
-    let any = found.peek().is_some();
+    let excluding = |service: &&ObservedService| rebalance::excludes_node(&service.spec);
+    let found: Vec<&ObservedService> = observed.services.iter().filter(excluding).collect();
+    let any = !found.is_empty();
     for service in found {
         restore_previous(manager, &service.id).await?;
         let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);

@@ -9,12 +9,12 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, LocalBoxFuture, join_all};
 
 use super::manage_hosts::needs_groups;
-use super::up::{CommandName, change};
+use super::up::FromFile;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::pool::{PoolSurvey, survey};
 use crate::operator::Operator;
-use crate::state::lock;
+use crate::pipeline::Command;
 use hoist_bootstrap::recovery::{HostClusterState, Recovery, StoredState, choose};
 use hoist_bootstrap::{self as bootstrap, known_cluster};
 use hoist_compose::Project;
@@ -156,24 +156,22 @@ pub fn recover<'a>(
             }
         }
         // The final message is about the services, because the recovery is already reported.
-        let named = CommandName {
-            command: "up",
+        let command = Command {
+            project: &project,
+            operator,
+            name: Some("up"),
             words: "recover",
         };
-        lock::while_holding(&project.name, operator, named.words, async |lock, operator| {
-            change(
-                &project,
-                operator,
-                &Intent::Apply(UpOptions {
-                    rejoin: true,
-                    ..UpOptions::default()
-                }),
-                lock,
-                named,
-            )
-            .await
-        })
-        .await?;
+        let intent = Intent::Apply(UpOptions {
+            rejoin: true,
+            ..UpOptions::default()
+        });
+        let planner = FromFile {
+            intent: &intent,
+            contents: None,
+            words: command.words,
+        };
+        command.change(&planner).await?;
         Ok(true)
     })
 }

@@ -10,25 +10,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-use tokio::time::Instant;
 
-use super::needed_builds;
 use super::up;
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
-use crate::hosts::pool;
+use crate::hosts::ports;
 use crate::operator::Operator;
-use crate::session::DeploymentSession;
-use crate::state::brought_images::ImagesBefore;
+use crate::pipeline::{self, Command, Planned, Planner};
+use crate::session::Session;
 use crate::state::contents::Contents;
-use crate::state::lock::{self, Lock};
-use crate::steps::images::pruning;
 use crate::steps::{ingress, scale_running};
-use hoist_compose::{Project, Service};
+use crate::wait::routes;
+use hoist_compose::Project;
 use hoist_engine::{Observation, labels};
 use hoist_plan::operations::rolling::{self, Rolling, Scales, UpgradeRequest};
 use hoist_plan::replacement::Replacement;
-use hoist_plan::{self as plan, Intent, UpOptions, order};
+use hoist_plan::{self as plan, Intent, Note, Plan, UpOptions, order};
 
 /// Options of a rolling upgrade.
 #[derive(Debug, Clone)]
@@ -67,73 +64,30 @@ pub fn rolling_upgrade<'a>(
     request: &'a RollingUpgrade,
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
-        let UpgradeRequest { old, new, scale, .. } = &request.upgrade;
-        let scale = scale.map_or_else(String::new, |scale| format!(" --scale {scale}"));
-        let cleanup = if request.cleanup { " --cleanup" } else { "" };
-        let words = format!("upgrade {old} {new}{scale}{cleanup}");
-        lock::while_holding(&project.name, operator, &words, async |lock, operator| {
-            change(&project, operator, request, lock, &words).await
-        })
-        .await
+        let planner = UpgradePlanner::new(request);
+        let command = Command {
+            project: &project,
+            operator,
+            name: Some("upgrade"),
+            words: &planner.words,
+        };
+        command.change(&planner).await
     })
 }
 
-async fn change(
-    project: &Arc<Project>,
-    operator: &Operator,
-    request: &RollingUpgrade,
-    lock: &Lock,
-    words: &str,
-) -> Result<(), DeployError> {
-    let started = Instant::now();
-    up::check_named(project, [&request.upgrade.new])?;
-    let contents = Contents::read(project)?.with_sources(project, true)?;
-    let pool = lock.reach(project, operator).await?;
-    let builder = operator.builder().await;
-    let new = Intent::Apply(UpOptions {
-        services: vec![request.upgrade.new.clone()],
-        no_deps: true,
-        ..UpOptions::default()
-    });
-    let built = up::build(project, operator, builder.as_ref(), &new).await?;
-    let images_before = ImagesBefore::list(project, &pool.engines).await;
-    let (builders, built) = needed_builds::on_builders(project, operator, &pool.engines, &new, built).await?;
-    let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?.with_builders(builders);
-    let mut observed = session.observe().await?;
-    let begun = begin(&session, &observed, &request.upgrade)?;
-    for message in &begun.notes {
-        operator.events.emit(Event::Note {
-            message: message.clone(),
-            place: None,
-        });
-    }
-    let upgrade = Upgrade {
-        session: &session,
-        request,
-    };
-    let upgraded = upgrade.run(&observed, &begun).await;
-    if let Err(DeployError::UpgradeStopped { .. }) = upgraded {
-        session.report_remaining_addresses().await;
-    }
-    images_before.mark_new(project, operator, &pool.engines).await;
-    let changes = built.len() + upgraded?;
-    let taken = |service: &Service| service.name == request.upgrade.new;
-    if changes > 0 {
-        observed = session.observe().await?;
-        session.keep_revision(words, &observed, &taken).await;
-        pruning::after_deployment(project, operator, &pool.engines).await;
-    } else {
-        // This run has applied nothing from the file, but it completes the run that has.
-        session.keep_missed_revision(words, &observed, &taken).await;
-    }
-    session.report_addresses(&observed).await;
-    operator.events.emit(Event::Finished {
-        command: "upgrade",
-        project: project.name.clone(),
-        changes,
-        took: started.elapsed(),
-    });
-    Ok(())
+/// Plans [`rolling_upgrade`] without changing anything.
+///
+/// # Errors
+///
+/// [`DeployError::Upgrade`], or no engine answers.
+pub fn planned<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    request: &'a RollingUpgrade,
+) -> BoxFuture<'a, Result<Planned<Rolling>, DeployError>> {
+    Box::pin(
+        async move { pipeline::dry_run(project, operator, &UpgradePlanner::new(request), &mut Plan::default()).await },
+    )
 }
 
 /// Returns the remaining steps of an upgrade, without changing anything.
@@ -147,43 +101,119 @@ pub fn steps<'a>(
     upgrade: &'a UpgradeRequest,
 ) -> BoxFuture<'a, Result<Vec<Scales>, DeployError>> {
     Box::pin(async move {
-        up::check_named(project, [&upgrade.new])?;
-        let pool = pool::reached(project, operator).await?;
-        let session = DeploymentSession::without_builder(project, operator, &pool)?;
-        let begun = begin(&session, &session.observe().await?, upgrade)?;
+        let request = RollingUpgrade {
+            upgrade: upgrade.clone(),
+            interval: Duration::ZERO,
+            pull: false,
+            cleanup: false,
+        };
+        let begun = planned(project, operator, &request).await?.sequence;
         Ok(begun.now.steps(begun.last, upgrade.batch).collect())
     })
 }
 
-fn begin(
-    session: &DeploymentSession<'_>,
-    observed: &Observation,
-    upgrade: &UpgradeRequest,
-) -> Result<Rolling, DeployError> {
-    let service = &session.project.services[upgrade.new.as_str()];
-    rolling::begin(session.project, service, observed, upgrade).map_err(DeployError::Upgrade)
+struct UpgradePlanner<'a> {
+    request: &'a RollingUpgrade,
+    /// Selects the image of the new service.
+    new: Intent,
+    words: String,
+}
+
+impl<'a> UpgradePlanner<'a> {
+    fn new(request: &'a RollingUpgrade) -> Self {
+        let UpgradeRequest { old, new, scale, .. } = &request.upgrade;
+        let scale = scale.map_or_else(String::new, |scale| format!(" --scale {scale}"));
+        let cleanup = if request.cleanup { " --cleanup" } else { "" };
+        UpgradePlanner {
+            request,
+            words: format!("upgrade {old} {new}{scale}{cleanup}"),
+            new: Intent::Apply(UpOptions {
+                services: vec![new.clone()],
+                no_deps: true,
+                ..UpOptions::default()
+            }),
+        }
+    }
+}
+
+impl Planner for UpgradePlanner<'_> {
+    type Sequence = Rolling;
+
+    fn intent(&self) -> Option<&Intent> {
+        Some(&self.new)
+    }
+
+    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
+        up::check_named(project, [&self.request.upgrade.new])?;
+        Contents::read(project)?.with_sources(project, true)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Rolling>, DeployError> {
+        let (request, UpgradeRequest { old, new, batch, .. }) = (self.request, &self.request.upgrade);
+        let service = &session.project.services[new.as_str()];
+        let begun =
+            rolling::begin(&session.project, service, observed, &request.upgrade).map_err(DeployError::Upgrade)?;
+        let upgrade = Upgrade { session, request };
+        let steps: Vec<Scales> = begun.now.steps(begun.last, *batch).collect();
+        if !steps.is_empty() {
+            // Check that all replicas fit on the hosts before anything changes.
+            let all = upgrade.replace(&begun.replacement, begun.last, Vec::new());
+            session.check(observed, session.plan(observed, &all)?).await?;
+        }
+        let mut plan = Plan::default();
+        if !begun.new_exists {
+            let first = upgrade.replace(&begun.replacement, 0, upgrade.missing_dependencies(observed));
+            plan = session.plan(observed, &first)?;
+        }
+        if request.cleanup && begun.new_exists && !begun.old_exists {
+            // An interrupted run has removed the old service, and may have left its routes.
+            plan.steps.extend(plan::ingress::repair(observed));
+        }
+        plan.notes.splice(0..0, begun.notes.iter().cloned().map(Note::of));
+        let (now, removes) = (begun.now, request.cleanup && begun.old_exists);
+        let mut planned = Planned::new(plan, begun);
+        if steps.iter().any(|step| step.new != now.new) {
+            planned.services.insert(new.clone());
+            planned.ports.insert(new.clone(), ports::of_file(service));
+        }
+        if removes || steps.iter().any(|step| step.old != now.old) {
+            planned.services.insert(old.clone());
+        }
+        if removes {
+            planned.ports.insert(old.clone(), ports::Ports::new());
+        }
+        planned.covered.insert(new.clone());
+        planned.taken.insert(new.clone());
+        planned.revision = Some(self.words.clone());
+        Ok(planned)
+    }
+
+    async fn carry_out(&self, session: &Session, _: &Observation, begun: &Rolling) -> Result<usize, DeployError> {
+        let request = self.request;
+        Upgrade { session, request }.run(begun).await
+    }
 }
 
 struct Upgrade<'a> {
-    session: &'a DeploymentSession<'a>,
+    session: &'a Session,
     request: &'a RollingUpgrade,
 }
 
 impl Upgrade<'_> {
-    /// Executes all steps and returns the number of changes.
-    async fn run(&self, observed: &Observation, begun: &Rolling) -> Result<usize, DeployError> {
+    /// Runs the batches and returns the number of changes.
+    async fn run(&self, begun: &Rolling) -> Result<usize, DeployError> {
         let (upgrade, replacement) = (&self.request.upgrade, &begun.replacement);
         let mut now = begun.now;
         let mut changes = 0;
         if now.next(begun.last, upgrade.batch).is_some() {
-            // Check that all replicas fit on the hosts before anything changes.
-            let all = self.replace(replacement, begun.last, Vec::new());
-            self.session.checked_plan(observed, &all).await?;
             self.report_progress(now);
         }
-        if !begun.new_exists {
-            let first = self.replace(replacement, 0, self.missing_dependencies(observed));
-            changes += self.session.apply(observed, &first).await?;
+        if now.new > 0 && now.old > 0 && self.on_failure() != OnBatchFailure::Continue {
+            // An interrupted run has started these replicas, and may not have checked them.
+            if let Err(cause) = self.until_new_replicas_serve().await {
+                self.not_interrupted()?;
+                self.failed(begun, now, now, cause).await?;
+            }
         }
         while let Some(next) = now.next(begun.last, upgrade.batch) {
             self.not_interrupted()?;
@@ -207,7 +237,7 @@ impl Upgrade<'_> {
             changes += self.clean_up(begun.old_exists).await?;
         } else if begun.old_exists {
             let (old, new) = (&upgrade.old, &upgrade.new);
-            self.note(format!(
+            self.session.note(format!(
                 "`{old}` is kept without replicas, so that `hoist upgrade {new} {old}` can revert the upgrade; use `--cleanup` to remove it"
             ));
         }
@@ -216,13 +246,33 @@ impl Upgrade<'_> {
 
     /// Scales the new service to this number of replicas and waits until they are up.
     async fn grow(&self, replacement: &Replacement, replicas: u64) -> Result<(), DeployError> {
-        let observed = self.session.observe().await?;
-        let more = self.replace(replacement, replicas, Vec::new());
-        self.session.apply(&observed, &more).await.map(drop)
+        self.session
+            .apply(&self.replace(replacement, replicas, Vec::new()))
+            .await?;
+        self.until_new_replicas_serve().await
+    }
+
+    /// Waits until all replicas of the new service pass the checks of its routes.
+    async fn until_new_replicas_serve(&self) -> Result<(), DeployError> {
+        let (project, new) = (&self.session.project, &self.request.upgrade.new);
+        let manager = self.session.pool.engines.manager.as_ref();
+        let Some(manager) = manager.filter(|_| !project.services[new.as_str()].ingress.is_empty()) else {
+            return Ok(());
+        };
+        let own = [
+            format!("{}={}", labels::PROJECT, project.name),
+            format!("{}={new}", labels::SERVICE),
+        ];
+        for found in manager.services(&[&own[0], &own[1]]).await? {
+            let passed = routes::until_all_pass(&self.session.deployment(), new, &found.id, &found.spec).await;
+            passed.map_err(|error| self.failure(new, error))?;
+        }
+        Ok(())
     }
 
     async fn shrink(&self, now: Scales, next: Scales) -> Result<(), DeployError> {
         let upgrade = &self.request.upgrade;
+
         let (service, replicas) = match next.old < now.old {
             true => (&upgrade.old, next.old),
             false => (&upgrade.new, next.new),
@@ -289,7 +339,7 @@ impl Upgrade<'_> {
                 scale: [(upgrade.old.clone(), first)].into(),
                 ..UpOptions::default()
             });
-            self.session.apply(&observed, &old).await?;
+            self.session.apply(&old).await?;
         }
         self.scale_down(&upgrade.new, 0).await
     }
@@ -309,7 +359,8 @@ impl Upgrade<'_> {
             settled.map_err(|error| self.failure(old, error))?;
         }
         if self.session.project.services.contains_key(old) {
-            self.note(format!("`{old}` was removed: remove it from the file, too"));
+            self.session
+                .note(format!("`{old}` was removed: remove it from the file, too"));
         }
         Ok(usize::from(old_exists))
     }
@@ -404,10 +455,6 @@ impl Upgrade<'_> {
             new: upgrade.new.clone(),
             scales,
         });
-    }
-
-    fn note(&self, message: String) {
-        self.session.operator.events.emit(Event::Note { message, place: None });
     }
 }
 

@@ -2,23 +2,22 @@
 
 use std::sync::Arc;
 
-use super::needed_builds;
 use super::one_off::OneOffContainer;
 use super::up;
 use crate::commands::selection::Selection;
 use crate::error::DeployError;
 use crate::operator::Operator;
-use crate::session::DeploymentSession;
-use crate::state::brought_images::ImagesBefore;
+use crate::pipeline::{Command, Done, Locking, Planned, Planner};
+use crate::session::Session;
 use crate::state::contents::Contents;
-use crate::state::lock::{self, Lock};
-use crate::state::{audit, command_text, known_projects};
+use crate::state::lock;
+use crate::state::{audit, command_text};
 use crate::steps::containers;
-use crate::steps::execute;
 use futures_util::future::LocalBoxFuture;
-use hoist_compose::{Project, Service};
-use hoist_plan::operations::rolling;
-use hoist_plan::{ContainerPlan, Intent, UpOptions};
+use hoist_compose::Project;
+use hoist_engine::Observation;
+use hoist_plan::operations::revision;
+use hoist_plan::{Action, Intent, Note, UpOptions};
 
 /// Creates the container of [`UpOptions::one_off`] without starting it.
 ///
@@ -54,27 +53,28 @@ pub fn create<'a>(
         };
         let operator = Operator {
             wait_for_lock: true,
-            ..operator.with_image_progress(options.images)
+            ..operator.clone()
         };
         lock::while_holding(&project.name, &operator, &words, async |lock, operator| {
-            let intent = Intent::from(options);
-            let contents = read_contents(project, &intent)?.with_sources(project, true)?;
-            let pool = selection.connect(operator).await?;
-            let builder = operator.builder().await;
-            up::build(project, operator, builder.as_ref(), &intent).await?;
-            let images_before = ImagesBefore::list(project, &pool.engines).await;
-            let (builders, _) =
-                needed_builds::on_builders(project, operator, &pool.engines, &intent, Vec::new()).await?;
-            known_projects::remember(&operator.state, project)?;
+            let command = Command {
+                project,
+                operator,
+                name: None,
+                words: &words,
+            };
+            let planner = Dependencies {
+                // On a pool, a release may have been rolled back, or be another operator's.
+                intent: Intent::Apply(UpOptions {
+                    no_recreate: options.no_recreate || !project.hosts.is_empty(),
+                    ..options.clone()
+                }),
+                options,
+                selection: &selection,
+                words: &words,
+            };
+            let Done { session, planned } = command.change_with(&planner, lock).await?;
+            let planned = *planned.plan.one_off.ok_or_else(|| selection.not_running())?;
             audit::begin(operator).await;
-            let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?
-                .with_builders(builders)
-                .with_intent(&intent)
-                .with_pull_policies(&intent)
-                .await?;
-            let planned = Box::pin(prepare(&session, &intent, lock, &words)).await?;
-            images_before.mark_new(project, operator, &pool.engines).await;
-            let planned = planned.ok_or_else(|| selection.not_running())?;
             let deployment = session.deployment();
             let engine = deployment.engine(&planned.host)?.clone();
             let created = containers::create_unstarted(&deployment, &engine, &planned, &planned.name, None).await;
@@ -85,43 +85,91 @@ pub fn create<'a>(
                 engine,
                 service: planned.service,
                 has_hooks: true,
-                _tunnels: pool.tunnels.clone(),
+                _tunnels: session.pool.tunnels.clone(),
             })
         })
         .await
     })
 }
 
-/// Reads the configs and secrets. Those of services that the command does not involve may be
-/// missing.
-fn read_contents(project: &Project, intent: &Intent) -> Result<Contents, DeployError> {
-    Contents::read(project).or_else(|_| {
-        let mut involved = project.clone();
-        involved.services.retain(|_, service| intent.involves(project, service));
-        Contents::read(&involved)
-    })
+/// Starts what a one-off container needs.
+struct Dependencies<'a> {
+    intent: Intent,
+    options: &'a UpOptions,
+    selection: &'a Selection,
+    words: &'a str,
 }
 
-/// Carries out the steps that the container needs, and returns its plan.
-async fn prepare(
-    session: &DeploymentSession<'_>,
-    intent: &Intent,
-    lock: &Lock,
-    words: &str,
-) -> Result<Option<ContainerPlan>, DeployError> {
-    let mut observed = session.observe().await?;
-    if !session.plan(&observed, intent)?.is_empty() {
-        lock.take(session.pool).await?;
-        observed = session.observe().await?;
+impl Planner for Dependencies<'_> {
+    type Sequence = ();
+
+    fn locking(&self) -> Locking {
+        Locking::IfChanging
     }
-    let plan = session.checked_plan(&observed, intent).await?;
-    let changes = execute::execute(&plan, &session.deployment()).await?;
-    let project = session.project;
-    let taken = |service: &Service| {
-        intent.selects(project, service) && rolling::replaced_by(project, &observed, intent, &service.name).is_none()
-    };
-    if changes > 0 && (intent.removes_orphans() || project.services.values().any(taken)) {
-        session.keep_revision(words, &session.observe().await?, &taken).await;
+
+    fn intent(&self) -> Option<&Intent> {
+        Some(&self.intent)
     }
-    Ok(plan.one_off.map(|planned| *planned))
+
+    /// The configs and secrets of services that the command does not involve may be missing.
+    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
+        let contents = Contents::read(project).or_else(|_| {
+            let mut involved = project.clone();
+            (involved.services).retain(|_, service| self.intent.involves(project, service));
+            Contents::read(&involved)
+        });
+        contents?.with_sources(project, true)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<()>, DeployError> {
+        self.selection.check_hosts(&session.pool)?;
+        let mut planned = Planned::new(session.plan(observed, &self.intent)?, ());
+        planned.taken = up::applied_services(&session.project, observed, &self.intent);
+        if self.intent.keeps_definitions() {
+            let existing = revision::running(observed);
+            planned.taken.retain(|service| !existing.contains_key(service));
+            planned.plan.notes.extend(self.differences(session, observed));
+        }
+        if !planned.plan.is_empty() && (self.intent.removes_orphans() || !planned.taken.is_empty()) {
+            planned.covered.clone_from(&planned.taken);
+            planned.revision = Some(self.words.to_owned());
+        }
+        Ok(planned)
+    }
+
+    fn reports_addresses(&self) -> bool {
+        false
+    }
+}
+
+impl Dependencies<'_> {
+    /// Returns a note for each involved service that `up` would change.
+    fn differences(&self, session: &Session, observed: &Observation) -> Vec<Note> {
+        let up = Intent::Apply(UpOptions {
+            one_off: None,
+            ..self.options.clone()
+        });
+        let mut notes = Vec::new();
+        for step in session.plan(observed, &up).map(|plan| plan.steps).unwrap_or_default() {
+            let differences = match &step.action {
+                Action::ReplaceContainers { replacements, .. } => replacements.first().map(|first| &first.reason),
+                _ => Some(&step.reason),
+            };
+            let differences = differences.iter().flat_map(|reason| &reason.differences);
+            let attributes: Vec<&str> = differences.map(|difference| difference.path.as_str()).collect();
+            let Some(service) = step.action.service().filter(|_| !attributes.is_empty()) else {
+                continue;
+            };
+            let effect = if self.options.services.iter().any(|own| own == service) {
+                "the new container follows the file"
+            } else {
+                "it stays as it is"
+            };
+            notes.push(Note::of(format!(
+                "service `{service}` differs from the file ({}); {effect}",
+                attributes.join(", ")
+            )));
+        }
+        notes
+    }
 }

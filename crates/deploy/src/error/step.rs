@@ -55,6 +55,13 @@ pub enum StepError {
         reason: String,
         log: Vec<String>,
     },
+    /// A route does not answer from inside the pool, or a replica fails its check.
+    #[error("service `{service}` does not serve its route: {reason}")]
+    RouteFailed {
+        service: String,
+        reason: String,
+        log: Vec<String>,
+    },
     /// No host fits. `reason` is the cluster's own message.
     #[error("service `{service}` cannot be scheduled: {reason}")]
     NoHost { service: String, reason: String },
@@ -169,6 +176,14 @@ impl StepError {
             .map_or(self, StepError::WaitsForData)
     }
 
+    /// Adds to a failed route what that means for the service.
+    pub(crate) fn and(mut self, consequence: &str) -> StepError {
+        if let StepError::RouteFailed { reason, .. } = &mut self {
+            *reason = format!("{reason}; {consequence}");
+        }
+        self
+    }
+
     /// Converts the error to that of a command that changes this service.
     pub(crate) fn of_service(self, service: &str) -> DeployError {
         let subject = format!("service `{service}`");
@@ -187,7 +202,9 @@ impl StepError {
     /// already.
     pub fn reason(&self) -> String {
         match self {
-            StepError::ServiceFailed { reason, .. } | StepError::Unhealthy { reason, .. } => reason.clone(),
+            StepError::ServiceFailed { reason, .. }
+            | StepError::Unhealthy { reason, .. }
+            | StepError::RouteFailed { reason, .. } => reason.clone(),
             StepError::NotCompleted { reason, .. } => format!("did not complete: {reason}"),
             StepError::PortTaken { host, .. } => format!("a published port is already in use{}", on(host.as_deref())),
             StepError::NoAddress { .. } => "no address left".to_owned(),
@@ -224,6 +241,7 @@ impl StepError {
             | StepError::NotCompleted { log, .. }
             | StepError::DependencyFailed { log, .. }
             | StepError::Unhealthy { log, .. }
+            | StepError::RouteFailed { log, .. }
             | StepError::TimedOut { log, .. }
             | StepError::UpdateStopped { log, .. }
             | StepError::RolledBack { log, .. } => log,
@@ -265,6 +283,9 @@ impl StepError {
             }
             StepError::Unhealthy { service, .. } => {
                 format!("see `hoist logs {service}` and the `healthcheck` of the service")
+            }
+            StepError::RouteFailed { service, .. } => {
+                format!("see `hoist logs {service}`, and `port` and `health` in `x-ingress` of the service")
             }
             StepError::NoAddress { .. } => {
                 "run fewer replicas, or give the network a larger `subnet` in `ipam.config`".into()

@@ -1,6 +1,8 @@
 //! Creates and bootstraps hosts concurrently, and joins them to the cluster. One failed host does
 //! not stop the others.
 
+mod unreached;
+
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -126,36 +128,7 @@ impl<'a> HostChangeContext<'a> {
                 Err(failure) => failed.push(failure),
             }
         }
-        // The engines of these hosts are not reachable, so the hosts cannot be drained first.
-        // Restart them one at a time.
-        for host in unreached {
-            let engines = Engines {
-                manager: None,
-                hosts: engines_of(&ready),
-            };
-            let manager = engines.find_manager().await;
-            let restarted = match self.wait_until_they_may_stop(&[&host.name], manager.as_ref()).await {
-                Ok(()) => self.restart(&host).await,
-                Err(reason) => Err(HostFailure {
-                    host: host.name.clone(),
-                    error: HostFailureCause::NotUpdated {
-                        host: host.name.clone(),
-                        reason,
-                    },
-                }),
-            };
-            match restarted {
-                Ok(host) => ready.push(host),
-                Err(failure) => {
-                    let failed = vec![failure];
-                    return Err(DeployError::Hosts {
-                        failed,
-                        total,
-                        then: None,
-                    });
-                }
-            }
-        }
+        unreached::restart(self, &unreached, &mut ready, total).await?;
         if ready.is_empty() {
             return Err(DeployError::Hosts {
                 failed,

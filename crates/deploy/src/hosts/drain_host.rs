@@ -260,7 +260,7 @@ pub(super) async fn set(manager: &Engine, node: &str, availability: Availability
     manager.change_node(node, &change).await
 }
 
-async fn plan_drain(
+pub(super) async fn plan_drain(
     host: &str,
     nodes: &[ObservedNode],
     engines: &Engines,

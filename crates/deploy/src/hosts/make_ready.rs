@@ -137,18 +137,13 @@ async fn change_with_lock(
     survey.check_leader(project)?;
     report_differences(survey, operator, options.replace);
     if !has_work(survey) {
-        let hosts = survey.difference.keep.clone();
-        for host in &hosts {
+        for host in &survey.difference.keep {
             operator.report_host(&host.name, HostProgress::UpToDate);
         }
         protection::warn_if_unencrypted(project, operator, &survey.nodes);
         return Ok(Pool {
-            hosts,
-            engines: survey.engines.clone(),
-            nodes: survey.nodes.clone(),
-            failed: Vec::new(),
             changed: updated.planned,
-            tunnels: survey.tunnels.clone(),
+            ..survey.as_it_is()
         });
     }
     let mut hosts = survey.difference.keep.clone();

@@ -273,14 +273,19 @@ impl PoolSurvey {
         if self.engines.manager.is_none() {
             return Err(self.not_ready(project));
         }
-        Ok(Pool {
+        Ok(self.as_it_is())
+    }
+
+    /// Returns the hosts that stay, whether they have a cluster or not.
+    pub(crate) fn as_it_is(&self) -> Pool {
+        Pool {
             hosts: self.difference.keep.clone(),
             engines: self.engines.clone(),
             nodes: self.nodes.clone(),
             failed: Vec::new(),
             changed: 0,
             tunnels: self.tunnels.clone(),
-        })
+        }
     }
 
     /// Returns the hosts whose settings differ from the Compose file. Their engine may have to

@@ -7,7 +7,7 @@ use crate::error::DeployError;
 use crate::event::Event;
 use crate::operator::Operator;
 use hoist_compose::Project;
-use hoist_hosts::{HostChanges, Providers, ResourceAction, ResourceChange};
+use hoist_hosts::{HostChanges, PortUse, Providers, ResourceAction, ResourceChange};
 
 /// The numbers of changed resources.
 pub(super) struct Updated {
@@ -33,6 +33,23 @@ pub(super) async fn update(
         planned,
         done: done.into_inner(),
     })
+}
+
+/// Opens and closes ports. Returns the number of changed rules.
+pub(crate) async fn update_ports(
+    operator: &Operator,
+    providers: &Providers,
+    ports: &PortUse,
+) -> Result<usize, DeployError> {
+    let done = AtomicUsize::new(0);
+    let report = |change| report(operator, &done, change);
+    for provider in providers.all() {
+        provider
+            .update_ports(ports, &report)
+            .await
+            .map_err(DeployError::Provider)?;
+    }
+    Ok(done.into_inner())
 }
 
 /// Removes the resources of a pool without hosts. Returns their number.

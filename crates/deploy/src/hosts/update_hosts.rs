@@ -5,20 +5,19 @@
 //! During its turn, a host has the node label `dev.hoist.updating`. It tells the next run that only
 //! an interrupted update keeps the host drained.
 
-mod baseline;
+mod containers;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use baseline::Baseline;
-
+use super::baseline::Baseline;
 use super::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use super::drain_host::{self, Purpose};
-use super::patch_host;
 use super::pool::Pool;
 use super::serving;
+use super::{outages, patch_host};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
@@ -62,6 +61,12 @@ pub(crate) async fn update_with_patches(
     }
     let pace = &work.project.pool.host_updates;
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+    let effects = outages::of_drains(&names, &pool.engines, &manager_for(&[], pool)?, false).await?;
+    let of_hosts = names.iter().zip(&effects);
+    let outages: Vec<String> = of_hosts
+        .flat_map(|(host, found)| found.outages_of_restart(host, pace.drain))
+        .collect();
+    work.operator.announce_outages(&outages).await?;
     let mut turns = host_updates::turns(&names, &pool.nodes, pace);
     // An interrupted turn comes first, also if the leader has changed. Its hosts are still drained.
     let was_started = |host: &&str| ObservedNode::of_host(&pool.nodes, host).is_some_and(is_closed);
@@ -175,7 +180,7 @@ async fn wait_before_next_turn(
     let mut nodes = pool.nodes.clone();
     nodes.iter_mut().for_each(|node| node.active = false);
     let before = Baseline::observe(manager, &[host], &nodes).await?;
-    match before.wait_until_back(&[host], pool, operator).await {
+    match before.wait_until_back(&[host], &pool.engines, operator).await {
         Ok(()) => Ok(()),
         Err(HostFailureCause::Interrupted) => Err(interrupted(&[vec![host.name.as_str()]])),
         Err(error) => Err(DeployError::Hosts {
@@ -216,6 +221,7 @@ async fn one_turn(
         return Ok(hosts.iter().map(|host| fail(host, not_updated(host))).collect());
     }
     let before = Baseline::observe(&manager, hosts, &nodes).await?;
+    let lasting = containers::lasting(hosts, pool).await;
     let engines = Engines {
         manager: Some(manager.clone()),
         hosts: pool.engines.hosts.clone(),
@@ -267,7 +273,11 @@ async fn one_turn(
         pool.changed += 1;
     }
     if failed.is_empty() {
-        match before.wait_until_back(hosts, pool, operator).await {
+        let back = async {
+            before.wait_until_back(hosts, &pool.engines, operator).await?;
+            containers::bring_back(&lasting, pool, operator).await
+        };
+        match back.await {
             Ok(()) => (hosts.iter()).for_each(|host| operator.report_host(&host.name, HostProgress::Activated)),
             Err(error) => failed.push(fail(hosts[0], error)),
         }

@@ -2,12 +2,13 @@
 //! can the plan tell which replicas run an older image.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use jiff::Timestamp;
 
-use super::DeploymentSession;
+use super::Session;
 use crate::error::{DeployError, StepError};
 use crate::steps::images::{glance, missing, origin, pull};
 use hoist_compose::model::{PullPolicy, Service};
@@ -16,12 +17,12 @@ use hoist_engine::{EngineError, ImageName, labels};
 use hoist_plan::Intent;
 use hoist_plan::resources::images;
 
-impl DeploymentSession<'_> {
+impl Session {
     /// Pulls the images with the policy `always` or an interval that has passed, and checks that
     /// those with `never` exist.
     pub(crate) async fn with_pull_policies(mut self, intent: &Intent) -> Result<Self, DeployError> {
         let Some(options) = intent.up() else { return Ok(self) };
-        let project = self.project;
+        let project = &Arc::clone(&self.project);
         for service in project.services.values() {
             let is_built = images::source(project, service).build.is_some() && !options.images.no_build;
             if is_built || !intent.involves(project, service) {
@@ -132,9 +133,9 @@ impl DeploymentSession<'_> {
     }
 
     async fn require(&self, service: &Service, image: &ImageName) -> Result<(), StepError> {
-        if let Some(builder) = self.builder
+        if let Some(builder) = &self.builder
             && let Some(found) = builder.image(image.as_str()).await?
-            && (service.build.is_some() || origin::is_local(self.operator, builder, image, &found).await)
+            && (service.build.is_some() || origin::is_local(&self.operator, builder, image, &found).await)
         {
             // The hosts get it from this machine.
             return Ok(());

@@ -1,13 +1,13 @@
 //! Compares the state that engines report after a change with the requested state.
 
-use super::DeploymentSession;
+use super::Session;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::steps::execute::subject;
 use hoist_engine::Observation;
 use hoist_plan::{Intent, UpOptions};
 
-impl DeploymentSession<'_> {
+impl Session {
     /// Warns about attributes that an engine dropped or altered: those that differ from the file
     /// right after the change. `observed` is the state after it.
     ///

@@ -1,6 +1,8 @@
 //! Stores the deployed state as a revision. A deployment does not fail if that is impossible.
 
-use super::DeploymentSession;
+use std::collections::BTreeSet;
+
+use super::Session;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::state::format;
@@ -9,48 +11,78 @@ use hoist_compose::Service;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, labels};
+use hoist_plan::operations::in_service;
 use hoist_plan::operations::revision::{self, Applied, Revision};
 
-impl DeploymentSession<'_> {
+impl Session {
     /// Stores the deployed state as a revision, unless it equals the last one. If that fails, only
     /// warns.
     ///
-    /// `command` is the text of the command. `taken` tells which services the command took from the
-    /// Compose file.
-    pub(crate) async fn keep_revision(&self, command: &str, observed: &Observation, taken: &dyn Fn(&Service) -> bool) {
-        self.warn_if_not_stored(self.try_to_keep(command, observed, taken).await);
-    }
-
-    /// Does the same as [`Self::keep_revision`] after a command that found nothing to do. An
-    /// earlier command may have deployed the running state and stopped before it could store a
-    /// revision.
-    pub(crate) async fn keep_missed_revision(
+    /// Only the definitions of the `verified` services count as applied, and those in `taken` come
+    /// from the Compose file. A command without `changes` completes an earlier one that has stopped
+    /// before its revision.
+    pub(crate) async fn keep_revision(
         &self,
         command: &str,
         observed: &Observation,
-        taken: &dyn Fn(&Service) -> bool,
+        verified: &BTreeSet<String>,
+        taken: &BTreeSet<String>,
+        changes: usize,
     ) {
         let keep = async {
             let revisions = self.revisions();
-            let last = revisions.last_services(observed).await;
-            let is_stored = matches!(&last, Ok(Some(services)) if *services == revision::running(observed));
-            if is_stored && observed.revisions.len() <= KEPT {
-                return Ok(());
+            if changes == 0 {
+                let last = revisions.last_services(observed).await;
+                let is_stored = matches!(&last, Ok(Some(services)) if *services == revision::running(observed));
+                if is_stored && observed.revisions.len() <= KEPT {
+                    return Ok(());
+                }
+                // This command may hold no lock, so nothing has checked the format yet.
+                format::check(&self.operator.state, &self.pool.engines).await?;
+                last?;
+                if is_stored {
+                    // An interrupted command has left too many.
+                    return revisions.drop_old(revisions.all().await?).await;
+                }
             }
-            // This command may hold no lock, so nothing has checked the format yet.
-            format::check(&self.operator.state, &self.pool.engines).await?;
-            last?;
-            match is_stored {
-                // An interrupted command has left too many.
-                true => revisions.drop_old(revisions.all().await?).await,
-                false => self.try_to_keep(command, observed, taken).await,
-            }
+            self.try_to_keep(command, observed, verified, taken).await
         };
         self.warn_if_not_stored(keep.await);
     }
 
-    fn revisions(&self) -> Revisions {
-        Revisions::of(&self.project.name, self.operator, &self.pool.engines)
+    /// Returns the services that run with another definition than the last revision has.
+    pub(crate) async fn unrecorded(&self, observed: &Observation) -> BTreeSet<String> {
+        let last = self.revisions().last_services(observed).await;
+        revision::unrecorded(observed, &last.ok().flatten().unwrap_or_default())
+    }
+
+    /// Names the command that undoes a failed change, if something has changed.
+    pub(crate) async fn name_the_way_back(&self, observed: &Observation) {
+        let Ok(Some(last)) = self.revisions().all().await.map(|mut all| all.pop()) else {
+            return;
+        };
+        let mut changed = revision::unrecorded(observed, &last.applied.services);
+        let upgraded = in_service::states(observed);
+        let is_scaled = |(name, now): (&String, &revision::AppliedService)| {
+            (last.applied.services.get(name)).is_some_and(|then| then.replicas != now.replicas)
+        };
+        // The errors of unconfirmed upgrades have their own hints.
+        changed.retain(|service| !upgraded.contains_key(service));
+        if !changed.is_empty() || (upgraded.is_empty() && revision::running(observed).iter().any(is_scaled)) {
+            let number = last.number;
+            let option = if upgraded.is_empty() {
+                String::new()
+            } else {
+                format!(" --to {number}")
+            };
+            let hint =
+                format!("run `hoist rollback{option}` to return to revision {number}, the last one that was applied");
+            self.operator.events.add_to_error(hint);
+        }
+    }
+
+    pub(crate) fn revisions(&self) -> Revisions {
+        Revisions::of(&self.project.name, &self.operator, &self.pool.engines)
     }
 
     fn warn_if_not_stored(&self, kept: Result<(), DeployError>) {
@@ -79,9 +111,10 @@ impl DeploymentSession<'_> {
         &self,
         command: &str,
         observed: &Observation,
-        taken: &dyn Fn(&Service) -> bool,
+        verified: &BTreeSet<String>,
+        taken: &BTreeSet<String>,
     ) -> Result<(), DeployError> {
-        let (project, operator) = (self.project, self.operator);
+        let (project, operator) = (&*self.project, &self.operator);
         let revisions = self.revisions();
         let mut all = revisions.all().await?;
         let last = all.last();
@@ -95,7 +128,12 @@ impl DeploymentSession<'_> {
             let reason = format!("host `{host}` has stopped answering, so its containers cannot be counted");
             return Err(unusable(reason));
         }
-        let applied = revision::applied(project, observed, self.digests(), &all, taken).map_err(unusable)?;
+        let services = revision::without_unverified(observed, &all, verified);
+        if taken.is_empty() && before.is_some_and(|last| revision::are_same(&last.services, &services)) {
+            return revisions.drop_old(all).await;
+        }
+        let is_taken = |service: &Service| taken.contains(&service.name);
+        let applied = revision::applied_with(project, services, self.digests(), &all, &is_taken).map_err(unusable)?;
         if before == Some(&applied) || applied.services.is_empty() {
             return revisions.drop_old(all).await;
         }

@@ -18,7 +18,7 @@ use hoist_compose::model::{FileObject, FileSource};
 use hoist_plan::{ObjectKind, digest};
 
 /// The contents of configs and secrets, with their keyed digests.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Contents {
     configs: HashMap<String, Vec<u8>>,
     secrets: HashMap<String, Vec<u8>>,

@@ -174,7 +174,7 @@ enum LockStore {
 }
 
 impl Lock {
-    fn new(project: &str, operator: &Operator, command: &str) -> Lock {
+    pub(crate) fn new(project: &str, operator: &Operator, command: &str) -> Lock {
         Lock {
             project: project.to_owned(),
             holder: Holder::this_process(&operator.user, &operator.machine, command),
@@ -184,6 +184,10 @@ impl Lock {
             held: tokio::sync::Mutex::default(),
             goes_with_cluster: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) async fn is_held(&self) -> bool {
+        self.held.lock().await.is_some()
     }
 
     /// Connects to the project's engines like [`pool::reached`], and takes the lock.

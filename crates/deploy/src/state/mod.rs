@@ -3,6 +3,7 @@
 pub mod audit;
 pub mod backup_file;
 pub(crate) mod brought_images;
+pub(crate) mod built_from;
 pub mod command_text;
 pub mod contents;
 pub(crate) mod digest_key;

@@ -1,10 +1,8 @@
 //! Provides the configs and secrets of containers.
 //!
-//! Configs are copied into the container. Secrets are written to a tmpfs of the host and mounted
-//! from there, so they are in no layer and on no disk. After a reboot of the host, its engine
-//! refuses to start the container until Hoist has written them again.
-
-pub(crate) mod locks;
+//! Configs are copied into the container. Secrets are written to a folder of the host and mounted
+//! from there, so they are in no layer. If that folder is in memory, the engine refuses to start the
+//! container after a reboot until Hoist has written them again.
 
 use crate::deployment::Deployment;
 use crate::error::StepError;
@@ -43,9 +41,12 @@ pub(super) async fn provide_secrets(
     let Some(name) = planned.body.labels.as_ref().and_then(|own| own.get(labels::SECRETS)) else {
         return Ok(Vec::new());
     };
-    let parent = match engine.has_path(SYSTEMD).await? {
-        true => secret_folder::WITH_SYSTEMD,
-        false => secret_folder::WITHOUT_SYSTEMD,
+    let parent = if !deployment.project.pool.secrets_in_memory {
+        secret_folder::ON_DISK
+    } else if engine.has_path(SYSTEMD).await? {
+        secret_folder::WITH_SYSTEMD
+    } else {
+        secret_folder::WITHOUT_SYSTEMD
     };
     // The same files in the same order as `secret_folder::files`.
     let mut secrets = planned.files.clone();
@@ -104,7 +105,7 @@ pub(crate) async fn remove_with_secrets(
     // Lock the folder. If two versions of a replica were removed at the same time, each would leave
     // the secrets for the other.
     let _lock = match mounts.iter().find_map(secret_folder::of_mount) {
-        Some((_, name)) => Some(deployment.secret_folders.lock(name).await),
+        Some((_, name)) => Some(deployment.locks.lock(name).await),
         None => None,
     };
     // The container is removed last, so that the next run finds the secrets after an interruption.
@@ -122,7 +123,9 @@ pub(crate) async fn delete_unused_secrets(
         return Ok(());
     };
     let users = engine.containers(&[&format!("{}={name}", labels::SECRETS)]).await?;
-    if users.iter().any(|user| Some(user.id.as_str()) != leaving) {
+    // The same secrets can be on disk for one container and in memory for another.
+    let is_elsewhere = |source: &String| source.contains(name) && !source.starts_with(parent);
+    if (users.iter()).any(|user| Some(user.id.as_str()) != leaving && !user.details.mounts.iter().any(is_elsewhere)) {
         return Ok(());
     }
     // The Docker API cannot delete a folder, but it can replace it with an empty file.

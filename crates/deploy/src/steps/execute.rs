@@ -14,12 +14,12 @@ use tracing::Instrument;
 
 use super::mirror;
 use super::remove_resource::{self, remove_when_unused};
-use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services};
+use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services, trial};
 use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
 use hoist_plan::resources::project_files;
-use hoist_plan::{Action, ObjectKind, Plan};
+use hoist_plan::{Action, ObjectKind, Plan, Step};
 
 /// Reports the notes of the plan and executes its steps. Returns the number of changes.
 ///
@@ -83,7 +83,7 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
                 lost.insert(*index);
                 let action = &plan.steps[*index].action;
                 skipped.push(subject(action));
-                if let Some(service) = service_of(action)
+                if let Some(service) = action.service()
                     && !begun.contains(service)
                 {
                     deployment.report_progress(service, ServiceProgress::Skipped);
@@ -106,16 +106,16 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
             if !deployment.interrupt.is_cancelled() {
                 for index in ready {
                     waiting.remove(&index);
-                    begun.extend(service_of(&plan.steps[index].action).map(str::to_owned));
-                    let (action, mut deployment) = (plan.steps[index].action.clone(), deployment.clone());
+                    begun.extend(plan.steps[index].action.service().map(str::to_owned));
+                    let (step, mut deployment) = (plan.steps[index].clone(), deployment.clone());
                     deployment.working = CancellationToken::new();
                     working.push(deployment.working.clone().cancelled_owned());
                     let until_the_end = deployment.working.clone().drop_guard();
-                    let name = subject(&action);
+                    let name = subject(&step.action);
                     let step = async move {
                         deployment
                             .events
-                            .step(&name, Box::pin(carry_out(action, &deployment)))
+                            .step(&name, Box::pin(carry_out(step, &deployment)))
                             .await
                     };
                     let step = tokio::spawn(step.in_current_span());
@@ -177,10 +177,7 @@ fn optional_dependency<'a>(deployment: &Deployment, action: &Action, before: &'a
     if is_removal(action) || is_removal(before) {
         return None;
     }
-    let (service, other) = (
-        deployment.project.services.get(service_of(action)?)?,
-        service_of(before)?,
-    );
+    let (service, other) = (deployment.project.services.get(action.service()?)?, before.service()?);
     (!service.depends_on.get(other)?.required).then_some(other)
 }
 
@@ -192,7 +189,7 @@ fn is_removal(action: &Action) -> bool {
 }
 
 /// Executes one step.
-async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepError> {
+async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -> Result<(), StepError> {
     let resource = |kind, name: &str, progress| {
         deployment.events.emit(Event::Resource {
             kind,
@@ -277,7 +274,7 @@ async fn carry_out(action: Action, deployment: &Deployment) -> Result<(), StepEr
             Ok(())
         }
         Action::CreateService { service } => services::create(deployment, &service).await,
-        Action::UpdateService { service, id, .. } => services::update(deployment, &service, &id).await,
+        Action::UpdateService { service, id, .. } => trial::update(deployment, &service, &id, &reason).await,
         Action::AwaitService { service, id } => services::wait_for(deployment, &service, &id).await,
         Action::AwaitDependency { name, dependency, .. } => dependencies::wait(deployment, &name, dependency).await,
         Action::CreateContainer { container } => containers::create(deployment, &container).await,
@@ -377,13 +374,13 @@ fn resource_kind(kind: ObjectKind) -> ResourceKind {
 /// Reports which services wait for others, before any step starts.
 fn report_waiting_services(plan: &Plan, deployment: &Deployment) {
     for step in &plan.steps {
-        let Some(service) = service_of(&step.action) else {
+        let Some(service) = step.action.service() else {
             continue;
         };
         let mut services: Vec<String> = step
             .after
             .iter()
-            .filter_map(|before| service_of(&plan.steps[*before].action))
+            .filter_map(|before| plan.steps[*before].action.service())
             .filter(|other| *other != service)
             .map(str::to_owned)
             .collect();
@@ -395,25 +392,9 @@ fn report_waiting_services(plan: &Plan, deployment: &Deployment) {
     }
 }
 
-fn service_of(action: &Action) -> Option<&str> {
-    match action {
-        Action::CreateService { service }
-        | Action::UpdateService { service, .. }
-        | Action::AwaitService { service, .. } => Some(&service.service),
-        Action::CreateContainer { container } => Some(&container.service),
-        Action::ReplaceContainers { service, .. }
-        | Action::StartContainer { service, .. }
-        | Action::AwaitDependency { service, .. }
-        | Action::RemoveContainer { service, .. }
-        | Action::SetAsideContainer { service, .. }
-        | Action::RemoveService { service, .. } => Some(service),
-        _ => None,
-    }
-}
-
 fn report_failure(action: &Action, error: &StepError, deployment: &Deployment) {
     let reason = error.reason();
-    if let Some(service) = service_of(action) {
+    if let Some(service) = action.service() {
         deployment.report_progress(
             service,
             ServiceProgress::Failed {
@@ -465,7 +446,7 @@ fn fail_resource(deployment: &Deployment, kind: ResourceKind, name: &str, reason
 
 /// Returns the subject of a step for messages, such as "service `web`".
 pub(crate) fn subject(action: &Action) -> String {
-    if let Some(service) = service_of(action) {
+    if let Some(service) = action.service() {
         return format!("service `{service}`");
     }
     match action {

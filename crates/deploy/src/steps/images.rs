@@ -16,6 +16,7 @@ use super::builds::inputs;
 use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
+use crate::state::built_from;
 use hoist_compose::model::PullPolicy;
 use hoist_engine::error::cause_chain;
 use hoist_engine::transfer::transfer_with;
@@ -54,6 +55,7 @@ pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &
         build.labels.insert(labels::SERVICE.to_owned(), service.name.clone());
     }
     report_progress(ImageProgress::Building { line: String::new() });
+    let inputs = built_from::read_inputs(&build);
     let building = async {
         let (logins, environment) = (&deployment.credentials, &deployment.operator.build_environment);
         let inputs = inputs::read(project, image, &build, logins, environment).await?;
@@ -65,6 +67,9 @@ pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &
     tokio::select! {
         () = deployment.interrupt.cancelled() => return Err(StepError::Interrupted),
         built = building => drop(built?),
+    }
+    if let (Ok(Some(inputs)), Some(built)) = (inputs.await, builder.image(image.as_str()).await?) {
+        built_from::store(&deployment.operator, image, built.id, inputs);
     }
     report_progress(ImageProgress::Built);
     Ok(())
@@ -175,6 +180,17 @@ pub(crate) async fn send(
             progress,
         });
     };
+    // Images with the same first layer are sent in turn, so that later ones find the shared layers.
+    let mut _turn = None;
+    if !targets.is_empty() && deployment.project.services.len() > 1 {
+        let layers = builder.inspect_image(id).await?.root_fs.and_then(|root| root.layers);
+        _turn = Some(
+            deployment
+                .locks
+                .lock(layers.iter().flatten().next().map_or(id, String::as_str))
+                .await,
+        );
+    }
     let arrived = transfer_with(
         builder,
         &targets,

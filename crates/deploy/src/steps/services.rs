@@ -234,7 +234,7 @@ pub(crate) fn wait_for<'a>(
 }
 
 /// Returns the specification with the exact image that an earlier step provided.
-fn with_image(deployment: &Deployment, planned: &ServicePlan) -> models::ServiceSpec {
+pub(super) fn with_image(deployment: &Deployment, planned: &ServicePlan) -> models::ServiceSpec {
     let mut spec = planned.spec.clone();
     let references = deployment
         .references

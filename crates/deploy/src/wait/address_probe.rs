@@ -1,7 +1,8 @@
 //! Probes published addresses concurrently for a short time, so that `up` reports only addresses
 //! that answer.
 //!
-//! An address that does not answer is a warning and never fails a command.
+//! An address that does not answer is only a warning, because the cause may be on the way from this
+//! machine. `routes` asks from inside the pool.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -29,12 +30,24 @@ const NO_REPLICA_STATUS: u16 = 503;
 /// The reason for a port that nothing listens on.
 pub(crate) const REFUSED: &str = "connection refused";
 
+/// The reason for an address from which nothing comes back.
+pub(crate) const NO_ANSWER: &str = "no answer";
+
+const NO_REPLICA: &str = "HTTP 503, no replica serves it";
+
 /// The results for the addresses of one service.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProbeOutcome {
     pub answering: Vec<String>,
     /// Addresses that do not answer, by reason.
     pub silent: BTreeMap<String, Vec<String>>,
+}
+
+impl ProbeOutcome {
+    /// Returns whether a route seems to have no replica behind it.
+    pub(crate) fn lacks_replicas(&self) -> bool {
+        self.silent.contains_key(NO_REPLICA)
+    }
 }
 
 /// Probes all addresses of all services concurrently.
@@ -64,7 +77,7 @@ async fn until_answered(address: &PublishedAddress, deadline: Instant) -> Result
     let Some(probe) = &address.probe else {
         return Ok(());
     };
-    let mut last = "no answer".to_owned();
+    let mut last = NO_ANSWER.to_owned();
     loop {
         match tokio::time::timeout_at(deadline, probe_once(probe)).await {
             Err(_) => return Err(last),
@@ -80,7 +93,7 @@ async fn until_answered(address: &PublishedAddress, deadline: Instant) -> Result
 
 async fn probe_once(probe: &Probe) -> Result<(), String> {
     match status(probe).await? {
-        Some(NO_REPLICA_STATUS) => Err(format!("HTTP {NO_REPLICA_STATUS}, no replica serves it")),
+        Some(NO_REPLICA_STATUS) => Err(NO_REPLICA.to_owned()),
         _ => Ok(()),
     }
 }

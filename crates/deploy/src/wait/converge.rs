@@ -395,7 +395,7 @@ async fn is_updating(deployment: &Deployment, id: &str) -> Result<bool, StepErro
 }
 
 /// Converts the failure of a replica to an error of its service.
-async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &ObservedTask) -> StepError {
+pub(super) async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &ObservedTask) -> StepError {
     let service = planned.service.clone();
     let reason = why_replica_failed(deployment, task).await;
     let host = super::failure_log::host_of(deployment, task).await;

@@ -6,7 +6,7 @@ use crate::deployment::Deployment;
 use hoist_engine::Engine;
 use hoist_engine::logs::LogOptions;
 use hoist_engine::models::HealthcheckResult;
-use hoist_engine::observation::{ObservedTask, TaskState};
+use hoist_engine::observation::{ObservedContainer, ObservedTask, TaskState};
 
 /// Number of log lines to show.
 const LINES: usize = 10;
@@ -55,6 +55,14 @@ pub(crate) async fn of_task(deployment: &Deployment, task: &ObservedTask) -> Vec
     };
     match deployment.engine(&host) {
         Ok(engine) => of_container(engine, container).await,
+        Err(_) => Vec::new(),
+    }
+}
+
+/// Does the same as [`of_container`] for a container on any host.
+pub(crate) async fn of_observed(deployment: &Deployment, found: &ObservedContainer) -> Vec<String> {
+    match deployment.engine(&found.host) {
+        Ok(engine) => of_container(engine, &found.id).await,
         Err(_) => Vec::new(),
     }
 }

@@ -8,5 +8,7 @@ pub(crate) mod converge;
 pub(crate) mod failure_log;
 pub(crate) mod failure_reason;
 pub mod published;
+pub(crate) mod routes;
+pub(crate) mod running;
 pub(crate) mod swarm_update;
 pub(crate) mod task_watch;

@@ -3,11 +3,10 @@
 
 use std::net::IpAddr;
 
-use hoist_compose::{Project, Service};
+use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, ObservedService, ObservedTask, PublishedPort, TaskState};
 use hoist_engine::{Observation, labels, models};
 use hoist_hosts::Host;
-use hoist_hosts::openstack::PublishedHostPort;
 use hoist_plan::ingress;
 
 /// Returns the part of an engine's message that names the port in use. `None` if the message is
@@ -25,30 +24,6 @@ pub(crate) fn port_conflict(words: &str) -> Option<&str> {
         .iter()
         .find_map(|start| words.find(start));
     taken.then(|| &words[telling.unwrap_or(0)..])
-}
-
-/// Returns the host ports that must be reachable from outside. These are the ports of ingress
-/// routes and published ports with a fixed number, except on loopback addresses.
-pub(crate) fn ports(project: &Project) -> Vec<PublishedHostPort> {
-    let mut all = Vec::new();
-    for service in project.services.values() {
-        let local = |ip: &String| ip.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.is_loopback());
-        for port in &service.ports {
-            if let (Some(number), false) = (port.published, port.host_ip.as_ref().is_some_and(local)) {
-                all.push(PublishedHostPort {
-                    protocol: port.protocol.as_str(),
-                    port: number,
-                });
-            }
-        }
-        all.extend(service.ingress.iter().map(|route| PublishedHostPort {
-            protocol: "tcp",
-            port: route.listen,
-        }));
-    }
-    all.sort();
-    all.dedup();
-    all
 }
 
 /// One address of a published service.
@@ -96,8 +71,9 @@ pub(crate) fn addresses(
     for service in project.services.values() {
         let mut found = of_containers(observed, &service.name, hosts);
         let runs = of_tasks(observed, &service.name, hosts, &mut found);
-        if runs {
-            found.extend(routes(project, service, &with_router));
+        let is_own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(&service.name);
+        if let Some(running) = observed.services.iter().find(is_own).filter(|_| runs) {
+            found.extend(routes(running, &with_router));
         }
         found.sort();
         found.dedup();
@@ -188,9 +164,9 @@ fn of_tasks(observed: &Observation, service: &str, hosts: &[Host], found: &mut V
 }
 
 /// Returns the addresses of a service's ingress routes on each of these hosts.
-fn routes(project: &Project, service: &Service, hosts: &[&Host]) -> Vec<PublishedAddress> {
+fn routes(service: &ObservedService, hosts: &[&Host]) -> Vec<PublishedAddress> {
     let mut all = Vec::new();
-    for route in ingress::routes(project, service) {
+    for route in ingress::ClaimedRoute::of_spec(&service.spec) {
         for host in hosts.iter().map(|host| &host.login.address) {
             let probe = |name: &str| Probe {
                 host: host.clone(),
@@ -261,6 +237,8 @@ mod tests {
     use hoist_hosts::{HostKey, Login, ProviderKind};
     use hoist_test_support::compose_text::loaded;
 
+    const ROUTES: &str = r#"[{"port":80,"listen":80,"protocol":"http","hosts":["shop.example.org"]}]"#;
+
     /// Returns a service with a published port. Clients cannot reach the node address of its host.
     fn observed(state: TaskState) -> Observation {
         let node = ObservedNode {
@@ -278,7 +256,19 @@ mod tests {
             replicas: Some(1),
             update_state: None,
             update_message: None,
-            spec: models::ServiceSpec::default(),
+            spec: models::ServiceSpec {
+                name: Some("shop_web".to_owned()),
+                labels: Some(
+                    [
+                        (labels::INGRESS, ROUTES),
+                        (labels::PROJECT, "shop"),
+                        (labels::SERVICE, "web"),
+                    ]
+                    .map(|(label, value)| (label.to_owned(), value.to_owned()))
+                    .into(),
+                ),
+                ..Default::default()
+            },
         };
         let port = |published, protocol: &str| PublishedPort {
             target: 80,

@@ -7,6 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::error::EngineError;
 use crate::models;
+use crate::state::labels;
 use crate::state::observation::{ContainerDefinition, ObservedContainer};
 use crate::transport::connection::Engine;
 
@@ -24,7 +25,7 @@ impl Engine {
     /// # Errors
     ///
     /// The engine does not respond, or refuses a call.
-    pub(crate) async fn with_definitions(
+    pub async fn with_definitions(
         &self,
         containers: Vec<ObservedContainer>,
     ) -> Result<Vec<ObservedContainer>, EngineError> {
@@ -38,15 +39,15 @@ impl Engine {
                     Err(error) => return Err(error),
                 };
                 let networks = found.network_settings.and_then(|settings| settings.networks);
-                let started = found
-                    .state
-                    .and_then(|state| state.started_at?.parse::<jiff::Timestamp>().ok());
+                let state = found.state.unwrap_or_default();
+                let started = state.started_at.and_then(|at| at.parse::<jiff::Timestamp>().ok());
                 container.definition = Some(Arc::new(ContainerDefinition {
                     config: found.config.unwrap_or_default(),
                     host_config: found.host_config.unwrap_or_default(),
                     networks: networks.unwrap_or_default().into_iter().collect(),
                     image,
                     started: started.map(|started| started.as_second()),
+                    error: crate::error::without_environment(state.error.unwrap_or_default()),
                 }));
                 Ok(container)
             }
@@ -56,6 +57,25 @@ impl Engine {
             .buffered(AT_ONCE)
             .try_collect()
             .await
+    }
+
+    /// Does the same as [`Self::with_definitions`] only for the replicas that have ended and are no
+    /// tasks, to find [those that should run](ObservedContainer::failed_start).
+    ///
+    /// # Errors
+    ///
+    /// The engine does not respond, or refuses a call.
+    pub async fn with_failures(&self, mut all: Vec<ObservedContainer>) -> Result<Vec<ObservedContainer>, EngineError> {
+        let is_replica = |found: &ObservedContainer| {
+            found.labels.contains_key(labels::PROJECT)
+                && !found.labels.contains_key(labels::TASK)
+                && !found.is_one_off()
+        };
+        let ended = all
+            .extract_if(.., |found| found.state == "exited" && is_replica(found))
+            .collect();
+        all.extend(self.with_definitions(ended).await?);
+        Ok(all)
     }
 
     /// Returns the settings of the images of these containers by image id. An image can be missing:

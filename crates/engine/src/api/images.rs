@@ -87,12 +87,18 @@ impl Engine {
     /// shortened ids.
     pub async fn image(&self, name: &str) -> Result<Option<ObservedImage>, EngineError> {
         match self.inspect_image(name).await {
-            Ok(found) => Ok(Some(ObservedImage {
-                id: found.id.unwrap_or_default(),
-                digest: real_digests(found.repo_digests.as_deref().unwrap_or_default())
-                    .next()
-                    .map(str::to_owned),
-            })),
+            Ok(found) => {
+                let id = found.id.unwrap_or_default();
+                let name = ImageName::parse(
+                    if id.trim_start_matches("sha256:").starts_with(name) && name.len() >= 12 {
+                        &id
+                    } else {
+                        name
+                    },
+                );
+                let digest = digest_of(&name, found.repo_digests.as_deref().unwrap_or_default());
+                Ok(Some(ObservedImage { id, digest }))
+            }
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => Err(error),
         }
@@ -324,6 +330,18 @@ fn real_digests(digests: &[String]) -> impl Iterator<Item = &str> {
         .filter(|digest| !digest.starts_with("<none>"))
 }
 
+/// Returns the digest of an image in the repository of its name, or for an id in any. That it was
+/// pushed or pulled under another name says nothing about this one.
+fn digest_of(name: &ImageName, digests: &[String]) -> Option<String> {
+    let own = name
+        .repository()
+        .filter(|_| !name.is_id())
+        .map(|repository| repository + "@");
+    let mut all = real_digests(digests);
+    all.find(|digest| own.as_ref().is_none_or(|own| digest.starts_with(own)))
+        .map(str::to_owned)
+}
+
 fn match_images(wanted: &[ImageName], listed: &[models::ImageSummary]) -> BTreeMap<ImageName, ObservedImage> {
     let mut by_reference: BTreeMap<&str, &models::ImageSummary> = BTreeMap::new();
     for summary in listed {
@@ -342,14 +360,9 @@ fn match_images(wanted: &[ImageName], listed: &[models::ImageSummary]) -> BTreeM
         let Some(summary) = by_reference.get(name.reference().as_str()) else {
             continue;
         };
-        let own_repository = name.repository().map(|repository| repository + "@");
-        let own = real_digests(&summary.repo_digests)
-            .find(|digest| own_repository.as_deref().is_some_and(|own| digest.starts_with(own)));
         let image = ObservedImage {
             id: summary.id.clone(),
-            digest: own
-                .or_else(|| real_digests(&summary.repo_digests).next())
-                .map(str::to_owned),
+            digest: digest_of(name, &summary.repo_digests),
         };
         found.insert(name.clone(), image);
     }
@@ -375,7 +388,11 @@ mod tests {
                 &["nginx:latest"],
                 &[format!("other@{}", id("8")), format!("nginx@{}", id("9"))],
             ),
-            summary("2", &["localhost:5000/a/b:1"], &["<none>@<none>".into()]),
+            summary(
+                "2",
+                &["localhost:5000/a/b:1"],
+                &["<none>@<none>".into(), format!("pushed@{}", id("7"))],
+            ),
         ];
         let pinned = format!("nginx:1.27@{}", id("9"));
         let two = id("2");

@@ -277,7 +277,10 @@ fn observed_task(task: models::Task) -> ObservedTask {
     let of_container = spec.and_then(|spec| spec.labels.clone()).unwrap_or_default();
     let mut labels: std::collections::BTreeMap<_, _> = of_container.into_iter().collect();
     labels.extend(task.labels.unwrap_or_default());
-    let error = status.err.filter(|error| !error.is_empty());
+    let error = status
+        .err
+        .filter(|error| !error.is_empty())
+        .map(crate::error::without_environment);
     ObservedTask {
         id: task.id.unwrap_or_default(),
         service_id: task.service_id.unwrap_or_default(),

@@ -11,10 +11,22 @@ use crate::error::EngineError;
 use crate::transport::connection::Engine;
 use crate::transport::request::RequestTarget;
 
+type Addresses = BTreeMap<String, BTreeMap<String, Ipv4Addr>>;
+
 impl Engine {
     /// Returns the IPv4 addresses of all tasks, by task id and then by network id.
-    pub async fn task_attachments(&self) -> Result<BTreeMap<String, BTreeMap<String, Ipv4Addr>>, EngineError> {
-        let target = RequestTarget::new("/tasks");
+    pub async fn task_attachments(&self) -> Result<Addresses, EngineError> {
+        self.attachments(RequestTarget::new("/tasks")).await
+    }
+
+    /// Does the same as [`Self::task_attachments`] for the service with this id.
+    pub async fn task_addresses(&self, service: &str) -> Result<Addresses, EngineError> {
+        let filters = serde_json::json!({"service": [service]}).to_string();
+        self.attachments(RequestTarget::new("/tasks").with("filters", &filters))
+            .await
+    }
+
+    async fn attachments(&self, target: RequestTarget) -> Result<Addresses, EngineError> {
         let tasks: Vec<Value> = self.get_json("list the addresses of tasks", target).await?;
         let of_task = |task: &Value| {
             let attachments = task["NetworksAttachments"].as_array()?.iter();

@@ -102,18 +102,21 @@ impl ContextPlan {
                 .append_data(&mut header, name, content.as_slice())
                 .map_err(|source| unreadable(&self.folder, source))?;
         }
-        self.pack_folder(&mut archive, &self.folder, "")?;
+        self.visit(&self.folder, "", &mut |path, name, metadata| {
+            append(&mut archive, path, name, metadata, OWNER)
+        })?;
         archive
             .into_inner()
             .and_then(|mut writer| writer.flush())
             .map_err(|source| unreadable(&self.folder, source))
     }
 
-    fn pack_folder(
+    /// Calls `found` with the path, name and metadata of everything that the engine gets from a folder.
+    pub(super) fn visit(
         &self,
-        archive: &mut tar::Builder<impl Write>,
         folder: &Path,
         below: &str,
+        found: &mut dyn FnMut(&Path, &str, &fs::Metadata) -> Result<(), EngineError>,
     ) -> Result<(), EngineError> {
         let mut entries = fs::read_dir(folder)
             .and_then(Iterator::collect::<io::Result<Vec<_>>>)
@@ -139,14 +142,14 @@ impl ContextPlan {
             let wanted = !self.ignore.excludes(&name) || self.always.contains(&name);
             if metadata.is_dir() {
                 if wanted {
-                    append(archive, &path, &name, &metadata, OWNER)?;
+                    found(&path, &name, &metadata)?;
                 }
                 let needed = self.always.iter().any(|always| always.starts_with(&format!("{name}/")));
                 if wanted || needed || self.ignore.may_include_again(&name) {
-                    self.pack_folder(archive, &path, &name)?;
+                    self.visit(&path, &name, found)?;
                 }
             } else if wanted {
-                append(archive, &path, &name, &metadata, OWNER)?;
+                found(&path, &name, &metadata)?;
             }
         }
         Ok(())

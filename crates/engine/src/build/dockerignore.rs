@@ -7,12 +7,12 @@
 use globset::{GlobBuilder, GlobMatcher};
 
 /// The patterns of one file, in order.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Ignore {
     patterns: Vec<Pattern>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Pattern {
     matcher: GlobMatcher,
     exception: bool,

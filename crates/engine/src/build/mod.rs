@@ -5,6 +5,7 @@ mod cache;
 mod choice;
 pub(crate) mod context;
 pub(crate) mod dockerignore;
+pub(crate) mod fingerprint;
 mod image;
 mod named_contexts;
 pub(crate) mod service_image;

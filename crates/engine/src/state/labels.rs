@@ -121,6 +121,8 @@ pub const MOVED_TO: &str = "dev.hoist.moved-volume.to";
 pub const OFF_HOST: &str = "dev.hoist.off-host";
 /// On a service: its ingress routes, in the format that the ingress routers read.
 pub const INGRESS: &str = "dev.hoist.ingress";
+/// On the Swarm service of a trial replica: the service whose new version it runs.
+pub const TRIAL: &str = "dev.hoist.trial";
 /// On every resource that Hoist itself runs on a pool for all projects.
 pub const SYSTEM: &str = "dev.hoist.system";
 /// The value of [`SYSTEM`] on all parts of the ingress.

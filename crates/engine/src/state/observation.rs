@@ -30,6 +30,8 @@ pub struct Observation {
     pub other_services: Vec<ObservedService>,
     /// Swarm services of the project.
     pub services: Vec<ObservedService>,
+    /// The Swarm services of the project's [trial replicas](labels::TRIAL).
+    pub trials: Vec<ObservedService>,
     /// Tasks of [`Self::services`], newest first, including ended ones.
     pub tasks: Vec<ObservedTask>,
     /// Containers of the project that are not tasks of a Swarm service.

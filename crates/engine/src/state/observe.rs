@@ -142,7 +142,8 @@ async fn query_engines(
         ..Observation::default()
     };
     if let Some(found) = cluster? {
-        observation.services = found.services;
+        (observation.trials, observation.services) =
+            (found.services.into_iter()).partition(|service| service.labels.contains_key(labels::TRIAL));
         observation.tasks = found.tasks;
         observation.networks = found.networks;
         observation.configs = found.configs;
@@ -353,8 +354,8 @@ struct HostObservation {
     images: BTreeMap<ImageName, ObservedImage>,
 }
 
-/// Returns the resources of a host. Reads the definitions of containers only if changes depend on
-/// them.
+/// Returns the resources of a host. Reads the definitions of running containers only if
+/// changes depend on them.
 async fn observe_host(
     engine: &Engine,
     label: &str,
@@ -373,7 +374,7 @@ async fn observe_host(
         (containers.into_iter()).partition(|container| container.labels.contains_key(labels::TASK));
     let containers = match wait {
         WaitMode::Thorough => engine.with_definitions(containers).await?,
-        WaitMode::Brief => containers,
+        WaitMode::Brief => engine.with_failures(containers).await?,
     };
     Ok(HostObservation {
         containers,

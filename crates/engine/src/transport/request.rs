@@ -223,10 +223,10 @@ fn silence(timeout: Duration) -> String {
 
 /// Returns the engine's message from the body of an error response.
 pub(super) fn error_message(body: &[u8]) -> String {
-    serde_json::from_slice::<serde_json::Value>(body)
+    let message = serde_json::from_slice::<serde_json::Value>(body)
         .ok()
-        .and_then(|value| value.get("message")?.as_str().map(str::to_owned))
-        .unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_owned())
+        .and_then(|value| value.get("message")?.as_str().map(str::to_owned));
+    crate::error::without_environment(message.unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_owned()))
 }
 
 /// Returns whether a manager has no leader. The manager reports this directly, or its internal call

@@ -327,7 +327,7 @@ async fn connect_router(creator: &ResourceCreator, name: &str, known: &Reference
     }
 }
 
-async fn open(creator: &ResourceCreator, pool: &str, group: &str, rule: &TrafficRule) -> Result<(), CloudError> {
+pub async fn open(creator: &ResourceCreator, pool: &str, group: &str, rule: &TrafficRule) -> Result<(), CloudError> {
     let description = match &rule.project {
         None => mark::of_pool(pool),
         Some(project) => mark::of_project(pool, project),

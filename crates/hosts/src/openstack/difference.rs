@@ -21,11 +21,12 @@ use super::error::CloudError;
 use super::login_key::LoginKey;
 use super::lookup::{own_security_group, server_group_of};
 use super::observed::{NeutronPort, ObservedCloud, SecurityGroup, Server};
-use super::resource_creator::{NeutronType, RULE, SECURITY_GROUP};
+use super::resource_creator::{NeutronType, SECURITY_GROUP};
 use super::{mark, rules, server_settings};
 use crate::{HostChanges, HostRequest};
 use hoist_base::difference::{Consequence, Difference, Reason};
 use hoist_compose::model::ServerGroup;
+pub(super) use unused::REASON as UNUSED;
 
 /// The changes of one run. The fields are in the order of execution.
 #[derive(Debug, Default)]
@@ -219,19 +220,7 @@ impl<'a> CloudComparison<'a> {
             .collect();
         let none = SecurityGroup::default();
         let group = own_security_group(self.cloud_spec, self.observed).unwrap_or(&none);
-        let rules = rules::difference(self.cloud_spec, &ssh_ports, group);
-        let open = rules.open.into_iter().map(|rule| {
-            let why = rule
-                .project
-                .as_ref()
-                .map_or("missing".to_owned(), |project| format!("published by `{project}`"));
-            CloudChange::new(&rule.to_string(), CloudAction::OpenPort(rule), why)
-        });
-        let close = rules
-            .close
-            .iter()
-            .map(|(id, rule)| CloudChange::remove(RULE, id, rule, unused::REASON));
-        open.chain(close).collect()
+        rules::difference(self.cloud_spec, &ssh_ports, group).changes()
     }
 
     fn keypair(&mut self, key: Option<&'a LoginKey>) -> Result<(), CloudError> {

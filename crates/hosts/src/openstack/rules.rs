@@ -6,9 +6,13 @@
 
 use std::fmt;
 
-use super::cloud_spec::CloudSpec;
+use super::change::{CloudAction, CloudChange};
+use super::cloud_spec::{CloudSpec, PublishedHostPort};
+use super::difference::UNUSED;
 use super::mark;
 use super::observed::{SecurityGroup, SecurityGroupRule};
+use super::resource_creator::RULE;
+use crate::PortUse;
 use hoist_compose::model::Cidr;
 
 /// A rule that allows incoming traffic.
@@ -122,8 +126,8 @@ pub struct RuleDifference {
     pub close: Vec<(String, String)>,
 }
 
-/// Compares the desired with the existing rules. Keeps rules of the pool's other projects and rules
-/// that Hoist did not create.
+/// Compares the desired with the existing rules. Keeps rules of the pool's other projects, rules that
+/// Hoist did not create, and those that [`of_ports`] closes.
 pub fn difference(cloud_spec: &CloudSpec, ssh_ports: &[u16], observed: &SecurityGroup) -> RuleDifference {
     let wanted = wanted(cloud_spec, ssh_ports);
     let open = wanted
@@ -136,13 +140,52 @@ pub fn difference(cloud_spec: &CloudSpec, ssh_ports: &[u16], observed: &Security
         .iter()
         .filter(|found| mark::is_of_pool(*found, &cloud_spec.pool))
         .filter(|found| match mark::project_of(*found, &cloud_spec.pool) {
-            Some(project) => project == cloud_spec.project,
+            // A version that publishes another port may still run.
+            Some(project) => project == cloud_spec.project && is_for_any(found, &cloud_spec.published),
             None => true,
         })
         .filter(|found| !wanted.iter().any(|rule| is_same(rule, found, &observed.id)))
         .map(|found| (found.id.clone(), words(found)))
         .collect();
     RuleDifference { open, close }
+}
+
+/// Compares the ports that services use with the existing rules of projects.
+pub fn of_ports(cloud_spec: &CloudSpec, ports: &PortUse, observed: &SecurityGroup) -> RuleDifference {
+    let needing = CloudSpec {
+        published: ports.needed.iter().cloned().collect(),
+        ..cloud_spec.clone()
+    };
+    let mut open = difference(&needing, &[], observed).open;
+    open.retain(|rule| rule.project.is_some());
+    let is_unused = |found: &&SecurityGroupRule| {
+        let (Some(owner), Some(kept)) = (mark::project_of(*found, &cloud_spec.pool), &ports.kept) else {
+            return false;
+        };
+        (owner == cloud_spec.project || is_for_any(found, &ports.shared))
+            && !is_for_any(found, ports.needed.union(kept))
+    };
+    let close = observed.rules.iter().filter(is_unused);
+    let close = close.map(|found| (found.id.clone(), words(found))).collect();
+    RuleDifference { open, close }
+}
+
+fn is_for_any<'a>(found: &SecurityGroupRule, ports: impl IntoIterator<Item = &'a PublishedHostPort>) -> bool {
+    let protocol = found.protocol.as_deref().map(protocol_name);
+    (ports.into_iter()).any(|one| (Some(one.protocol), Some(one.port)) == (protocol, found.port_range_min))
+}
+
+impl RuleDifference {
+    /// Returns the changes, openings first.
+    pub fn changes(self) -> Vec<CloudChange> {
+        let open = self.open.into_iter().map(|rule| {
+            let why =
+                (rule.project.as_ref()).map_or("missing".to_owned(), |project| format!("published by `{project}`"));
+            CloudChange::new(&rule.to_string(), CloudAction::OpenPort(rule), why)
+        });
+        let close = (self.close.iter()).map(|(id, rule)| CloudChange::remove(RULE, id, rule, UNUSED));
+        open.chain(close).collect()
+    }
 }
 
 /// Returns the id and description of each rule that belongs to one project.

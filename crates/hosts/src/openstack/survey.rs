@@ -105,7 +105,7 @@ fn listing(kind: NeutronType) -> CloudRequest {
 }
 
 /// Lists the resources of the login's project. A cloud administrator would see those of all.
-async fn of_project<T: for<'a> serde::Deserialize<'a>>(
+pub async fn of_project<T: for<'a> serde::Deserialize<'a>>(
     session: &CloudSession,
     kind: NeutronType,
 ) -> Result<Vec<T>, CloudError> {

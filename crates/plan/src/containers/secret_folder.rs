@@ -1,4 +1,4 @@
-//! Names the folder in a host's memory from which a container mounts its secrets.
+//! Names the folder of a host from which a container mounts its secrets.
 
 use std::path::Path;
 
@@ -7,7 +7,10 @@ use crate::{ObjectKind, digest};
 use hoist_compose::model::{FileReference, Service};
 use hoist_engine::models;
 
-/// The parent of these folders on hosts with systemd, which always mounts a tmpfs at `/run`.
+/// The parent of these folders, unless `x-pool.container_secrets` is `memory`.
+pub const ON_DISK: &str = "/var/lib/hoist-secrets";
+
+/// The parent in memory on hosts with systemd, which always mounts a tmpfs at `/run`.
 pub const WITH_SYSTEMD: &str = "/run/hoist-secrets";
 /// The parent on other hosts, where `/run` may be on disk. `/dev/shm` is no alternative, because
 /// every user could place files there.
@@ -40,7 +43,7 @@ pub fn name(project: &str, service: &Service, number: u64, digests: Digests<'_>)
 /// Returns the parent and the name of the folder if a mount is that of a secret.
 pub fn of_mount(mount: &models::Mount) -> Option<(&'static str, &str)> {
     let folder = Path::new(mount.source.as_ref()?).parent()?;
-    let mut parents = [WITH_SYSTEMD, WITHOUT_SYSTEMD].into_iter();
+    let mut parents = [ON_DISK, WITH_SYSTEMD, WITHOUT_SYSTEMD].into_iter();
     let parent = parents.find(|parent| folder.parent() == Some(Path::new(parent)))?;
     Some((parent, folder.file_name()?.to_str()?))
 }

@@ -1,11 +1,12 @@
-//! Checks what the managers report: their quorum, the versions of engines, and stuck tasks.
+//! Checks what the managers report: their quorum, the versions of engines, and stuck tasks. Also
+//! finds containers that should run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::examination::{ClusterState, Examination, is_serving};
 use super::{Check, Finding, Severity, for_service, hoist_for, some_of};
 use crate::engine_releases;
-use crate::swarm::replicas::{self, Replicas};
+use crate::swarm::replicas;
 use crate::swarm::stopped;
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
@@ -42,6 +43,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     };
     let mut findings = versions(state);
     findings.extend(quorum(state));
+    findings.extend(containers(examined));
     let mut tasks: BTreeMap<&String, Vec<&ObservedTask>> = BTreeMap::new();
     (state.tasks.iter()).for_each(|task| tasks.entry(&task.service_id).or_default().push(task));
     for service in state.services.iter().filter(|service| !stopped::is_stopped(service)) {
@@ -132,6 +134,19 @@ fn versions(state: &ClusterState) -> Vec<Finding> {
     causes.into_iter().map(note).collect()
 }
 
+fn containers(examined: &Examination) -> impl Iterator<Item = Finding> {
+    let all = examined.hosts.iter().flat_map(|host| host.containers.iter().flatten());
+    all.filter_map(|found| {
+        let cause = format!(
+            "the container should run, but {} cannot start it: {}",
+            found.host,
+            found.failed_start()?
+        );
+        let command = format!("{} up", hoist_for(found.labels.get(labels::PROJECT)?, examined));
+        Some(Finding::new(Severity::Error, Check::Task, &found.name, cause, command))
+    })
+}
+
 fn of_service(examined: &Examination, service: &ObservedService, tasks: &[&ObservedTask]) -> Option<Finding> {
     #[expect(clippy::cast_precision_loss, reason = "Unix times are far below 2^52")]
     let age = |task: &ObservedTask| examined.now as f64 - task.since;
@@ -188,16 +203,7 @@ fn of_service(examined: &Examination, service: &ObservedService, tasks: &[&Obser
             return Some(finding(cause, logs()));
         }
     }
-    let counted = Replicas::of(&service.spec, tasks.iter().copied());
-    let lacks_replicas = service
-        .replicas
-        .is_none_or(|wanted| counted.current + counted.completed < wanted);
-    let is_active = |task: &ObservedTask| {
-        let mut nodes = examined.nodes().iter();
-        service.replicas.is_some() || nodes.any(|node| node.active && task.node_id.as_ref() == Some(&node.id))
-    };
-    let given_up = counted.given_up.iter().find(|task| has_failed(task) && is_active(task));
-    if let Some(task) = given_up.filter(|_| lacks_replicas) {
+    if let Some(task) = replicas::missing(service, tasks.iter().copied(), examined.nodes()).first() {
         let cause = format!(
             "a replica has failed, and its restart policy does not replace it: {}",
             reason(task)

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::error::IngressError;
 use hoist_compose::model::{IngressProtocol, IngressRoute, Project, Service};
-use hoist_engine::labels;
 use hoist_engine::observation::ObservedService;
+use hoist_engine::{labels, models};
 
 /// The ingress routes of one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,6 +95,18 @@ impl Claim {
 }
 
 impl ClaimedRoute {
+    /// Returns the routes in the labels of a specification. Routes that cannot be read or are not
+    /// allowed count as none, as they do for the routers.
+    pub fn of_spec(spec: &models::ServiceSpec) -> Vec<ClaimedRoute> {
+        let service = ObservedService {
+            name: spec.name.clone().unwrap_or_default(),
+            labels: spec.labels.clone().into_iter().flatten().collect(),
+            ..ObservedService::default()
+        };
+        let claim = claims(&[service]).ok().and_then(|mut all| all.pop());
+        claim.map(|claim| claim.routes).unwrap_or_default()
+    }
+
     /// Returns whether both routes match the same requests.
     pub(super) fn matches_same_requests(&self, other: &ClaimedRoute) -> bool {
         (self.listen, &self.hosts, &self.path) == (other.listen, &other.hosts, &other.path)

@@ -48,7 +48,7 @@ pub(super) fn clashes(claims: &[Claim]) -> Vec<IngressError> {
     errors
 }
 
-fn named(claim: &Claim) -> String {
+pub(super) fn named(claim: &Claim) -> String {
     format!("service `{}` of project `{}`", claim.service, claim.project)
 }
 

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::claims::Claim;
+use super::clash;
 use super::error::IngressError;
 use super::networks::{self, network_of};
 use super::system::{System, system};
 use super::validate::{self, valid_claims};
 use crate::plan_builder::PlanBuilder;
-use crate::running_service::is_orphan;
+use crate::running_service::{RunningService, is_orphan};
 use crate::{Action, PlanError};
 use hoist_compose::model::{Protocol, Service};
 use hoist_engine::observation::{Cluster, ObservedIngress, ObservedService, TaskState};
@@ -54,11 +55,40 @@ pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), 
     let outcome = valid.map_err(|error| vec![error]).and_then(|()| {
         let mut claims = after(builder);
         claims.retain(|claim| !claim.leaves);
-        system(&claims, cluster.nodes.len())?;
+        let explained = |errors: Vec<_>| {
+            errors
+                .into_iter()
+                .map(|error| explain(error, &claims, builder))
+                .collect::<Vec<_>>()
+        };
+        system(&claims, cluster.nodes.len()).map_err(explained)?;
         let published = published(&claims, &observed.ingress, builder);
         if published.is_empty() { Ok(()) } else { Err(published) }
     });
     outcome.map_err(|errors| errors.into_iter().map(PlanError::Ingress).collect())
+}
+
+/// Recognizes a conflict that an upgrade from one service of the file to another resolves.
+fn explain(error: IngressError, claims: &[Claim], builder: &PlanBuilder<'_>) -> IngressError {
+    let IngressError::Clash { what, one, other } = &error else {
+        return error;
+    };
+    let own =
+        |claim: &&Claim| claim.project == builder.project.name && builder.project.services.contains_key(&claim.service);
+    let both = claims
+        .iter()
+        .filter(own)
+        .filter(|claim| [one, other].contains(&&clash::named(claim)));
+    let runs = |claim: &&Claim| RunningService::of(builder.situation.observed, &claim.service).replicas() > 0;
+    let (old, new): (Vec<&Claim>, Vec<&Claim>) = both.partition(runs);
+    match (&old[..], &new[..]) {
+        ([old], [new]) => IngressError::Successor {
+            what: what.clone(),
+            old: old.service.clone(),
+            new: new.service.clone(),
+        },
+        _ => error,
+    }
 }
 
 /// Adds the step that updates the ingress to the planned services, if it differs. Called a second
@@ -166,6 +196,16 @@ pub(crate) fn settle_without(gone: &BTreeSet<&str>, observed: &Observation) -> O
 /// Returns whether the ingress differs from the routes of the existing services.
 pub fn is_outdated(observed: &Observation) -> bool {
     settle_without(&BTreeSet::new(), observed).is_some()
+}
+
+/// Returns the step that gives the ingress the routes of the existing services, if it has others.
+pub fn repair(observed: &Observation) -> Option<crate::Step> {
+    let (ingress, reason) = settle_without(&BTreeSet::new(), observed)?;
+    Some(crate::Step {
+        action: Action::SettleIngress { ingress },
+        after: Vec::new(),
+        reason: reason.into(),
+    })
 }
 
 /// Returns the names of the secrets that routes use after the plan has been carried out.

@@ -12,6 +12,9 @@ pub enum IngressError {
         one: String,
         other: String,
     },
+    /// A new service claims the route of a running one of the same project.
+    #[error("`x-ingress`: {what} is claimed by the running service `{old}` and by the new service `{new}`")]
+    Successor { what: String, old: String, new: String },
     /// Two routes use the same port for different protocols.
     #[error("`x-ingress`: port {port} is {first} for {one} and {second} for {other}")]
     Mixed {
@@ -47,6 +50,7 @@ impl IngressError {
     pub fn service(&self) -> Option<&String> {
         match self {
             IngressError::PortPublished { service, .. }
+            | IngressError::Successor { new: service, .. }
             | IngressError::NoPool { service }
             | IngressError::Containers { service, .. } => Some(service),
             IngressError::Clash { .. }
@@ -70,6 +74,10 @@ impl IngressError {
                  no longer in the file"
                     .into()
             }
+            IngressError::Successor { old, new, .. } => format!(
+                "run `hoist upgrade {old} {new} --dry-run` to plan the replacement of `{old}`, and the same without \
+                 `--dry-run` to make it; if both must run, change `host`, `path` or `listen` of one"
+            ),
             IngressError::Mixed { .. } => "change `listen` of one of the services".into(),
             IngressError::PortPublished { .. } => {
                 "change the published port under `ports`, or `listen` under `x-ingress`".into()

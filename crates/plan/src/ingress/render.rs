@@ -166,7 +166,7 @@ fn slots(replicas: u64) -> u64 {
 }
 
 /// Returns the host name for health checks. A replica may reject requests for other names.
-fn health_host(route: &ClaimedRoute) -> &str {
+pub(super) fn health_host(route: &ClaimedRoute) -> &str {
     route
         .hosts
         .iter()

@@ -98,7 +98,10 @@ pub fn left_running<'a>(project: &Project, observed: &'a Observation, options: &
 /// Plans `down`. The file also determines the order and the stop grace periods.
 pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions) -> Plan {
     let left = LeftRunning::of(observed, |own| !options.takes(project, own));
-    let mut plan = Plan::default();
+    let mut plan = Plan {
+        steps: crate::swarm::trial::removals(observed),
+        ..Plan::default()
+    };
     services(&mut plan, project, observed, options);
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
     if options.keep_resources {

@@ -16,6 +16,28 @@ pub struct Draining {
     pub stays: Vec<ImmovableWorkload>,
 }
 
+impl Draining {
+    /// Returns the services that have no replica for some time if the host is drained. Without
+    /// `overlap`, no replica starts elsewhere before those on the host stop.
+    pub fn outages(&self, host: &str, overlap: bool) -> Vec<String> {
+        let stays = self.stays.iter().filter(|stay| stay.stops);
+        let gaps = (self.moves.iter()).filter(|one| (!overlap || one.overlap.is_err()) && one.running <= one.here);
+        let gaps = gaps
+            .filter(|one| one.running > 0)
+            .map(|one| format!("service {}", one.service));
+        let all = stays.map(|stay| stay.what.clone()).chain(gaps);
+        all.map(|what| format!("{what} is interrupted when `{host}` stops its replicas"))
+            .collect()
+    }
+
+    /// Does the same as [`Self::outages`] for a restart of the engine, which also stops containers.
+    pub fn outages_of_restart(&self, host: &str, drains: bool) -> Vec<String> {
+        let containers = self.stays.iter().filter(|stay| !stay.stops);
+        let containers = containers.map(|stay| format!("{} is interrupted when `{host}` restarts", stay.what));
+        self.outages(host, drains).into_iter().chain(containers).collect()
+    }
+}
+
 /// A service whose replicas move to other hosts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceMove {

@@ -10,6 +10,7 @@ mod prune;
 mod redaction;
 #[cfg(test)]
 mod tests;
+mod unverified;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +21,7 @@ pub use difference::{DiffSection, Side, ValueChange, differences};
 pub use failed::{FailedChange, FailedResult};
 pub use prune::{Obsolete, obsolete};
 pub use redaction::Redaction;
+pub use unverified::{are_same, before_failure, unrecorded, without_unverified};
 
 use crate::digest;
 use crate::resources::{images, objects, own_names};

@@ -84,6 +84,15 @@ pub enum PreflightError {
         path: String,
         placeholder: String,
     },
+    /// A service that is no longer in the file publishes the port.
+    #[error("service `{service}` cannot publish port {port}: `{orphan}` holds it, and is no longer in the file")]
+    PortOfOrphan {
+        service: String,
+        /// Index in the service's `ports`.
+        index: usize,
+        port: u16,
+        orphan: String,
+    },
     /// Another project publishes the port.
     #[error("service `{service}` cannot publish port {port}/{protocol}: service `{by}` of the cluster publishes it")]
     PortPublished {
@@ -201,7 +210,8 @@ impl PreflightError {
             }
             PreflightError::ClusterNeedsIpv4 { key } => format!("networks.{key}.enable_ipv4"),
             PreflightError::LocalNetwork { service, key, .. } => format!("services.{service}.networks.{key}"),
-            PreflightError::PortPublished { service, index, .. } => format!("services.{service}.ports.{index}"),
+            PreflightError::PortPublished { service, index, .. }
+            | PreflightError::PortOfOrphan { service, index, .. } => format!("services.{service}.ports.{index}"),
             PreflightError::SharedWithIngress { service, .. } => format!("services.{service}.x-ingress"),
             PreflightError::NamedReplicas { service, .. } => format!("services.{service}.container_name"),
             PreflightError::RangeChanged { .. }
@@ -254,6 +264,9 @@ impl PreflightError {
             }
             PreflightError::Placeholder { .. } => {
                 "use a literal value: only Swarm services replace placeholders".into()
+            }
+            PreflightError::PortOfOrphan { orphan, .. } => {
+                format!("run `hoist up --remove-orphans` to remove `{orphan}`, or publish another port")
             }
             PreflightError::PortPublished { .. } => "publish another port, or remove the other service".into(),
             PreflightError::SharedWithIngress { .. } => {

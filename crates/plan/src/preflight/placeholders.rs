@@ -11,6 +11,20 @@ use hoist_compose::model::{MountKind, Project, Service};
 /// The objects of Swarm's placeholders.
 const OBJECTS: [&str; 3] = [".Service.", ".Node.", ".Task."];
 
+/// What Swarm can insert (swarmkit, `template.Context`).
+const FIELDS: [&str; 10] = [
+    ".Service.ID",
+    ".Service.Name",
+    ".Service.Labels",
+    ".Node.ID",
+    ".Node.Hostname",
+    ".Node.Platform.Architecture",
+    ".Node.Platform.OS",
+    ".Task.ID",
+    ".Task.Name",
+    ".Task.Slot",
+];
+
 /// Returns the first of Swarm's placeholders in a text.
 pub(crate) fn first(text: &str) -> Option<&str> {
     let mut rest = text;
@@ -22,6 +36,35 @@ pub(crate) fn first(text: &str) -> Option<&str> {
         rest = &rest[end..];
     }
     None
+}
+
+/// Returns a value of the environment that Swarm expands to `text`, apart from its placeholders.
+pub(crate) fn escaped(text: &str) -> String {
+    let (mut value, mut rest) = (String::new(), text);
+    while let Some(start) = rest.find("{{") {
+        value.push_str(&rest[..start]);
+        rest = &rest[start..];
+        let inner = rest[2..].split_once("}}").map(|(inner, _)| inner);
+        let Some(inner) = inner.filter(|inner| !inner.contains('{') && has_field(inner)) else {
+            value.push_str(r#"{{"{"}}"#);
+            rest = &rest[1..];
+            continue;
+        };
+        // The `else` and `end` of a block have no field.
+        let first = inner.trim_start_matches('-').split_whitespace().next();
+        if matches!(first, Some("if" | "range" | "with")) {
+            return text.to_owned();
+        }
+        value.push_str(&rest[..inner.len() + 4]);
+        rest = &rest[inner.len() + 4..];
+    }
+    value + rest
+}
+
+fn has_field(action: &str) -> bool {
+    let is_part = |letter: char| letter.is_alphanumeric() || "._".contains(letter);
+    let is_field = |word: &str| FIELDS.contains(&word) || word.starts_with(".Service.Labels.");
+    action.split(|letter| !is_part(letter)).any(is_field)
 }
 
 /// Returns whether Swarm can expand a text to `name`. Without placeholders, both must be equal.
@@ -116,7 +159,7 @@ fn literal_texts(service: &Service, as_containers: bool) -> Vec<(String, &str)> 
 
 #[cfg(test)]
 mod tests {
-    use super::first;
+    use super::{escaped, first};
 
     #[test]
     fn only_placeholders_of_swarm_are_found() {
@@ -124,6 +167,27 @@ mod tests {
         assert_eq!(first("{{.Names}} {{ .Node.Hostname }}"), Some("{{ .Node.Hostname }}"));
         for other in ["", "{{.Names}}", "{{.Task.Slot", "}} .Task. {{"] {
             assert_eq!(first(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn only_placeholders_of_swarm_stay_templates() {
+        for kept in [
+            "plain { } }}",
+            "web-{{.Task.Slot}}-{{ .Node.Hostname }}",
+            r#"{{index .Service.Labels "a"}}"#,
+            r#"{{ if eq .Task.Slot "1" }}first{{ else }}other{{ end }}"#,
+        ] {
+            assert_eq!(escaped(kept), kept);
+        }
+        for (text, value) in [
+            ("s3{{cr3t", r#"s3{{"{"}}{cr3t"#),
+            ("Hello {{ .Customer }}", r#"Hello {{"{"}}{ .Customer }}"#),
+            ("{{ .Service.Port }}", r#"{{"{"}}{ .Service.Port }}"#),
+            ("{{{.Task.Slot}}}", r#"{{"{"}}{{.Task.Slot}}}"#),
+            ("{{a {{.Task.ID}}", r#"{{"{"}}{a {{.Task.ID}}"#),
+        ] {
+            assert_eq!(escaped(text), value);
         }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::project_files;
+use crate::Intent;
 use crate::plan_builder::PlanBuilder;
 use crate::preflight::placeholders;
 use crate::{Action, Plan, data, placement};
@@ -76,7 +77,9 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
             let Some((source, found)) = source.and_then(|source| observed.bind_sources.get_key_value(&source)) else {
                 continue;
             };
-            let done = if builder.intent.keeps_definitions() {
+            // A rollback reads no files, so the hosts keep what they have.
+            let is_unread = found.digest.is_none() && matches!(builder.intent, Intent::Restore { .. });
+            let done = if builder.intent.keeps_definitions() || is_unread {
                 &found.present
             } else {
                 &found.current

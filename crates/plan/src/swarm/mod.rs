@@ -1,10 +1,12 @@
 //! Converts Compose services to Swarm services and decides when they change.
 
+pub mod outages;
 pub mod pin;
 pub mod replicas;
 pub mod runtime;
 pub(crate) mod service_changes;
 pub mod service_spec;
 pub mod stopped;
+pub mod trial;
 pub(crate) mod update_order;
 pub mod update_pace;

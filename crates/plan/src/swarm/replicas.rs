@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Readiness, ServicePlan};
 use hoist_compose::model::Service;
-use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
+use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Observation, labels, models};
 
 /// The replicas of one service, counted by state.
@@ -67,6 +67,23 @@ impl<'a> Replicas<'a> {
     pub fn have_ended(&self) -> bool {
         self.current == 0 && (self.completed > 0 || !self.given_up.is_empty())
     }
+}
+
+/// Returns the failed tasks of replicas that should run, and that Swarm does not restart.
+pub fn missing<'a>(
+    service: &ObservedService,
+    tasks: impl IntoIterator<Item = &'a ObservedTask>,
+    nodes: &[ObservedNode],
+) -> Vec<&'a ObservedTask> {
+    let mut counted = Replicas::of(&service.spec, tasks);
+    let lacks_replicas = (service.replicas).is_none_or(|wanted| counted.current + counted.completed < wanted);
+    let is_wanted = lacks_replicas && !is_job(&service.spec) && !super::stopped::is_stopped(service);
+    counted.given_up.retain(|task| {
+        let is_active = |node: &ObservedNode| node.active && task.node_id.as_ref() == Some(&node.id);
+        let has_failed = matches!(task.state, TaskState::Failed | TaskState::Rejected);
+        is_wanted && has_failed && (service.replicas.is_some() || nodes.iter().any(is_active))
+    });
+    counted.given_up
 }
 
 /// Returns the replica that a task belongs to: identified by its node for a global service, or else
@@ -156,7 +173,7 @@ pub(crate) fn why_run_again(
 /// Returns whether the cluster paused an update before it finished: a replica has an outdated task,
 /// or two tasks. If a host fails during a start-first update, Swarm restarts both the old and the
 /// new task, and only an update stops one of them.
-pub(crate) fn is_stopped<'a>(running: &ObservedService, tasks: impl IntoIterator<Item = &'a ObservedTask>) -> bool {
+pub fn is_stopped<'a>(running: &ObservedService, tasks: impl IntoIterator<Item = &'a ObservedTask>) -> bool {
     let own = tasks.into_iter().filter(|task| task.service_id == running.id);
     let mut wanted = own.filter(|task| task.desired_state <= TaskState::Running);
     let mut seen = BTreeSet::new();

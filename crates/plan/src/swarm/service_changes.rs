@@ -13,8 +13,8 @@ use crate::preflight::engine_versions;
 use crate::resources::objects::Objects;
 use crate::resources::{anonymous_volumes, host_paths, images};
 use crate::{
-    Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
-    replacement,
+    Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, Step, comparison, data, ingress,
+    placement, replacement,
 };
 use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
@@ -383,26 +383,14 @@ fn provide_image(
     changing: bool,
 ) {
     let image = images::name(builder.project, service);
-    let builds = builder.images.get(&image).copied();
-    let built_by_this_plan =
-        builds.is_some_and(|index| matches!(builder.plan.steps[index].action, Action::BuildImage { .. }));
+    let builds = |step: &Step| matches!(&step.action, Action::BuildImage { image: built, .. } if *built == image);
+    let built_by_this_plan = builder.plan.steps.iter().any(builds);
     let hosts = fitting.iter().map(|node| node.host_name().to_owned());
     let hosts: Vec<String> = match local_image_id {
         Some(id) if !built_by_this_plan => images::hosts_without_image(builder.situation.observed, &image, id, hosts),
         _ if built_by_this_plan => hosts.collect(),
         _ => Vec::new(),
     };
-    if let Some(index) = builds
-        && let Action::ProvideImage { hosts: already, .. } = &mut builder.plan.steps[index].action
-    {
-        already.extend(
-            hosts
-                .into_iter()
-                .filter(|host| !already.contains(host))
-                .collect::<Vec<_>>(),
-        );
-        return;
-    }
     if hosts.is_empty() && (!changing || local_image_id.is_some()) {
         return;
     }
@@ -415,13 +403,7 @@ fn provide_image(
     } else {
         "from its registry"
     };
-    let action = Action::ProvideImage {
-        image: image.clone(),
-        service: images::source(builder.project, service).name.clone(),
-        hosts,
-    };
-    let index = builder.push(action, builds.into_iter().collect(), reason);
-    builder.images.insert(image, index);
+    builder.provide_image(service, image, hosts, reason);
 }
 
 /// Provides an exact image.
@@ -434,16 +416,9 @@ fn provide_exact(builder: &mut PlanBuilder<'_>, service: &Service, exact: &Image
     }
     let hosts = fitting.iter().map(|node| node.host_name().to_owned());
     let hosts = images::hosts_without_image(builder.situation.observed, exact, exact.as_str(), hosts);
-    if hosts.is_empty() {
-        return;
+    if !hosts.is_empty() {
+        builder.provide_image(service, exact.clone(), hosts, "previous version");
     }
-    let action = Action::ProvideImage {
-        image: exact.clone(),
-        service: service.name.clone(),
-        hosts,
-    };
-    let index = builder.push(action, Vec::new(), "previous version");
-    builder.images.insert(images::name(builder.project, service), index);
 }
 
 /// Checks that a replicated service with a host port has enough hosts: a host can publish a port

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::engine_types;
 use crate::engine_types::{nanoseconds, some_if_any, some_if_any_map};
+use crate::preflight::placeholders;
 use hoist_compose::model::{
     DeployMode, EndpointMode, Port, PortMode, Project, Protocol, Restart, RestartCondition, Service,
 };
@@ -243,7 +244,8 @@ fn container(project: &Project, service: &Service, around: &ServiceInputs) -> mo
         command: service.entrypoint.clone(),
         args: service.command.clone(),
         hostname: service.hostname.clone(),
-        env: engine_types::environment(&service.environment),
+        env: engine_types::environment(&service.environment)
+            .map(|all| all.iter().map(|one| placeholders::escaped(one)).collect()),
         dir: service.working_dir.clone(),
         user: service.user.clone(),
         groups: some_if_any(service.group_add.clone()),

@@ -10,6 +10,7 @@ pub(super) mod markers;
 mod mounts;
 mod process;
 mod report;
+mod router;
 mod settings;
 
 use std::sync::Arc;

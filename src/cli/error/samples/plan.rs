@@ -193,6 +193,12 @@ pub fn preflight() -> Vec<Sample> {
             path: "services.web.hostname".into(),
             placeholder: "{{.Task.Slot}}".into()
         },
+        PortOfOrphan {
+            service: "web".into(),
+            index: 0,
+            port: 8080,
+            orphan: "site".into()
+        },
         PortPublished {
             service: "web".into(),
             index: 0,
@@ -289,6 +295,11 @@ pub fn ingress() -> Vec<Sample> {
             one: web(),
             second: "TCP",
             other: blog()
+        },
+        Successor {
+            what: "http://shop.example.org".into(),
+            old: "shop-1".into(),
+            new: "shop-2".into()
         },
         PortPublished {
             port: 80,

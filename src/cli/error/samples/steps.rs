@@ -58,6 +58,11 @@ pub fn steps() -> Vec<Sample> {
             reason: "its healthcheck fails".into(),
             log: lines(["healthcheck: exit code 2: no response"])
         },
+        RouteFailed {
+            service: "web".into(),
+            reason: "GET /healthz is answered with status 500".into(),
+            log: lines(["no connection to the database"])
+        },
         WaitsForData(crate::plan::data::LostData {
             service: "db".into(),
             volumes: vec!["./data".into()],

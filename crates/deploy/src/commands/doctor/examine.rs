@@ -55,7 +55,7 @@ pub(super) async fn examine(
     let hosts = survey.existing.iter().map(async |host| {
         let containers = async {
             match survey.engines.hosts.get(&host.name).filter(|_| host.running) {
-                Some(engine) => within(engine.containers(&[])).await,
+                Some(engine) => within(async { engine.with_failures(engine.containers(&[]).await?).await }).await,
                 None => Err("there is no connection to its engine".to_owned()),
             }
         };

@@ -1,5 +1,7 @@
 //! Copies the content of a volume from one engine to another and compares both sides.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use super::RunningMove;
 use crate::data::paths;
 use crate::error::DeployError;
@@ -52,10 +54,10 @@ impl RunningMove<'_> {
 
     /// Sends the content and compares the digest of the sent data with that of the new volume.
     async fn copied(&self, moving_volume: &MovingVolume, source: &Engine, target: &Engine) -> Result<(), DeployError> {
-        let told = std::cell::Cell::new(0);
+        let told = AtomicU64::new(0);
         let progress = |bytes: u64| {
-            if bytes - told.get() >= TELL_EACH {
-                told.set(bytes);
+            if bytes - told.load(Ordering::Relaxed) >= TELL_EACH {
+                told.store(bytes, Ordering::Relaxed);
                 self.report_progress(moving_volume, ResourceProgress::Copying { bytes });
             }
         };

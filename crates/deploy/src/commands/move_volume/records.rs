@@ -12,7 +12,7 @@ impl RunningMove<'_> {
     /// Makes the copies on the new host those of the services. The old copy of a path keeps a
     /// holder until it is deleted.
     pub(super) async fn hand_over(&self, observed: &Observation) -> Result<(), DeployError> {
-        let (project, to) = (self.session.project, &self.planned.to);
+        let (project, to) = (&*self.session.project, &self.planned.to);
         let ties = Ties::current(project, observed);
         let mut moving = ties.all_sources();
         moving.retain(|source| ties.services(source).any(|name| self.planned.services.contains(name)));

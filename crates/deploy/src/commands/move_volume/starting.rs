@@ -64,10 +64,7 @@ impl RunningMove<'_> {
             containers: moves,
             volumes: keys.collect(),
         };
-        self.session
-            .apply(&self.session.observe().await?, &moved)
-            .await
-            .map(drop)
+        self.session.apply(&moved).await.map(drop)
     }
 
     /// Copies images to the new host, which lacks those that were sent from the operator's machine.
@@ -87,7 +84,7 @@ impl RunningMove<'_> {
         let onto = self.deployment.engine(host)?;
         for name in &self.planned.services {
             let own = |service: &&ObservedService| service.labels.get(labels::SERVICE) == Some(name);
-            let project = self.session.project;
+            let project = &self.session.project;
             let image = match observed.services.iter().find(own).map(images::image_of) {
                 Some(Some(image)) if image.is_id() => image,
                 Some(_) => continue,

@@ -18,11 +18,11 @@ use crate::data::{guard, paths};
 use crate::deployment::engine_of;
 use crate::error::{DeployError, LocatedError};
 use crate::hosts::make_ready::{self, HostOptions};
-use crate::hosts::pool::{self, Pool};
+use crate::hosts::pool::{self, Pool, PoolSurvey};
 use crate::operator::Operator;
-use crate::session::DeploymentSession;
+use crate::pipeline::{Command, Planned, Planner};
+use crate::session::Session;
 use crate::state::backup_file::{BackupReader, Identities};
-use crate::state::contents::Contents;
 use crate::state::digest_key;
 use crate::state::lock::{self, Lock};
 use hoist_compose::Project;
@@ -32,7 +32,7 @@ use hoist_plan::data::DataSource;
 use hoist_plan::operations::backup::lost_volumes::{self, RestoreFailure, VolumeRestore};
 use hoist_plan::operations::backup::{BackupError, Inventory};
 use hoist_plan::operations::revision;
-use hoist_plan::{Intent, UpOptions};
+use hoist_plan::{Intent, Plan, UpOptions};
 
 /// Restores some volumes of `project`, by key or name, and waits until their services are up.
 /// Returns the part of the backup that has them.
@@ -55,79 +55,116 @@ pub fn restore_volumes<'a>(
         let sources = lost_volumes::select(project, &mut inventory, volumes)?;
         let words = format!("restore {} --volume {}", inventory.id, volumes.join(" --volume "));
         let work = async |lock: &Lock, operator: &Operator| {
-            let contents = Contents::read(project)?.with_sources(project, true)?;
-            let (pool, builder) = (
-                Box::pin(reach(project, operator, lock)).await?,
-                operator.builder().await,
-            );
-            let session = DeploymentSession::new(project, operator, &pool, builder.as_ref(), contents)?;
-            let deployment = session.deployment();
-            let restoring = Restoring {
-                target: project,
+            // The services may fit no other hosts than missing ones. Machines that exist and are down
+            // are not waited for.
+            if !pool::survey(project, operator).await?.difference.create.is_empty() {
+                // The other hosts may be enough, and the progress has shown each failure.
+                make_ready::make_ready(project, operator, HostOptions::default()).await?;
+            }
+            let command = Command {
+                project,
                 operator,
-                pool: &pool,
-                manager: deployment.manager()?,
-                inventory: &inventory,
-                key: digest_key::of_pool(project, operator)?,
+                name: None,
                 words: &words,
             };
-            let reader = BackupReader::open(path, identities, &inventory);
-            Box::pin(restoring.restore_lost(&session, &sources, reader)).await
+            let planner = LostVolumes {
+                path,
+                identities,
+                inventory: &inventory,
+                sources: &sources,
+                words: &words,
+            };
+            command.change_with(&planner, lock).await.map(drop)
         };
         lock::while_holding(&project.name, operator, &words, work).await?;
         Ok(inventory)
     })
 }
 
-/// Creates missing hosts, because the services may fit no others. Does not wait for a machine that
-/// exists and is down.
-async fn reach(project: &Project, operator: &Operator, lock: &Lock) -> Result<Pool, DeployError> {
-    if !pool::survey(project, operator).await?.difference.create.is_empty() {
-        // The other hosts may be enough, and the progress has shown each failure.
-        make_ready::make_ready(project, operator, HostOptions::default()).await?;
-    }
-    let mut pool = lock.reach(project, operator).await?;
-    let may_answer = |node: &ObservedNode| node.ready || node.unknown;
-    (pool.engines.hosts).retain(|host, _| ObservedNode::of_host(&pool.nodes, host).is_some_and(may_answer));
-    Ok(pool)
+struct LostVolumes<'a> {
+    path: &'a Path,
+    identities: &'a Identities,
+    inventory: &'a Inventory,
+    sources: &'a BTreeSet<DataSource>,
+    words: &'a str,
 }
 
-impl Restoring<'_> {
-    async fn restore_lost(
-        &self,
-        session: &DeploymentSession<'_>,
-        sources: &BTreeSet<DataSource>,
-        mut reader: BackupReader,
-    ) -> Result<(), DeployError> {
+impl Planner for LostVolumes<'_> {
+    type Sequence = VolumeRestore;
+
+    fn sends_images(&self) -> bool {
+        true
+    }
+
+    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
+        let mut pool = survey.to_pool(project)?;
+        let may_answer = |node: &ObservedNode| node.ready || node.unknown;
+        (pool.engines.hosts).retain(|host, _| ObservedNode::of_host(&pool.nodes, host).is_some_and(may_answer));
+        Ok(pool)
+    }
+
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
         let mut observed = session.observe().await?;
-        paths::examine(sources, &self.pool.engines, &mut observed).await?;
-        let planned = lost_volumes::plan(self.target, &observed, self.inventory, sources);
-        let planned = planned.map_err(|failure| match failure {
+        paths::examine(self.sources, &session.pool.engines, &mut observed).await?;
+        Ok(observed)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeRestore>, DeployError> {
+        let restore = lost_volumes::plan(&session.project, observed, self.inventory, self.sources);
+        let restore = restore.map_err(|failure| match failure {
             RestoreFailure::Backup(error) => error.into(),
-            RestoreFailure::Placement(error) => LocatedError::all(self.target, vec![error]),
+            RestoreFailure::Placement(error) => LocatedError::all(&session.project, vec![error]),
         })?;
-        self.begin(&planned, &observed).await?;
-        self.write_lost(&planned, &mut reader).await?;
-        self.complete_records(planned.records).await?;
+        let mut planned = Planned::new(Plan::default(), restore);
+        planned.services = planned.sequence.services.iter().cloned().collect();
+        Ok(planned)
+    }
+
+    async fn carry_out(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        planned: &VolumeRestore,
+    ) -> Result<usize, DeployError> {
+        let (project, deployment) = (&session.project, session.deployment());
+        let restoring = Restoring {
+            target: project,
+            operator: &session.operator,
+            pool: &session.pool,
+            manager: deployment.manager()?,
+            inventory: self.inventory,
+            key: digest_key::of_pool(project, &session.operator)?,
+            words: self.words,
+        };
+        let mut reader = BackupReader::open(self.path, self.identities, self.inventory);
+        restoring.begin(planned, observed).await?;
+        restoring.write_lost(planned, &mut reader).await?;
+        restoring.complete_records(planned.records.clone()).await?;
         // An image that no registry has may have been only on the lost host.
-        self.load_images(observed.nodes(), &mut reader).await?;
-        self.name_images(self.target).await?;
-        let running = revision::running(&observed).into_iter();
+        restoring.load_images(observed.nodes(), &mut reader).await?;
+        restoring.name_images(project).await?;
+        let running = revision::running(observed).into_iter();
         let in_swarm = running.filter(|(name, _)| {
             (observed.services.iter()).any(|found| found.labels.get(labels::SERVICE) == Some(name))
         });
         let counts = in_swarm.filter_map(|(name, service)| Some((name, service.replicas?)));
         let intent = Intent::Apply(UpOptions {
             scale: counts.collect(),
-            services: planned.services,
+            services: planned.services.clone(),
             no_deps: true,
             no_recreate: true,
             ignore_orphans: true,
             ..UpOptions::default()
         });
-        session.apply(&session.observe().await?, &intent).await.map(drop)
+        session.apply(&intent).await
     }
 
+    fn reports_addresses(&self) -> bool {
+        false
+    }
+}
+
+impl Restoring<'_> {
     /// Gives up the former hosts. One of them may come back, and must not start the services then.
     /// Neither must a new host before it has all data.
     async fn begin(&self, planned: &VolumeRestore, observed: &Observation) -> Result<(), DeployError> {

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Restoring;
-use crate::commands::{history, up};
+use crate::commands::history;
+use crate::commands::up::FromFile;
 use crate::error::DeployError;
+use crate::pipeline::Command;
 use crate::state::contents::bind_sources::BindSource;
 use crate::state::contents::{Contents, keyed_digest};
 use crate::state::known_projects;
@@ -192,11 +194,18 @@ impl Restoring<'_> {
     pub(super) async fn deploy(&self, restored: RestoredProject<'_>, lock: &Lock) -> Result<(), DeployError> {
         let intent = restored.intent();
         let project = Arc::new(restored.project);
-        let named = up::CommandName {
-            command: "restore",
+        let command = Command {
+            project: &project,
+            operator: self.operator,
+            name: Some("restore"),
             words: self.words,
         };
-        let deployed = up::change_with(&project, restored.contents, self.operator, &intent, lock, named).await;
+        let planner = FromFile {
+            intent: &intent,
+            contents: Some(&restored.contents),
+            words: self.words,
+        };
+        let deployed = command.change_with(&planner, lock).await;
         // The paths in `x-hosts` start at the folder of the file with the new hosts.
         let known = Project {
             directory: self.target.directory.clone(),

@@ -7,10 +7,10 @@ use super::{PoolSurvey, machines};
 use crate::error::DeployError;
 use crate::hosts::host_data::DataQuery;
 use crate::hosts::settings::settings;
-use crate::hosts::{protection, trust};
+use crate::hosts::{ports, protection, trust};
 use crate::operator::Operator;
 use crate::state::signing;
-use crate::wait::published;
+
 use hoist_bootstrap::pki::{NodeTrust, TrustError};
 use hoist_bootstrap::{self as bootstrap, applied_settings};
 use hoist_compose::Project;
@@ -33,7 +33,7 @@ pub(crate) fn providers(project: &Project, operator: &Operator) -> Result<Provid
         groups: &project.hosts,
         pool: &project.pool,
         project: &project.name,
-        published: &published::ports(project),
+        published: &Vec::from_iter(ports::of_project(project)),
     };
     let caller = operator.cloud_caller();
     let machine = OperatorMachine {

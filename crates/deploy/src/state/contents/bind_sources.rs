@@ -31,7 +31,7 @@ impl FileEntry {
 }
 
 /// The source of a bind mount on this machine.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct BindSource {
     /// Absolute, without symbolic links.
     pub path: PathBuf,

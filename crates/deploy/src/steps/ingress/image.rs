@@ -56,9 +56,9 @@ fn own_name() -> String {
 }
 
 async fn choose(deployment: &Deployment, refresh: bool) -> Result<ImageName, StepError> {
-    let own = own_name();
+    let (own, here) = (own_name(), deployment.local_engine().await);
     if !refresh
-        && let Some(builder) = &deployment.builder
+        && let Some(builder) = &here
         && let Some(built) = builder.image(&own).await?
     {
         return Ok(ImageName::parse(&built.id));
@@ -67,7 +67,7 @@ async fn choose(deployment: &Deployment, refresh: bool) -> Result<ImageName, Ste
         Ok(official) => return Ok(official),
         Err(reason) => reason,
     };
-    let Some(builder) = &deployment.builder else {
+    let Some(builder) = &here else {
         return Err(missing(&format!(
             "{reason}; and no Docker Engine answers on this machine to build it"
         )));
@@ -129,10 +129,7 @@ pub(in crate::steps) async fn send(deployment: &Deployment, id: &str) -> Result<
     let hosts: Vec<&Engine> = deployment.engines.hosts.values().collect();
     let found = join_all(hosts.iter().map(|host| host.image(id))).await;
     let mut hosts_without_image = Vec::new();
-    let mut source = match &deployment.builder {
-        Some(builder) => builder.image(id).await?.map(|_| builder),
-        None => None,
-    };
+    let mut source = None;
     for (host, found) in hosts.into_iter().zip(found) {
         match found? {
             Some(_) => source = source.or(Some(host)),
@@ -141,6 +138,12 @@ pub(in crate::steps) async fn send(deployment: &Deployment, id: &str) -> Result<
     }
     if hosts_without_image.is_empty() {
         return Ok(());
+    }
+    let here = deployment.local_engine().await;
+    if let Some(here) = &here
+        && here.image(id).await?.is_some()
+    {
+        source = Some(here);
     }
     let source = source.ok_or_else(|| missing("neither this machine nor a host has the image that is in use"))?;
     // Send the image under its name, so that people recognize it on the hosts.

@@ -59,9 +59,36 @@ pub struct ContainerDefinition {
     pub image: Option<Arc<models::ImageConfig>>,
     /// Time of the last start in seconds since the epoch.
     pub started: Option<i64>,
+    /// Why its last start has failed (`State.Error`); empty if it has not.
+    pub error: String,
 }
 
 impl ObservedContainer {
+    /// Returns whether its engine must start it again, also after a reboot. Needs its definition.
+    pub fn always_restarts(&self) -> bool {
+        use models::RestartPolicyNameEnum::{ALWAYS, UNLESS_STOPPED};
+        let policy = self
+            .definition
+            .as_ref()
+            .and_then(|own| own.host_config.restart_policy.as_ref()?.name);
+        matches!(policy, Some(ALWAYS | UNLESS_STOPPED))
+    }
+
+    /// Returns why a replica that should run could not be started. Needs its definition.
+    pub fn failed_start(&self) -> Option<&str> {
+        let error = &self.definition.as_ref()?.error;
+        (!error.is_empty() && !self.is_running() && !self.is_one_off() && self.always_restarts()).then_some(error)
+    }
+
+    /// Returns the exit code of a container that has ended or waits for its restart.
+    pub fn exit_code(&self) -> Option<i64> {
+        // The list of containers has it only in this text.
+        let rest = ["Exited (", "Restarting ("]
+            .iter()
+            .find_map(|start| self.status.strip_prefix(start))?;
+        rest.split(')').next()?.parse().ok()
+    }
+
     /// Returns whether the container belongs to `docker compose run`. Such a container is not a
     /// replica.
     pub fn is_one_off(&self) -> bool {

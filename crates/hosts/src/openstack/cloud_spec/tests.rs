@@ -30,6 +30,7 @@ fn asked(groups: &[(&str, u32, Openstack)]) -> Result<Option<CloudSpec>, CloudEr
         networks: Default::default(),
         host_updates: Default::default(),
         prune: None,
+        secrets_in_memory: false,
     };
     read(SpecInputs {
         groups: &groups,
@@ -65,6 +66,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         networks: Default::default(),
         host_updates: Default::default(),
         prune: None,
+        secrets_in_memory: false,
     };
     let asked = SpecInputs {
         groups: &[("lab".to_owned(), group)].into(),

@@ -12,7 +12,7 @@ use crate::openstack::mark;
 use crate::openstack::observed::{NeutronPort, Server, Tagged};
 use crate::openstack::resource_creator::{FLOATING_IP, NETWORK, PORT, ROUTER};
 
-pub(super) const REASON: &str = "no longer required";
+pub const REASON: &str = "no longer required";
 
 impl CloudComparison<'_> {
     pub(super) fn unused(&mut self, hosts: &HostChanges) {

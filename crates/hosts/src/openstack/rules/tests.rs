@@ -121,7 +121,35 @@ fn changed_published_port_replaces_its_rule() {
     let found = difference(&cloud_spec, &[], &existing);
     assert_eq!(found.open.len(), 1);
     assert_eq!(found.open[0].to_string(), "8080/tcp from 0.0.0.0/0");
-    assert_eq!(found.close, [("6".to_owned(), "80/tcp from 0.0.0.0/0".to_owned())]);
+    // The old version still serves its port.
+    assert_eq!(found.close, []);
+
+    let mut ports = PortUse {
+        needed: cloud_spec.published.iter().cloned().collect(),
+        ..PortUse::default()
+    };
+    assert_eq!(of_ports(&cloud_spec, &ports, &existing), found);
+    ports.kept = Some([].into());
+    let closed = of_ports(&cloud_spec, &ports, &existing).close;
+    assert_eq!(closed, [("6".to_owned(), "80/tcp from 0.0.0.0/0".to_owned())]);
+}
+
+#[test]
+fn shared_port_closes_with_the_last_project_that_uses_it() {
+    let mut cloud_spec = cloud_spec();
+    let (existing, shared) = (group(&wanted(&cloud_spec, &[]), "dev"), cloud_spec.published.clone());
+    let mut closed = |project: &str, of_others: &[PublishedHostPort], own: &[PublishedHostPort]| {
+        cloud_spec.project = project.into();
+        let ports = PortUse {
+            needed: [].into(),
+            kept: Some(of_others.iter().cloned().collect()),
+            shared: own.iter().cloned().collect(),
+        };
+        of_ports(&cloud_spec, &ports, &existing).close.len()
+    };
+    assert_eq!(closed("shop", &shared, &shared), 0);
+    assert_eq!(closed("blog", &[], &[]), 0);
+    assert_eq!(closed("blog", &[], &shared), 1);
 }
 
 #[test]

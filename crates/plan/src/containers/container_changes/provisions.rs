@@ -57,18 +57,12 @@ pub(super) fn provide(
             .collect(),
     };
     if !hosts_without_image.is_empty() {
-        let builds = builder.images.get(&image).copied();
-        let reason = if anew { "requested" } else { "missing" };
-        let index = builder.push(
-            Action::ProvideImage {
-                image: image.clone(),
-                service: images::source(builder.project, service).name.clone(),
-                hosts: hosts_without_image,
-            },
-            builds.into_iter().collect(),
-            reason,
+        builder.provide_image(
+            service,
+            image,
+            hosts_without_image,
+            if anew { "requested" } else { "missing" },
         );
-        builder.images.insert(image, index);
     }
     Ok(())
 }
@@ -114,16 +108,9 @@ fn provide_exact(builder: &mut PlanBuilder<'_>, service: &Service, exact: ImageN
         .into_iter()
         .filter(|host| !has_image(observed, host, &exact))
         .collect();
-    if hosts_without_image.is_empty() {
-        return;
+    if !hosts_without_image.is_empty() {
+        builder.provide_image(service, exact, hosts_without_image, "previous version");
     }
-    let action = Action::ProvideImage {
-        image: exact,
-        service: service.name.clone(),
-        hosts: hosts_without_image,
-    };
-    let index = builder.push(action, Vec::new(), "previous version");
-    builder.images.insert(images::name(builder.project, service), index);
 }
 
 fn has_image(observed: &Observation, host: &str, image: &ImageName) -> bool {

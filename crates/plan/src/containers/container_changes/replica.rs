@@ -1,6 +1,7 @@
 //! Decides what to do with one replica, based on the existing containers with its number.
 
 use super::{from_compose, is_paced, removal, set_aside};
+use crate::containers::secret_folder;
 use crate::plan_builder::{PlanBuilder, readiness};
 use crate::preflight::engine_versions;
 use crate::resources::{anonymous_volumes, images};
@@ -212,9 +213,20 @@ pub(super) fn why_replace(
     let all_known = found.labels.contains_key(labels::DEFINITION);
     // Earlier versions of Hoist copied secrets into the container's layer.
     let has_secrets = (planned.body.labels.as_ref()).is_some_and(|own| own.contains_key(labels::SECRETS));
+    let in_memory = builder.project.pool.secrets_in_memory;
+    let mut mounts = found
+        .definition
+        .iter()
+        .flat_map(|own| &own.host_config.mounts)
+        .flatten();
+    let is_elsewhere = match mounts.find_map(secret_folder::of_mount) {
+        Some((parent, _)) => (parent == secret_folder::ON_DISK) == in_memory,
+        None => !found.labels.contains_key(labels::SECRETS),
+    };
     match differences {
         Some(differences) if !differences.is_empty() => Some(differences.into()),
-        _ if has_secrets && !found.labels.contains_key(labels::SECRETS) => Some("secrets move to tmpfs".into()),
+        _ if has_secrets && is_elsewhere && in_memory => Some("secrets move to tmpfs".into()),
+        _ if has_secrets && is_elsewhere => Some("secrets move to files that outlast a reboot".into()),
         _ if same_hash => None,
         Some(_) if all_known => None,
         Some(_) => Some("an attribute changed that the engine does not report".into()),

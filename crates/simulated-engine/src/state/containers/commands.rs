@@ -1,5 +1,5 @@
-//! Commands in containers. A command ends at once. Only `cat` writes something: Swarm secrets and
-//! `/etc/hostname`.
+//! Commands in containers. A command ends at once. Only the questions of a router get answers, and
+//! `cat` writes Swarm secrets and `/etc/hostname`.
 
 use serde_json::{Value, json};
 
@@ -64,6 +64,9 @@ impl State {
 
     fn output(&self, host: usize, command: &Value) -> Option<Vec<u8>> {
         let words: Vec<&str> = command["ProcessConfig"].texts("arguments").collect();
+        if let ["bash", "-c", _, "ask", questions @ ..] = &words[..] {
+            return Some(self.answer_questions(questions));
+        }
         let ["cat" | "/bin/cat", paths @ ..] = &words[..] else {
             return None;
         };

@@ -1,15 +1,15 @@
-//! Keeps concurrent steps from changing the same folder of secrets.
+//! Keeps concurrent steps from working on the same object.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-/// A lock for each folder of secrets, by its name.
+/// A lock for each name.
 #[derive(Default)]
-pub(crate) struct FolderLocks(Mutex<HashMap<String, Arc<Mutex<()>>>>);
+pub(crate) struct NamedLocks(Mutex<HashMap<String, Arc<Mutex<()>>>>);
 
-impl FolderLocks {
+impl NamedLocks {
     pub(super) async fn lock(&self, name: &str) -> OwnedMutexGuard<()> {
         let lock = Arc::clone(self.0.lock().await.entry(name.to_owned()).or_default());
         lock.lock_owned().await

@@ -2,17 +2,19 @@
 //! leader, replicas and ports.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use super::INTERVAL;
 use crate::error::HostFailureCause;
-use crate::hosts::pool::Pool;
+
 use crate::hosts::serving;
 use crate::operator::Operator;
 use hoist_engine::observation::{ObservedNode, TaskState};
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
-use hoist_engine::{Engine, EngineError, labels};
+use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_hosts::Host;
 use hoist_plan::swarm::replicas::{Replicas, is_job};
+
+const INTERVAL: Duration = Duration::from_millis(300);
 
 /// The nodes, services and ports that worked before a turn.
 pub(super) struct Baseline {
@@ -69,16 +71,32 @@ impl Baseline {
         })
     }
 
+    /// Returns the state that must come back if the one before a restart is unknown: the host runs its
+    /// global services, and all others have their replicas.
+    pub(super) async fn complete(manager: &Engine, host: &Host) -> Result<Baseline, EngineError> {
+        let (nodes, services) = tokio::try_join!(manager.nodes(), manager.services(&[]))?;
+        let own = ObservedNode::of_host(&nodes, &host.name).map(|node| node.id.clone());
+        let lasting = services.into_iter().filter(|service| !is_job(&service.spec));
+        Ok(Baseline {
+            nodes: own.iter().cloned().collect(),
+            services: lasting
+                .filter_map(|one| Some((one.id, one.name, one.replicas?)))
+                .collect(),
+            missing_globals: own.into_iter().map(|node| (node, Vec::new())).collect(),
+            ports: Vec::new(),
+        })
+    }
+
     /// Waits until the cluster has a leader and all its nodes are ready. Each service must have as
     /// many replicas as before, and each port must answer.
     pub(super) async fn wait_until_back(
         &self,
         hosts: &[&Host],
-        pool: &Pool,
+        engines: &Engines,
         operator: &Operator,
     ) -> Result<(), HostFailureCause> {
         let waited = wait_until(operator.service_timeout, INTERVAL, || async {
-            let missing = match self.missing(pool).await {
+            let missing = match self.missing(engines).await {
                 Ok(missing) => missing,
                 Err(error) => Some(error.to_string()),
             };
@@ -101,8 +119,8 @@ impl Baseline {
     }
 
     /// Returns the first difference to the state before, or `None`.
-    async fn missing(&self, pool: &Pool) -> Result<Option<String>, EngineError> {
-        let Some(manager) = &pool.engines.manager else {
+    async fn missing(&self, engines: &Engines) -> Result<Option<String>, EngineError> {
+        let Some(manager) = &engines.manager else {
             return Ok(Some("no manager answers".to_owned()));
         };
         let (nodes, services, tasks) = tokio::try_join!(manager.nodes(), manager.services(&[]), manager.tasks(&[]))?;
@@ -114,7 +132,7 @@ impl Baseline {
         }
         for node in nodes.iter().filter(|node| node.manager && node.ready) {
             // Only a manager that has caught up with the leader answers this call.
-            if let Some(engine) = pool.engines.hosts.get(node.host_name()) {
+            if let Some(engine) = engines.hosts.get(node.host_name()) {
                 engine.cluster_id().await?;
             }
         }
@@ -138,7 +156,7 @@ impl Baseline {
             };
             // For a moment after the restart of an engine, the cluster still reports its tasks as
             // running.
-            if let Some(engine) = pool.engines.hosts.get(node.host_name())
+            if let Some(engine) = engines.hosts.get(node.host_name())
                 && let Ok(containers) = engine.containers(&[labels::TASK]).await
             {
                 let ended = containers.iter().filter(|container| !container.is_running());

@@ -1,16 +1,18 @@
-//! Selects the images that a deployment must build, and builds those with `x-build`.
+//! Selects and builds the images that a command needs.
+
+use std::sync::Arc;
 
 use crate::builders::Builders;
 use crate::error::DeployError;
 use crate::operator::Operator;
-use crate::steps::builds::per_platform;
+use crate::steps::builds::{self, per_platform};
 use hoist_compose::{Project, Service};
-use hoist_engine::{Engines, ImageName, Observation};
+use hoist_engine::{Engine, Engines, ImageName, Observation};
 use hoist_plan::resources::{builders, images};
 use hoist_plan::{self as plan, Intent};
 
 /// Returns the services whose images a command must build.
-pub(super) fn services<'a>(
+fn services<'a>(
     project: &'a Project,
     observed: &Observation,
     builder: Option<&str>,
@@ -31,14 +33,36 @@ pub(super) fn services<'a>(
     services
 }
 
-/// Builds the images with `x-build`, and adds them to `built`. The hosts must be ready, because
-/// they determine the platforms.
+/// Builds images before planning, because only then the plan can tell which services run an older
+/// image. Returns the built images. Leaves out those with `x-build`, which need the hosts.
+pub(super) async fn on_this_machine(
+    project: &Arc<Project>,
+    operator: &Operator,
+    builder: Option<&Engine>,
+    intent: &Intent,
+) -> Result<Vec<ImageName>, DeployError> {
+    if project.services.values().all(|service| service.build.is_none()) {
+        return Ok(Vec::new());
+    }
+    let mut observed = Observation::default();
+    if let Some(builder) = builder {
+        observed
+            .images
+            .insert(builder.name.clone(), builder.images(&images::names(project)).await?);
+    }
+    let name = builder.map(|builder| builder.name.as_str());
+    let mut services = self::services(project, &observed, name, intent);
+    services.retain(|service| !builders::has_builder(project, service));
+    builds::in_order(project, operator, builder, &services).await
+}
+
+/// Builds the images with `x-build`, and returns them. The hosts must be ready, because they
+/// determine the platforms.
 pub(super) async fn on_builders(
     project: &Project,
     operator: &Operator,
     engines: &Engines,
     intent: &Intent,
-    mut built: Vec<ImageName>,
 ) -> Result<(Builders, Vec<ImageName>), DeployError> {
     let found = Builders::find(project, operator, engines).await?;
     let observed = Observation {
@@ -48,9 +72,8 @@ pub(super) async fn on_builders(
     let mut services = services(project, &observed, None, intent);
     services.retain(|service| builders::has_builder(project, service));
     if services.is_empty() {
-        return Ok((found, built));
+        return Ok((found, Vec::new()));
     }
-    let operator = &operator.with_image_progress(intent.images());
-    built.extend(per_platform::build(project, operator, &found, &services).await?);
+    let built = per_platform::build(project, operator, &found, &services).await?;
     Ok((Builders::find(project, operator, engines).await?, built))
 }

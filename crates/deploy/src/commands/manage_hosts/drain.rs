@@ -1,0 +1,165 @@
+//! Runs `hosts drain`. Hosts belong to all projects, so it takes no project's lock.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use super::{ended, interrupted, needs_groups, nodes_of};
+use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::hosts::drain_host::{self, Purpose};
+use crate::hosts::outages;
+use crate::hosts::pool::{Pool, PoolSurvey};
+use crate::operator::Operator;
+use crate::pipeline::{self, Command, Locking, Planned, Planner};
+use crate::session::Session;
+use crate::state::contents::Contents;
+use crate::state::lock::Lock;
+use hoist_compose::Project;
+use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Engines, Observation, labels, observe};
+use hoist_plan::Plan;
+use hoist_plan::operations::draining::Draining;
+
+/// The hosts to drain in turn, each with the effects on its replicas.
+type Drains = Vec<(ObservedNode, Draining)>;
+
+/// Drains hosts. They get no new replicas until they are activated again.
+///
+/// # Errors
+///
+/// [`DeployError::NoSuchHost`]; [`DeployError::NotReady`] if no manager answers or a host is not in
+/// the cluster; the failures of single hosts.
+pub fn drain<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+) -> BoxFuture<'a, Result<(), DeployError>> {
+    Box::pin(async move {
+        needs_groups(project)?;
+        let command = Command {
+            project: &Arc::new(project.clone()),
+            operator,
+            name: Some("hosts drain"),
+            words: "hosts drain",
+        };
+        let never_taken = Lock::new(&project.name, operator, command.words);
+        command.change_with(&Drain { names }, &never_taken).await.map(drop)
+    })
+}
+
+/// Plans [`drain`] without changing anything. The sequence has the effects on each host.
+///
+/// # Errors
+///
+/// The same as [`drain`], as far as they occur while querying engines.
+pub fn planned_drain<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    names: &'a [String],
+) -> BoxFuture<'a, Result<Planned<Drains>, DeployError>> {
+    Box::pin(async move {
+        needs_groups(project)?;
+        pipeline::dry_run(project, operator, &Drain { names }, &mut Plan::default()).await
+    })
+}
+
+struct Drain<'a> {
+    names: &'a [String],
+}
+
+impl Planner for Drain<'_> {
+    type Sequence = Drains;
+
+    fn locking(&self) -> Locking {
+        Locking::Never
+    }
+
+    fn contents(&self, _: &Project) -> Result<Contents, DeployError> {
+        Ok(Contents::default())
+    }
+
+    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
+        nodes_of(project, survey, self.names)?;
+        Ok(Pool {
+            hosts: survey.existing.clone(),
+            ..survey.as_it_is()
+        })
+    }
+
+    /// Asks only the managers, because replicas of an engine that does not answer can still move.
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
+        let managers = Engines {
+            manager: session.pool.engines.manager.clone(),
+            hosts: indexmap::IndexMap::new(),
+        };
+        Ok(observe::observe(&managers, &session.project.name, &[], None).await?)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
+        let (pool, deployment) = (&session.pool, session.deployment());
+        let hosts = pool.hosts.iter().map(|host| host.name.as_str());
+        let hosts: Vec<&str> = hosts
+            .filter(|host| self.names.iter().any(|name| name == host))
+            .collect();
+        let effects = outages::of_drains(&hosts, &pool.engines, deployment.manager()?, true).await?;
+        let mut planned = Planned::new(Plan::default(), Vec::new());
+        // A killed drain has left these with more replicas.
+        let raised = observed
+            .services
+            .iter()
+            .filter(|found| found.labels.contains_key(labels::REPLICAS_BEFORE));
+        planned.services = raised
+            .filter_map(|found| found.labels.get(labels::SERVICE).cloned())
+            .collect();
+        for (host, effects) in hosts.into_iter().zip(effects) {
+            planned.outages.extend(effects.outages(host, true));
+            planned.routes.extend(effects.moves.iter().map(|one| one.id.clone()));
+            let node = ObservedNode::of_host(&pool.nodes, host);
+            planned.sequence.extend(node.map(|node| (node.clone(), effects)));
+        }
+        Ok(planned)
+    }
+
+    async fn carry_out(
+        &self,
+        session: &Session,
+        _: &Observation,
+        hosts: &Self::Sequence,
+    ) -> Result<usize, DeployError> {
+        let deployment = session.deployment();
+        let manager = deployment.manager()?;
+        let nodes: Vec<&ObservedNode> = hosts.iter().map(|(node, _)| node).collect();
+        let closed = match nodes.len() {
+            1 => Vec::new(),
+            _ => drain_host::close(manager, nodes.clone()).await?,
+        };
+        let (mut failed, mut changed) = (Vec::new(), 0);
+        for (turn, node) in nodes.iter().enumerate() {
+            match drain_host::drain(
+                node.host_name(),
+                &session.pool.engines,
+                &session.operator,
+                Purpose::Leave,
+            )
+            .await
+            {
+                Ok(drained) => changed += usize::from(drained),
+                Err(HostFailureCause::Interrupted) => {
+                    for later in nodes[turn + 1..].iter().filter(|later| closed.contains(later)) {
+                        drain_host::activate(manager, &later.id).await?;
+                    }
+                    return Err(interrupted());
+                }
+                Err(error) => failed.push(HostFailure {
+                    host: node.host_name().to_owned(),
+                    error,
+                }),
+            }
+        }
+        ended(failed, nodes.len()).map(|()| changed)
+    }
+
+    fn reports_addresses(&self) -> bool {
+        false
+    }
+}

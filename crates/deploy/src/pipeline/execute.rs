@@ -1,0 +1,38 @@
+//! The stage that changes a project.
+
+use super::{Planned, Planner, Run};
+use crate::error::DeployError;
+use crate::session::Session;
+use crate::steps::execute::execute;
+use hoist_engine::Observation;
+
+impl Run<'_> {
+    /// Returns the state afterwards. After a failure, all ports stay open, because either version may
+    /// run.
+    pub(super) async fn execute<P: Planner>(
+        &mut self,
+        planner: &P,
+        session: &Session,
+        planned: &Planned<P::Sequence>,
+        observed: Observation,
+    ) -> Result<Observation, DeployError> {
+        let (operator, plan) = (&self.operator, &planned.plan);
+        operator.announce_outages(&planned.outages).await?;
+        self.has_begun = true;
+        self.waits = super::verify::waits(planner.intent(), &observed);
+        let work = async {
+            let opened = planned.port_rules.open(session).await?;
+            let steps = execute(plan, &session.deployment()).await?;
+            Ok::<_, DeployError>(opened + steps + planner.carry_out(session, &observed, &planned.sequence).await?)
+        };
+        let counted = plan.images();
+        self.changes += operator.events.phase("execute", work).await?;
+        self.changes += self.built.iter().filter(|image| !counted.contains(image)).count();
+        if self.changes == 0 && planned.changes_nothing() {
+            return Ok(observed);
+        }
+        let observed = operator.events.phase("observe", planner.observe(session)).await?;
+        self.changes += planned.port_rules.close(session, &observed).await?;
+        Ok(observed)
+    }
+}

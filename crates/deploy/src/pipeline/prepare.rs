@@ -1,0 +1,222 @@
+//! The stages before a project is observed: survey, lock and prepare.
+
+use std::sync::Arc;
+
+use super::{Hosts, Locking, Planner, Run, builds};
+use crate::builders::Builders;
+use crate::data;
+use crate::error::DeployError;
+use crate::hosts::make_ready::{self, HostOptions};
+use crate::hosts::pool::{self, Pool, PoolSurvey};
+use crate::hosts::settings::settings;
+use crate::session::Session;
+use crate::state::brought_images::ImagesBefore;
+use crate::state::contents::Contents;
+use crate::state::{audit, known_projects};
+use hoist_bootstrap::BootstrapError;
+use hoist_compose::model::{GroupProvider, HostGroup};
+use hoist_engine::{Engine, ImageName, Observation};
+use hoist_hosts::groups::HostDifference;
+use hoist_plan::operations::{host_updates, hosts};
+use hoist_plan::{Action, Intent, Note, Step};
+
+/// What this machine and the hosts have before anything changes.
+pub(super) struct Survey {
+    contents: Contents,
+    /// `None` without a pool.
+    pool: Option<PoolSurvey>,
+    builder: Option<Engine>,
+}
+
+/// The changes of hosts that the real command would make in [`Run::prepare`].
+pub(super) struct ForeseenHosts {
+    pub steps: Vec<Step>,
+    pub notes: Vec<Note>,
+    difference: HostDifference,
+    restarting: Vec<String>,
+    all_at_once: bool,
+}
+
+impl ForeseenHosts {
+    /// Gives an observation the hosts that the real command would have by now.
+    pub(super) fn apply(&mut self, session: &Session, observed: &mut Observation) {
+        let restarting: Vec<&str> = self.restarting.iter().map(String::as_str).collect();
+        let pace = &session.project.pool.host_updates;
+        (self.notes).extend(host_updates::notes(&restarting, observed, pace, self.all_at_once));
+        hosts::apply_host_changes(observed, &self.difference);
+    }
+}
+
+impl Run<'_> {
+    pub(super) async fn survey(&self, planner: &impl Planner) -> Result<Survey, DeployError> {
+        let (project, operator) = (self.project, &self.operator);
+        let contents = planner.contents(project)?;
+        if planner.intent().is_some() {
+            Builders::check(project, operator)?;
+        }
+        let pool = async {
+            if project.hosts.is_empty() {
+                return Ok(None);
+            }
+            pool::survey(project, operator).await.map(Some)
+        };
+        let builder = async {
+            if planner.sends_images() {
+                operator.builder().await
+            } else {
+                None
+            }
+        };
+        let (pool, builder) = (operator.events.phase("connect", async { tokio::join!(pool, builder) })).await;
+        Ok(Survey {
+            contents,
+            pool: pool?,
+            builder,
+        })
+    }
+
+    pub(super) async fn lock(&mut self, planner: &impl Planner, mut survey: Survey) -> Result<Survey, DeployError> {
+        let (project, operator) = (self.project, &self.operator);
+        let Some(lock) = self.lock else { return Ok(survey) };
+        self.locks_late = planner.locking() == Locking::IfChanging
+            && !lock.is_held().await
+            && match planner.hosts(project) {
+                Hosts::AsInFile(options) => self.may_prepare_nothing(survey.pool.as_ref(), &options),
+                Hosts::AsTheyAre => true,
+            };
+        if planner.locking() == Locking::Never {
+            audit::begin(operator).await;
+        } else if !self.locks_late {
+            let locking = lock.take_if_reachable(survey.pool, project, operator);
+            survey.pool = operator.events.phase("lock", locking).await?;
+        }
+        Ok(survey)
+    }
+
+    /// Returns false if hosts need changes, if images may be built, or if the project uses
+    /// OpenStack: each run checks the cloud's resources there.
+    fn may_prepare_nothing(&self, survey: Option<&PoolSurvey>, options: &HostOptions) -> bool {
+        let cloud = |group: &HostGroup| matches!(group.provider, GroupProvider::Openstack(_));
+        survey.is_none_or(|survey| survey.is_settled(options.replace))
+            && !self.project.hosts.values().any(cloud)
+            && self.project.services.values().all(|service| service.build.is_none())
+    }
+
+    pub(super) async fn prepare(
+        &mut self,
+        planner: &impl Planner,
+        survey: Survey,
+    ) -> Result<Arc<Session>, DeployError> {
+        let Survey {
+            contents,
+            pool: mut surveyed,
+            builder,
+        } = survey;
+        let (project, intent) = (self.project, planner.intent());
+        let pool = match (&mut surveyed, planner.hosts(project)) {
+            (Some(survey), Hosts::AsInFile(options)) if self.is_dry_run() => {
+                Box::pin(self.foresee_hosts(survey, &options)).await?
+            }
+            (Some(survey), Hosts::AsInFile(options)) => {
+                Box::pin(self.make_ready(survey, &options, builder.as_ref(), intent)).await?
+            }
+            (survey, _) => {
+                let pool = match survey {
+                    Some(survey) => planner.pool(project, survey)?,
+                    None => pool::without_hosts(self.operator.local_engine()?),
+                };
+                let built = self.build(builder.as_ref(), intent).await;
+                if intent.is_some() && !self.is_dry_run() {
+                    known_projects::remember(&self.operator.state, project)?;
+                }
+                self.built.extend(built?);
+                pool
+            }
+        };
+        let mut session = Session::new(project, &self.operator, pool, builder, contents)?;
+        session.providers = surveyed.map(|survey| survey.providers);
+        session.is_dry_run = self.is_dry_run();
+        if let Some(intent) = intent {
+            session = Box::pin(self.prepare_images(session, intent)).await?;
+        }
+        Ok(Arc::clone(self.session.insert(Arc::new(session))))
+    }
+
+    async fn build(&self, builder: Option<&Engine>, intent: Option<&Intent>) -> Result<Vec<ImageName>, DeployError> {
+        let Some(intent) = intent.filter(|_| !self.is_dry_run()) else {
+            return Ok(Vec::new());
+        };
+        let building = builds::on_this_machine(self.project, &self.operator, builder, intent);
+        self.operator.events.phase("build images", building).await
+    }
+
+    /// Changes the hosts, and builds images while they boot.
+    async fn make_ready(
+        &mut self,
+        survey: &PoolSurvey,
+        options: &HostOptions,
+        builder: Option<&Engine>,
+        intent: Option<&Intent>,
+    ) -> Result<Pool, DeployError> {
+        let (project, operator, events) = (self.project, &self.operator, &self.operator.events);
+        let preparing = make_ready::make_ready_from(project, operator, Some(survey), options);
+        let (pool, built) = tokio::join!(events.phase("prepare hosts", preparing), self.build(builder, intent));
+        let mut pool = pool.map_err(|error| match error {
+            // Use the same error as read-only commands.
+            DeployError::Cluster(BootstrapError::Cluster { .. }) if survey.quorum.is_leaderless() => {
+                survey.not_ready(project)
+            }
+            error => error,
+        })?;
+        if let Some(lock) = self.lock.filter(|_| !self.locks_late) {
+            // A cluster that this run created has no lock yet.
+            events.phase("lock", lock.take(&pool)).await?;
+        }
+        known_projects::remember(&operator.state, project)?;
+        self.host_count = pool.host_count();
+        self.failed_hosts = std::mem::take(&mut pool.failed);
+        self.built.extend(built?);
+        Ok(pool)
+    }
+
+    /// Builds the images that need the hosts, and applies the pull policies.
+    async fn prepare_images(&mut self, session: Session, intent: &Intent) -> Result<Session, DeployError> {
+        let (project, operator, engines) = (self.project, &self.operator, &session.pool.engines);
+        if self.is_dry_run() {
+            let builders = Builders::find(project, operator, engines).await?;
+            return Ok(session.with_images(builders, intent));
+        }
+        let before = ImagesBefore::list(project, engines).await;
+        self.images_before.get_or_insert(before);
+        let (builders, built) = builds::on_builders(project, operator, engines, intent).await?;
+        self.built.extend(built);
+        let pulling = session.with_images(builders, intent).with_pull_policies(intent);
+        operator.events.phase("apply pull policies", pulling).await
+    }
+
+    /// Plans the changes of hosts, and returns the hosts that exist.
+    async fn foresee_hosts(&mut self, survey: &mut PoolSurvey, options: &HostOptions) -> Result<Pool, DeployError> {
+        let (project, operator) = (self.project, &self.operator);
+        let has_cluster = survey.compare_over_ssh(project, operator).await;
+        let (steps, notes) = survey.plan(&project.pool.name, options.replace).await?;
+        let repairs = |step: &&Step| {
+            matches!(step.action, Action::StartHost { .. } | Action::ChangeResource { .. })
+                || !step.reason.differences.is_empty()
+        };
+        self.repairs = steps.iter().filter(repairs).cloned().collect();
+        if survey.engines.manager.is_none() && (has_cluster || survey.may_have_a_cluster()) {
+            data::warn_of_lost(project, operator, survey, Observation::default());
+            // The running services are unknown, so the plan would create everything again.
+            return Err(survey.not_ready(project));
+        }
+        let restarting = survey.may_restart(&settings(project, operator));
+        self.foreseen = Some(ForeseenHosts {
+            steps,
+            notes,
+            difference: survey.difference.clone(),
+            restarting: restarting.into_iter().map(str::to_owned).collect(),
+            all_at_once: options.all_at_once,
+        });
+        Ok(survey.as_it_is())
+    }
+}

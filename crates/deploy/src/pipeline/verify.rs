@@ -1,0 +1,123 @@
+//! The stage that decides whether a change has succeeded.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+
+use super::{Planned, Planner, Run};
+use crate::deployment::Deployment;
+use crate::error::{DeployError, StepError, StepFailure};
+use crate::event::ServiceProgress;
+use crate::session::Session;
+use crate::wait::address_probe::ProbeOutcome;
+use crate::wait::{failure_log, routes, running};
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{Observation, labels};
+use hoist_plan::Intent;
+
+/// A state in which the services of a command serve.
+pub(super) struct Verified {
+    pub observed: Observation,
+    /// The services that are known to serve.
+    pub services: BTreeSet<String>,
+    /// What the published addresses answer to this machine, by service.
+    pub addresses: Vec<(String, ProbeOutcome)>,
+}
+
+/// Returns whether a command waits for its services. Otherwise they may still be starting.
+pub(super) fn waits(intent: Option<&Intent>, observed: &Observation) -> bool {
+    !intent.is_some_and(|intent| intent.has(|options| options.no_start) || intent.detaches(observed))
+}
+
+impl Run<'_> {
+    pub(super) async fn verify<P: Planner>(
+        &self,
+        planner: &P,
+        session: &Session,
+        planned: &Planned<P::Sequence>,
+        observed: Observation,
+    ) -> Result<Verified, DeployError> {
+        let (events, deployment) = (&self.operator.events, session.deployment());
+        let mut services = planned.touched();
+        let mut addresses = Vec::new();
+        if self.waits {
+            // An earlier command may have deployed these and failed here.
+            services.extend(&session.unrecorded(&observed).await & &planned.covered);
+            let verifying = all_serve(&deployment, &observed, &services, &planned.routes);
+            events.phase("verify", verifying).await?;
+        }
+        if self.waits && planner.reports_addresses() {
+            addresses = events
+                .phase("probe addresses", session.probe_addresses(&observed))
+                .await;
+            let unserved = addresses.iter().filter(|(_, outcome)| outcome.lacks_replicas());
+            let unserved: BTreeSet<String> = unserved.map(|(service, _)| service.clone()).collect();
+            let unserved = &(&unserved & &planned.covered) - &services;
+            all_serve(&deployment, &observed, &unserved, &BTreeSet::new()).await?;
+        }
+        services.extend(planned.covered.iter().cloned());
+        Ok(Verified {
+            observed,
+            services,
+            addresses,
+        })
+    }
+}
+
+/// Waits until these services of the project run and their routes answer, and also the routes of
+/// the Swarm services with the ids in `others`.
+async fn all_serve(
+    deployment: &Deployment,
+    observed: &Observation,
+    services: &BTreeSet<String>,
+    others: &BTreeSet<String>,
+) -> Result<(), DeployError> {
+    let own = services.iter().map(async |name| {
+        let is_named = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(name);
+        let serves = async {
+            match observed.services.iter().find(is_named) {
+                Some(found) => {
+                    running::replicas(deployment, name, found, observed).await?;
+                    routes::until_served(deployment, name, found).await
+                }
+                None => match running::failed_container(name, observed) {
+                    Some((found, reason)) => Err(StepError::ServiceFailed {
+                        service: name.clone(),
+                        reason,
+                        log: failure_log::of_observed(deployment, found).await,
+                    }),
+                    None => Ok(()),
+                },
+            }
+        };
+        (name.as_str(), serves.await)
+    });
+    let others = observed
+        .ingress
+        .services
+        .iter()
+        .filter(|found| others.contains(&found.id));
+    let others = others.map(async |found| {
+        let name = found.labels.get(labels::SERVICE).unwrap_or(&found.name);
+        (name.as_str(), routes::until_served(deployment, name, found).await)
+    });
+    let (own, others) = tokio::join!(join_all(own), join_all(others));
+    let mut failed = Vec::new();
+    for (service, outcome) in own.into_iter().chain(others) {
+        match outcome {
+            Ok(()) => {}
+            Err(error @ StepError::Interrupted) => return Err(error.of_service(service)),
+            Err(error) => {
+                let (reason, log) = (error.reason(), error.log().to_vec());
+                deployment.report_progress(service, ServiceProgress::Failed { reason, log });
+                let subject = format!("service `{service}`");
+                failed.push(StepFailure { subject, error });
+            }
+        }
+    }
+    if failed.is_empty() {
+        return Ok(());
+    }
+    let skipped = Vec::new();
+    Err(DeployError::Steps { failed, skipped })
+}

@@ -1,0 +1,106 @@
+//! Finds images that are older than their sources, and foresees builds in a dry run.
+
+use super::Session;
+use crate::state::built_from;
+use crate::steps::builds::inputs;
+use hoist_compose::Service;
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{ImageName, Observation, labels};
+use hoist_plan::resources::images;
+use hoist_plan::{Intent, Note, Plan};
+
+/// Stands for the id of an image that is not built yet.
+const NEW_BUILD: &str = "new build";
+
+impl Session {
+    /// Gives the images that the real command would build another id, unless they are known to have
+    /// the present inputs.
+    pub(super) async fn foresee_builds(&self, intent: &Intent, observed: &mut Observation) {
+        let builder = self.builder.as_ref().map(|builder| builder.name.as_str());
+        for service in images::to_build(&self.project, observed, builder, intent.images()) {
+            if self.is_current(service, observed).await == Some(true) {
+                continue;
+            }
+            let image = images::name(&self.project, service);
+            if let Some(build) = observed.builds.get_mut(&image) {
+                build.exact = build.exact.take().map(|_| ImageName::parse(NEW_BUILD));
+            } else if let Some(found) = builder.and_then(|name| observed.images.get_mut(name)?.get_mut(&image)) {
+                NEW_BUILD.clone_into(&mut found.id);
+            }
+        }
+    }
+
+    /// Returns whether the image of a service has the present inputs of its build, if that is known.
+    async fn is_current(&self, service: &Service, observed: &Observation) -> Option<bool> {
+        let (image, build) = (
+            images::name(&self.project, service),
+            inputs::settings(&self.project, service)?,
+        );
+        let (name, found) = match self.builders.of(&image).and_then(|builds| builds.parts.first()) {
+            Some(part) => (&part.name, &part.built.as_ref()?.id),
+            None => (
+                &image,
+                &images::at_builder(observed, Some(&self.builder.as_ref()?.name), &image)?.id,
+            ),
+        };
+        built_from::is_current(&self.operator, name, found, &build).await
+    }
+
+    /// Returns a note for each image that the command leaves older than its source.
+    pub(crate) async fn stale_images(&self, intent: &Intent, observed: &Observation, plan: &Plan) -> Vec<Note> {
+        let mut notes = Vec::new();
+        let Some(options) = intent.up().map(|options| options.images) else {
+            return notes;
+        };
+        let project = &*self.project;
+        for service in project
+            .services
+            .values()
+            .filter(|service| intent.involves(project, service))
+        {
+            let (name, image) = (&service.name, images::name(project, service));
+            let is_own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(name);
+            let is_built = options.build || options.policy_of(service) == hoist_compose::model::PullPolicy::Build;
+            let message = if service.build.is_some() {
+                (!is_built && self.is_current(service, observed).await == Some(false)).then(|| {
+                    format!(
+                        "image `{image}` is older than its build context; use `--build`, or run `hoist build {name}`"
+                    )
+                })
+            } else if let Some(found) = observed.services.iter().find(is_own) {
+                let is_replaced = observed.pulled.contains_key(&image) || plan.images().contains(&image);
+                (!is_replaced && self.has_newer_image(found, &image, observed).await).then(|| {
+                    format!("service `{name}` runs an older `{image}` than its hosts have pulled; use `--pull always`")
+                })
+            } else {
+                None
+            };
+            notes.extend(message.map(Note::of).filter(|note| !notes.contains(note)));
+        }
+        notes
+    }
+
+    /// Makes no call if the name of the image stands for what the replicas run.
+    async fn has_newer_image(&self, service: &ObservedService, image: &ImageName, observed: &Observation) -> bool {
+        let mut own = observed
+            .replicas
+            .iter()
+            .filter(|found| found.labels.get(labels::TASK_SERVICE) == Some(&service.id));
+        let differing = own.find_map(|replica| {
+            let named = observed.images.get(&replica.host)?.get(image)?;
+            let engine = self.pool.engines.hosts.get(&replica.host)?;
+            let differs = replica.is_running() && named.id != replica.image_id;
+            differs.then_some((engine, &named.id, &replica.image_id))
+        });
+        let Some((engine, named, running)) = differing.filter(|_| images::has_name(service, image)) else {
+            return false;
+        };
+        let (Ok(named), Ok(running)) = tokio::join!(engine.inspect_image(named), engine.inspect_image(running)) else {
+            return false;
+        };
+        // A list of images by their tags has no digests.
+        let is_pulled = named.repo_digests.is_some_and(|digests| !digests.is_empty());
+        let time = |created: Option<String>| created?.parse::<jiff::Timestamp>().ok();
+        is_pulled && time(named.created) > time(running.created)
+    }
+}

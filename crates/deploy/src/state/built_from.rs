@@ -1,0 +1,54 @@
+//! Remembers on this machine what each image was built from. A label would change the image's id.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use super::json_file;
+use crate::operator::Operator;
+use hoist_compose::model::Build;
+use hoist_engine::{Fingerprint, ImageName};
+use hoist_plan::digest;
+
+/// The last build of an image. A record that cannot be read counts as none.
+#[derive(Serialize, Deserialize)]
+struct Record {
+    id: String,
+    inputs: Fingerprint,
+}
+
+fn path(operator: &Operator, image: &ImageName) -> PathBuf {
+    let name = digest::of(&image.as_str());
+    operator.state.join("builds-1").join(format!("{}.json", &name[..32]))
+}
+
+/// Begins to read the inputs of a build, while the build runs.
+pub(crate) fn read_inputs(build: &Build) -> tokio::task::JoinHandle<Option<Fingerprint>> {
+    let build = build.clone();
+    tokio::task::spawn_blocking(move || Fingerprint::of(&build))
+}
+
+pub(crate) fn store(operator: &Operator, image: &ImageName, id: String, inputs: Fingerprint) {
+    if let Err(error) = json_file::write(&path(operator, image), &Record { id, inputs }) {
+        tracing::debug!(%error, "later changes of the build context stay unnoticed");
+    }
+}
+
+/// Returns whether the image with this id has the present inputs of a build. `None` if Hoist has not
+/// built it on this machine.
+pub(crate) async fn is_current(operator: &Operator, image: &ImageName, id: &str, build: &Build) -> Option<bool> {
+    let record = json_file::read::<Record>(&path(operator, image)).filter(|record| record.id == id)?;
+    let build = build.clone();
+    tokio::task::spawn_blocking(move || record.inputs.matches(&build))
+        .await
+        .ok()?
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn record_of_format_1_is_read() {
+        let sample = r#"{"id":"sha256:1","inputs":{"quick":"2","exact":"3"}}"#;
+        assert_eq!(serde_json::from_str::<super::Record>(sample).unwrap().id, "sha256:1");
+    }
+}

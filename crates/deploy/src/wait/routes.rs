@@ -1,0 +1,303 @@
+//! Waits until routes answer, by asking from inside the pool: a router runs
+//! `provision/ingress/ask.sh`.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::failure_log;
+use crate::deployment::Deployment;
+use crate::error::StepError;
+use crate::event::ServiceProgress;
+use hoist_engine::error::cause_chain;
+use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
+use hoist_engine::{Engine, Progress, models};
+use hoist_plan::ingress::questions::{self, Question};
+use hoist_plan::ingress::{ClaimedRoute, NAME};
+
+/// How long a replica that has finished starting may fail a check.
+const FAILURE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Pause after a failed check. Each check starts a process in a router.
+const PAUSE: Duration = Duration::from_millis(400);
+
+const ANSWER_LIMIT: Duration = Duration::from_secs(15);
+
+/// Waits until each route of a service has a replica that passes its check, and a request to its
+/// port gets through. Does nothing for a service without routes or replicas.
+pub(crate) async fn until_served(
+    deployment: &Deployment,
+    service: &str,
+    found: &ObservedService,
+) -> Result<(), StepError> {
+    if found.replicas == Some(0) {
+        return Ok(());
+    }
+    RouteWatch::new(deployment, service, &found.id, &found.spec)
+        .wait(false)
+        .await
+}
+
+/// Waits until all running replicas of the service with this id pass the checks of the routes in
+/// `spec`.
+pub(crate) async fn until_all_pass(
+    deployment: &Deployment,
+    service: &str,
+    id: &str,
+    spec: &models::ServiceSpec,
+) -> Result<(), StepError> {
+    RouteWatch::new(deployment, service, id, spec).wait(true).await
+}
+
+/// A running router.
+#[derive(Clone)]
+struct Router {
+    engine: Engine,
+    container: String,
+    networks: Vec<String>,
+}
+
+/// A check that has failed.
+#[derive(Clone)]
+struct Failure {
+    reason: String,
+    task: Option<ObservedTask>,
+    /// Since when waiting seems pointless.
+    is_final_since: Option<Instant>,
+}
+
+#[derive(Default)]
+struct Seen {
+    router: Option<Router>,
+    turn: usize,
+    failure: Option<Failure>,
+    has_waited: bool,
+}
+
+/// Repeated checks of the routes of one service.
+pub(crate) struct RouteWatch<'a> {
+    deployment: &'a Deployment,
+    service: &'a str,
+    /// The Swarm service whose replicas are asked.
+    id: &'a str,
+    routes: Vec<ClaimedRoute>,
+    seen: Mutex<Seen>,
+}
+
+impl<'a> RouteWatch<'a> {
+    pub(crate) fn new(deployment: &'a Deployment, service: &'a str, id: &'a str, spec: &models::ServiceSpec) -> Self {
+        RouteWatch {
+            deployment,
+            service,
+            id,
+            routes: ClaimedRoute::of_spec(spec),
+            seen: Mutex::default(),
+        }
+    }
+
+    fn seen(&self) -> std::sync::MutexGuard<'_, Seen> {
+        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether a running replica has failed a check before it passed.
+    pub(crate) fn has_waited(&self) -> bool {
+        self.seen().has_waited
+    }
+
+    async fn wait(&self, every_replica: bool) -> Result<(), StepError> {
+        if self.routes.is_empty() {
+            return Ok(());
+        }
+        let check = || async {
+            let tasks = self.deployment.manager()?.tasks_of(&[self.id]).await?;
+            let wanted: Vec<_> = tasks
+                .iter()
+                .filter(|task| task.desired_state <= TaskState::Running)
+                .collect();
+            let running: Vec<_> = (wanted.iter().copied().filter(|task| task.state == TaskState::Running)).collect();
+            match (running.is_empty(), every_replica) {
+                (true, true) => Ok(Progress::Ready(())),
+                (true, false) => self.failed("no replica runs".to_owned(), None, wanted.is_empty()).await,
+                (false, _) => self.check(&running, every_replica).await,
+            }
+        };
+        let passed = self.deployment.wait_for(self.service, check).await;
+        self.explain(passed).await?;
+        if self.has_waited()
+            && let Some(found) = self.deployment.manager()?.service(self.id).await?
+        {
+            let tasks = self.deployment.manager()?.tasks_of(&[self.id]).await?;
+            let now = crate::error::RestoredReplicas::of_service(&found, &tasks);
+            let (replicas, healthy) = (now.up, now.checked);
+            (self.deployment).report_progress(self.service, ServiceProgress::Running { replicas, healthy });
+        }
+        Ok(())
+    }
+
+    /// Checks once whether all these replicas pass.
+    pub(crate) async fn check_replicas(&self, tasks: &[&ObservedTask]) -> Result<Progress<()>, StepError> {
+        self.check(tasks, true).await
+    }
+
+    /// Unless `every_replica` must pass, one for each route is enough, and the listeners are asked too.
+    async fn check(&self, tasks: &[&ObservedTask], every_replica: bool) -> Result<Progress<()>, StepError> {
+        let Some(router) = self.router().await? else {
+            return self
+                .failed("no router of the ingress answers".to_owned(), None, false)
+                .await;
+        };
+        let addresses = self.deployment.manager()?.task_addresses(self.id).await?;
+        let mut asked: Vec<(usize, Option<&ObservedTask>, Question)> = Vec::new();
+        for (index, route) in self.routes.iter().enumerate() {
+            for task in tasks {
+                let mut own = addresses.get(&task.id).into_iter().flatten();
+                let Some((_, address)) = own.find(|(network, _)| router.networks.contains(network)) else {
+                    self.seen().router = None;
+                    return self
+                        .failed("the routers are not in its network".to_owned(), None, true)
+                        .await;
+                };
+                asked.push((index, Some(task), route.check(&address.to_string())));
+            }
+            asked.extend((!every_replica).then(|| (index, None, route.request())));
+        }
+        let output = match ask(&router, asked.iter().map(|(_, _, question)| question).collect()).await {
+            Ok(output) => output,
+            Err(reason) => {
+                // The router may have been replaced.
+                self.seen().router = None;
+                return self
+                    .failed(format!("no router of the ingress answers: {reason}"), None, false)
+                    .await;
+            }
+        };
+        let problems: Vec<_> = (asked.iter().enumerate())
+            .map(|(number, (_, _, question))| question.problem(number, &output))
+            .collect();
+        let passes = |route: usize| {
+            let mut all = asked.iter().zip(&problems);
+            all.any(|((index, task, _), problem)| *index == route && task.is_some() && problem.is_none())
+        };
+        for ((route, task, _), problem) in asked.iter().zip(&problems) {
+            if let Some(problem) = problem
+                .as_ref()
+                .filter(|_| every_replica || task.is_none() || !passes(*route))
+            {
+                let has_started = task.is_none_or(|task| {
+                    task.state == TaskState::Running && (task.health_checked || !problem.may_be_starting)
+                });
+                return self.failed(problem.text.clone(), *task, has_started).await;
+            }
+        }
+        Ok(Progress::Ready(()))
+    }
+
+    async fn router(&self) -> Result<Option<Router>, StepError> {
+        if let Some(router) = self.seen().router.clone() {
+            return Ok(Some(router));
+        }
+        let manager = self.deployment.manager()?;
+        let Some(routers) = manager.service(NAME).await? else {
+            return Ok(None);
+        };
+        let ids = [routers.id.as_str()];
+        let (tasks, nodes) = tokio::try_join!(manager.tasks_of(&ids), manager.nodes())?;
+        let runs = |task: &&ObservedTask| task.state == TaskState::Running && task.desired_state == TaskState::Running;
+        let mut all: Vec<Router> = (tasks.iter().filter(runs))
+            .filter_map(|task| {
+                let node = nodes.iter().find(|node| Some(&node.id) == task.node_id.as_ref())?;
+                let networks = task.spec.as_ref()?.networks.iter().flatten();
+                Some(Router {
+                    engine: self
+                        .deployment
+                        .engine(node.host_name())
+                        .ok()?
+                        .with_timeout(ANSWER_LIMIT),
+                    container: task.container_id.clone()?,
+                    networks: networks.filter_map(|network| network.target.clone()).collect(),
+                })
+            })
+            .collect();
+        let mut seen = self.seen();
+        // After a failure of one router, another one gets its turn.
+        seen.turn += 1;
+        seen.router = (!all.is_empty()).then(|| all.swap_remove(seen.turn % all.len()));
+        Ok(seen.router.clone())
+    }
+
+    /// Notes a failed check. `is_final` means that more time is unlikely to help.
+    async fn failed(
+        &self,
+        reason: String,
+        task: Option<&ObservedTask>,
+        is_final: bool,
+    ) -> Result<Progress<()>, StepError> {
+        let (is_new, is_final_since) = {
+            let mut seen = self.seen();
+            let before = seen.failure.take();
+            let is_new = before.as_ref().is_none_or(|before| before.reason != reason);
+            let since = is_final.then(|| {
+                before
+                    .and_then(|before| before.is_final_since)
+                    .unwrap_or_else(Instant::now)
+            });
+            seen.has_waited |= task.is_some_and(|task| task.state == TaskState::Running);
+            seen.failure = Some(Failure {
+                reason: reason.clone(),
+                task: task.cloned(),
+                is_final_since: since,
+            });
+            (is_new, since)
+        };
+        if is_final_since.is_some_and(|since| since.elapsed() >= FAILURE_TIMEOUT) {
+            return Err(self.error(reason, task).await);
+        }
+        if is_new && task.is_some_and(|task| task.state == TaskState::Running) {
+            let progress = ServiceProgress::Checking { reason: reason.clone() };
+            self.deployment.report_progress(self.service, progress);
+        }
+        self.deployment.pause(PAUSE).await?;
+        Ok(Progress::Pending(reason))
+    }
+
+    /// Replaces the error of an exceeded time limit with that of the last failed check.
+    pub(crate) async fn explain<T>(&self, outcome: Result<T, StepError>) -> Result<T, StepError> {
+        let failure = self.seen().failure.clone();
+        match (outcome, failure) {
+            (Err(StepError::TimedOut { seconds, .. }), Some(Failure { reason, task, .. })) => Err(self
+                .error(format!("{reason}, also after {seconds} s"), task.as_ref())
+                .await),
+            (outcome, _) => outcome,
+        }
+    }
+
+    async fn error(&self, reason: String, task: Option<&ObservedTask>) -> StepError {
+        let log = match task {
+            Some(task) => failure_log::of_task(self.deployment, task).await,
+            None => Vec::new(),
+        };
+        let service = self.service.to_owned();
+        StepError::RouteFailed { service, reason, log }
+    }
+}
+
+/// Returns the output of the script, or why the router did not run it.
+async fn ask(router: &Router, all: Vec<&Question>) -> Result<String, String> {
+    let command = models::ExecConfig {
+        cmd: Some(questions::command(&all)),
+        ..models::ExecConfig::default()
+    };
+    let mut output = Vec::new();
+    let asking = router.engine.exec(&router.container, command, |chunk| {
+        if !chunk.stderr {
+            output.extend_from_slice(&chunk.bytes);
+        }
+    });
+    match tokio::time::timeout(ANSWER_LIMIT, asking).await {
+        Ok(Ok(0)) => Ok(String::from_utf8_lossy(&output).into_owned()),
+        Ok(Ok(code)) => Err(format!("the check exited with code {code}")),
+        Ok(Err(error)) => Err(cause_chain(&error)),
+        Err(_) => Err(format!("{} takes too long", router.engine.name)),
+    }
+}

@@ -1,0 +1,27 @@
+//! Finds the routes that the updates of a plan leave without a replica.
+
+use super::trial::has_routes_to_lose;
+use crate::{Action, Plan, Step, comparison};
+use hoist_engine::Observation;
+use hoist_engine::models::ServiceSpecUpdateConfigOrderEnum::START_FIRST;
+
+/// Describes each service with routes whose replicas all stop before a new one starts.
+pub fn of_updates(observed: &Observation, plan: &Plan) -> Vec<String> {
+    let outage = |step: &Step| {
+        let Action::UpdateService { service, id, .. } = &step.action else {
+            return None;
+        };
+        let current = observed.services.iter().find(|found| found.id == *id)?;
+        let pace = service.spec.update_config.clone().unwrap_or_default();
+        let at_once = u64::try_from(pace.parallelism.unwrap_or(1)).ok()?;
+        let replicas = current.replicas?.max(service.replicas?);
+        let stops_all = pace.order != Some(START_FIRST) && (at_once == 0 || at_once >= replicas);
+        let replaces = service.force || comparison::replaces_replicas(&step.reason.differences);
+        let serves = (observed.replicas.iter()).any(|found| found.service() == service.service && found.is_running());
+        (stops_all && replaces && serves && has_routes_to_lose(current, service)).then(|| {
+            let name = &service.service;
+            format!("the routes of `{name}` do not answer during its update, because its old replicas stop first")
+        })
+    };
+    plan.steps.iter().filter_map(outage).collect()
+}
