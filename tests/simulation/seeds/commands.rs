@@ -21,7 +21,7 @@ use hoist_compose::Project;
 use hoist_engine::{Endpoint, EngineError};
 use hoist_simulated_engine::VirtualPool;
 
-use super::files::{File, HOSTS};
+use super::files::{Addition, File, HOSTS};
 use super::{backups, observed};
 use crate::deploy::{self, Failure};
 
@@ -33,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
     Up,
+    /// `up`, which must fail.
+    FailedUp,
     /// `up --detach`.
     UpDetached,
     /// `stop --timeout 2`.
@@ -75,6 +77,8 @@ pub enum Ending {
     Succeeded,
     /// Each failed update was rolled back, and nothing else has failed.
     RolledBack,
+    /// Each new version has failed the check of a route, and nothing else has failed.
+    RouteFailed,
     /// Another command held the lock.
     Locked,
     Failed(String),
@@ -85,9 +89,10 @@ pub enum Ending {
 impl Ending {
     /// Returns how a command with this file ends without faults.
     pub fn expected(file: File) -> Ending {
-        match file.is_never_healthy() {
-            true => Ending::RolledBack,
-            false => Ending::Succeeded,
+        match file {
+            File::Shop(shop) if shop.addition == Addition::FailingRoute => Ending::RouteFailed,
+            _ if file.is_never_healthy() => Ending::RolledBack,
+            _ => Ending::Succeeded,
         }
     }
 }
@@ -113,6 +118,19 @@ pub struct Invocation {
 }
 
 impl Invocation {
+    pub fn operator(&self, state: &Path) -> Operator {
+        let mut operator = Operator {
+            user: self.user.clone(),
+            wait_for_lock: self.waits_for_lock,
+            ..operator(state)
+        };
+        if self.file.is_on_one_engine() {
+            let address = VirtualPool::address(0);
+            operator.context = Ok((HOSTS[0].to_owned(), Endpoint::Tcp { address, port: 2375 }));
+        }
+        operator
+    }
+
     /// Runs the command with the state directory `state`.
     pub async fn run(&self, pool: &VirtualPool, state: &Path) -> Outcome {
         let Invocation { user, command, .. } = self;
@@ -143,16 +161,10 @@ impl Invocation {
             }
             _ => {}
         });
-        let mut operator = Operator {
-            user: user.clone(),
-            wait_for_lock: self.waits_for_lock,
+        let operator = Operator {
             events,
-            ..operator(state)
+            ..self.operator(state)
         };
-        if self.file.is_on_one_engine() {
-            let address = VirtualPool::address(0);
-            operator.context = Ok((HOSTS[0].to_owned(), Endpoint::Tcp { address, port: 2375 }));
-        }
         pool.note(format_args!("{user} starts {command:?}"));
         let work = Box::pin(command.run(project(self.file), &operator));
         let ending = match pool.client(user).run(tokio::time::timeout(LONGEST, work)).await {
@@ -164,6 +176,11 @@ impl Invocation {
                 if (failed.iter()).all(|step| matches!(step.error, StepError::RolledBack { .. })) =>
             {
                 Ending::RolledBack
+            }
+            Some(Ok(Err(DeployError::Steps { failed, .. })))
+                if (failed.iter()).all(|step| matches!(step.error, StepError::RouteFailed { .. })) =>
+            {
+                Ending::RouteFailed
             }
             // Its message contains the real time.
             Some(Ok(Err(DeployError::LockLost { .. }))) => Ending::Failed("the lock was lost".to_owned()),
@@ -185,15 +202,46 @@ impl Invocation {
 }
 
 impl Command {
+    /// Returns the intent of `up` and `scale`.
+    pub fn intent(self) -> Option<Intent> {
+        match self {
+            Command::Up | Command::UpDetached | Command::UpUpgrade => Some((&self.up_options()).into()),
+            Command::Scale(web, worker) => Some(Intent::Scale {
+                replicas: replicas(web, worker),
+                no_deps: false,
+            }),
+            _ => None,
+        }
+    }
+
+    fn up_options(self) -> UpOptions {
+        UpOptions {
+            detach: self == Command::UpDetached,
+            in_service: (self == Command::UpUpgrade).then(InService::default),
+            ..UpOptions::default()
+        }
+    }
+
+    pub fn down_options(self) -> DownOptions {
+        DownOptions {
+            what: DownPlanOptions {
+                volumes: true,
+                ..DownPlanOptions::default()
+            },
+            images: (self == Command::DownWithImages).then_some(RemovedImages::All),
+            ..DownOptions::default()
+        }
+    }
+
     async fn run(self, project: Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
         match self {
-            Command::Up => up::up(project, operator, &UpOptions::default()).await,
-            Command::UpDetached => {
-                let options = UpOptions {
-                    detach: true,
-                    ..UpOptions::default()
-                };
-                up::up(project, operator, &options).await
+            Command::Up | Command::UpDetached | Command::UpUpgrade => {
+                up::up(project, operator, &self.up_options()).await
+            }
+            Command::FailedUp => {
+                let outcome = up::up(project, operator, &UpOptions::default()).await;
+                assert!(matches!(outcome, Err(DeployError::Steps { .. })), "{outcome:?}");
+                Ok(())
             }
             Command::Stop => {
                 let options = lifecycle::StopOptions {
@@ -213,23 +261,10 @@ impl Command {
                 lifecycle::remove(&selection, operator, &stopped, &options).await
             }
             Command::Scale(web, worker) => {
-                let replicas = BTreeMap::from([("web".to_owned(), web), ("worker".to_owned(), worker)]);
-                let intent = Intent::Scale {
-                    replicas: replicas.clone(),
-                    no_deps: false,
-                };
-                up::scale(project, operator, &replicas, &intent).await
+                up::scale(project, operator, &replicas(web, worker), &self.intent().unwrap()).await
             }
             Command::Upgrade | Command::UpgradeAndCleanUp => {
-                let request = web_to_next(self == Command::UpgradeAndCleanUp);
-                rolling_upgrade(project, operator, &request).await
-            }
-            Command::UpUpgrade => {
-                let options = UpOptions {
-                    in_service: Some(InService::default()),
-                    ..UpOptions::default()
-                };
-                up::up(project, operator, &options).await
+                rolling_upgrade(project, operator, &web_to_next(self)).await
             }
             Command::CancelledUpgrade => {
                 let cancel = async {
@@ -264,20 +299,13 @@ impl Command {
             Command::Restore => backups::restore(&project, operator).await,
             Command::Rebalance => rebalance::rebalance(project, operator, &[]).await,
             Command::MoveVolume(host) => move_volume::move_volume(project, operator, "data", host).await,
-            Command::Down | Command::DownWithImages => {
-                let what = DownPlanOptions {
-                    volumes: true,
-                    ..DownPlanOptions::default()
-                };
-                let options = DownOptions {
-                    what,
-                    images: (self == Command::DownWithImages).then_some(RemovedImages::All),
-                    ..DownOptions::default()
-                };
-                down(project, operator, options).await
-            }
+            Command::Down | Command::DownWithImages => down(project, operator, self.down_options()).await,
         }
     }
+}
+
+fn replicas(web: u64, worker: u64) -> BTreeMap<String, u64> {
+    BTreeMap::from([("web".to_owned(), web), ("worker".to_owned(), worker)])
 }
 
 /// Runs `up --upgrade web` with [`INTERVAL`], and returns the error that stops it.
@@ -318,7 +346,7 @@ pub fn all_services(project: Arc<Project>) -> Selection {
     }
 }
 
-fn web_to_next(cleanup: bool) -> RollingUpgrade {
+pub fn web_to_next(command: Command) -> RollingUpgrade {
     RollingUpgrade {
         upgrade: UpgradeRequest {
             old: "web".to_owned(),
@@ -329,7 +357,7 @@ fn web_to_next(cleanup: bool) -> RollingUpgrade {
         },
         interval: Duration::ZERO,
         pull: false,
-        cleanup,
+        cleanup: command == Command::UpgradeAndCleanUp,
     }
 }
 

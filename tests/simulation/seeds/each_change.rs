@@ -36,9 +36,12 @@ pub fn watch(pool: &VirtualPool, command: Command) -> Arc<Mutex<Watched>> {
         let changes_data = [" /networks/", " /volumes/", " /secrets/"]
             .iter()
             .any(|part| change.call.contains(part));
+        // A command without the lock may ask a router.
+        let only_asks = change.call.ends_with("/exec")
+            && !(observed::containers(state, "shop").iter()).any(|found| change.call.contains(&found.id));
         own.count_replicas(state);
         match change.is_done {
-            false if needs_lock && (changes_replicas || changes_data) => own.check_lock(state, change),
+            false if needs_lock && !only_asks && (changes_replicas || changes_data) => own.check_lock(state, change),
             true if change.name.starts_with("hoist-revision-") => {
                 let users = own.revisions.entry(change.name.to_owned()).or_default();
                 users.push(change.client.to_owned());

@@ -20,6 +20,12 @@ const NEEDS_JOBS: &str = "
       fill: {condition: service_completed_successfully}";
 const ROUTE: &str = "
     x-ingress: {port: 8000, host: shop.example.org}";
+const FAILING_ROUTE: &str = "
+    environment: {STATUS: 500}
+    x-ingress: {port: 8000, host: shop.example.org, health: /healthz}";
+const SLOW_ROUTE: &str = "
+    command: [sh, -c, 'sleep 6; nginx']
+    x-ingress: {port: 8000, host: shop.example.org, health: /healthz}";
 const OTHER_ROUTES: &str = "
     x-ingress: [{port: 8000, host: www.example.org}, {port: 9000, protocol: tcp}]";
 /// A global service with a port on each host.
@@ -81,6 +87,10 @@ pub enum Addition {
     Jobs,
     /// An HTTP route to `web`.
     Route,
+    /// The same route with a check, which `web` fails.
+    FailingRoute,
+    /// The same route with a check, which `web` passes some seconds after its start.
+    SlowRoute,
     /// Another HTTP route, and one for a TCP port.
     OtherRoutes,
     /// The service [`AGENT`].
@@ -100,7 +110,7 @@ impl File {
     }
 
     pub fn is_never_healthy(self) -> bool {
-        matches!(self, File::Shop(shop) if shop.health == Health::Fails)
+        matches!(self, File::Shop(shop) if shop.health == Health::Fails || shop.addition == Addition::FailingRoute)
     }
 
     pub fn text(self) -> String {
@@ -147,6 +157,8 @@ impl Shop {
             Addition::Hooks => (HOOKS, "", ""),
             Addition::Jobs => ("", NEEDS_JOBS, JOBS),
             Addition::Route => ("", ROUTE, ""),
+            Addition::FailingRoute => ("", FAILING_ROUTE, ""),
+            Addition::SlowRoute => ("", SLOW_ROUTE, ""),
             Addition::OtherRoutes => ("", OTHER_ROUTES, ""),
             Addition::Agent => ("", "", AGENT),
         };

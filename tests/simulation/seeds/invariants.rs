@@ -8,6 +8,7 @@ use hoist_simulated_engine::{Fault, State, VirtualPool};
 use serde_json::Value;
 
 use super::commands::{Command, Ending, Invocation, Outcome};
+use super::dry_runs::DryRun;
 use super::each_change::Watched;
 use super::files::HOSTS;
 use super::scenarios::{Prepared, Scenario};
@@ -21,6 +22,10 @@ pub enum Invariant {
     Survives,
     /// After a success, the requested replicas run.
     TrueSuccess,
+    /// After a success, each route has a healthy replica behind an open port.
+    RoutesAnswer,
+    /// A command changes what its dry run has announced, and nothing else.
+    AsPlanned,
     /// The same command again succeeds, and gives the state without faults.
     Converges,
     /// No object is left that the state without faults lacks.
@@ -108,6 +113,24 @@ impl<'a> Checks<'a> {
             self.check(Invariant::TrueSuccess, problem);
             self.check(Invariant::TrueSuccess, outcome.early_report.clone());
         }
+        self.routes(outcome);
+    }
+
+    /// Checks the routes at the moment at which a command has ended.
+    pub fn routes(&mut self, outcome: &Outcome) {
+        // A version that fails its check must leave the previous one serving.
+        if matches!(outcome.ending, Ending::Succeeded | Ending::RouteFailed) && self.hosts_were_healthy() {
+            let broken = self.pool.with(observed::broken_route);
+            self.check(Invariant::RoutesAnswer, broken);
+        }
+    }
+
+    /// Checks the changes of the scenario without faults, and those of the repetition.
+    pub fn as_planned(&mut self, dry_run: Option<&DryRun>, repeated: &Outcome) {
+        self.check(Invariant::AsPlanned, self.prepared.unplanned.clone());
+        if let Some(dry_run) = dry_run.filter(|_| repeated.ending == Ending::Succeeded) {
+            self.check(Invariant::AsPlanned, dry_run.difference(self.pool));
+        }
     }
 
     /// Checks the file in an operator's state directory and the containers, if the command was `save`.
@@ -189,7 +212,13 @@ impl<'a> Checks<'a> {
         let keeps_blog = !matches!(self.scenario, Scenario::Drain | Scenario::Restore);
         let blog = u64::from(keeps_blog && !self.prepared.file.is_on_one_engine());
         let mut services = vec![("shop_web", web), ("shop_worker", worker), ("blog_blog", blog)];
-        if let Scenario::ChangedRoutes | Scenario::UpgradeWithRoute | Scenario::RollbackOfRoutes = self.scenario {
+        if let Scenario::ChangedRoutes
+        | Scenario::UpgradeWithRoute
+        | Scenario::RollbackOfRoutes
+        | Scenario::UpWithRoute
+        | Scenario::UpFailingRoute
+        | Scenario::UpSlowRoute = self.scenario
+        {
             // No host may close the port or lack a router. All three routers are in one batch of an update.
             let routers = if elections == 0 { 3 } else { 0 };
             services.extend([("hoist-ingress-80", 3), ("hoist-ingress", routers)]);

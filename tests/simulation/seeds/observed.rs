@@ -59,7 +59,7 @@ pub fn of_cluster(state: &mut State, target: &str) -> Option<Value> {
     })
 }
 
-fn items(list: Value) -> Vec<Value> {
+pub fn items(list: Value) -> Vec<Value> {
     match list {
         Value::Array(items) => items,
         _ => Vec::new(),
@@ -70,7 +70,7 @@ fn list(state: &mut State, target: &str) -> Vec<Value> {
     items(of_cluster(state, target).expect("a manager answers"))
 }
 
-fn text(value: &Value) -> String {
+pub fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
@@ -102,6 +102,24 @@ pub fn running(state: &mut State, project: &str) -> BTreeMap<String, usize> {
         *counts.entry(format!("{} of {image}", found.service)).or_default() += 1;
     }
     counts
+}
+
+/// Describes a route of `shop` that has no healthy replica behind an open port.
+pub fn broken_route(state: &mut State) -> Option<String> {
+    let services = items(of_cluster(state, "/services").unwrap_or_default());
+    services.iter().map(|found| &found["Spec"]).find_map(|spec| {
+        let (name, routes) = (text(&spec["Name"]), spec["Labels"][labels::INGRESS].as_str()?);
+        let ports = if routes.contains("9000") {
+            &[80, 9000][..]
+        } else {
+            &[80]
+        };
+        let has_listeners = ports
+            .iter()
+            .all(|port| state.ready(&format!("hoist-ingress-{port}")) > 0);
+        let serves = has_listeners && state.ready("hoist-ingress") > 0 && state.answering(&name) > 0;
+        (!serves && spec["Mode"]["Replicated"]["Replicas"] != 0).then(|| format!("`{name}` does not answer"))
+    })
 }
 
 /// Returns the names and digests of the images on all hosts.

@@ -55,6 +55,24 @@ fn rollback_continues_with_the_renamed_container() {
 }
 
 #[test]
+fn repeated_rollback_takes_no_cancelled_upgrade_for_a_failed_change() {
+    // The config with the former version goes last, before the revision.
+    check(
+        Scenario::RollbackCancelled,
+        fault_at("DELETE /configs/*", 0, Fault::Kill),
+    );
+}
+
+#[test]
+fn repeated_rollback_after_a_failure_completes_it_and_stores_no_revision() {
+    check(Scenario::RollbackAfterFailure, Script::default());
+    check(
+        Scenario::RollbackAfterFailure,
+        fault_at("POST /containers/*/start", 0, Fault::Error),
+    );
+}
+
+#[test]
 fn repeated_restart_begins_with_the_stopped_container() {
     check(Scenario::Restart, fault_at("POST /containers/*/start", 1, Fault::Error));
 }

@@ -7,6 +7,7 @@ use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
 
 use super::aged_pool::{in_virtual_time, state_directory};
 use super::commands::{Command, Invocation, Outcome};
+use super::dry_runs::DryRun;
 use super::each_change::watch;
 use super::files::File;
 use super::invariants::{Checks, Violation};
@@ -119,7 +120,8 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
     // leader has not heard from.
     let loses_hosts = |fault: &Fault| fault.harms_replicas() || *fault == Fault::LeaderChange;
     let has_lost_host = pool.injected().iter().any(loses_hosts);
-    if has_lost_host || random.u8(..4) != 0 {
+    let is_settled = has_lost_host || random.u8(..4) != 0;
+    if is_settled {
         observed::settle(&pool).await;
         pool.with(observed::start_after_boot);
     }
@@ -128,9 +130,15 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
         waits_for_lock: true,
         ..invocations[0].clone()
     };
+    let dry_run = match is_settled {
+        true => DryRun::of(&again, &pool, states[0].path()).await,
+        false => None,
+    };
     let repeated = again.run(&pool, states[0].path()).await;
+    checks.routes(&repeated);
     checks.after_save(&repeated, states[0].path()).await;
     observed::settle(&pool).await;
+    checks.as_planned(dry_run.as_ref(), &repeated);
     let watched = std::mem::take(&mut *watched.lock().unwrap());
     checks.after_repetition(&repeated, &watched);
     checks.revisions(&invocations, &outcomes, &watched);

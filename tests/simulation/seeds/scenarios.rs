@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::aged_pool::{self, REVISIONS, WITH_SHOP, WITHOUT_SHOP};
 use super::backups;
-use super::commands::Command;
+use super::commands::{Command, Invocation};
+use super::dry_runs::DryRun;
 use super::files::{Addition, File, HOSTS, Health, Shop, WEB, WORKERS};
 use super::observed::{self, Summary};
 
@@ -57,6 +58,10 @@ pub enum Scenario {
     Activate,
     Save,
     Restore,
+    UpWithRoute,
+    UpFailingRoute,
+    RollbackAfterFailure,
+    UpSlowRoute,
 }
 
 /// What a scenario needs, computed once for all its seeds.
@@ -69,6 +74,8 @@ pub struct Prepared {
     pub after: Summary,
     /// The number of calls that are no queries.
     pub changes: u64,
+    /// How the changes without faults differ from their dry run.
+    pub unplanned: Option<String>,
     pub running_after: BTreeMap<String, usize>,
     pub revisions_after: BTreeMap<u64, Value>,
 }
@@ -112,6 +119,7 @@ impl Scenario {
             [FirstRoute, ChangedRoutes, Activate, UpgradeWithRoute],
             [RemovedRoute, RollbackOfRoutes, DownWithImages, DownWithRoute],
         ];
+        let released = [UpWithRoute, UpFailingRoute, RollbackAfterFailure, UpSlowRoute];
         match seed % 128 {
             // This one costs as much as twenty others.
             15 => TwentyOperators,
@@ -120,6 +128,7 @@ impl Scenario {
             32..40 | 64..72 | 96..104 => further.as_flattened()[(seed % 8) as usize],
             40..48 | 104..112 => rarest.as_flattened()[(seed % 8) as usize],
             72..80 | 120..128 => published.as_flattened()[(seed % 8) as usize],
+            20..24 | 112..116 => released[(seed % 4) as usize],
             _ => all.as_flattened()[(seed % 16) as usize],
         }
     }
@@ -161,7 +170,7 @@ impl Scenario {
     }
 
     pub fn prepared(self) -> &'static Prepared {
-        static ALL: [OnceLock<Prepared>; 42] = [const { OnceLock::new() }; _];
+        static ALL: [OnceLock<Prepared>; 46] = [const { OnceLock::new() }; _];
         ALL[self as usize].get_or_init(|| self.prepare())
     }
 
@@ -185,12 +194,23 @@ impl Scenario {
             revisions_before = pool.with(observed::revisions);
         });
         let (file, command) = commands[commands.len() - 1];
-        let (mut result, mut changes) = (None, 0);
+        let (mut result, mut changes, mut unplanned) = (None, 0, None);
         aged_pool::prepare(&before, async |pool| {
             let summary_before = pool.with(observed::summary);
             let containers_before = pool.with(|state| observed::containers(state, "shop"));
+            let invocation = Invocation {
+                user: "planner".to_owned(),
+                file,
+                command,
+                waits_for_lock: false,
+            };
+            let dry_run = DryRun::of(&invocation, pool, aged_pool::state_directory().path()).await;
+            let of_dry_run = pool.changes();
             aged_pool::run_all(pool, &[(file, command)]).await;
-            changes = pool.changes();
+            changes = pool.changes() - of_dry_run;
+            unplanned = dry_run
+                .filter(|_| !file.is_never_healthy())
+                .and_then(|dry_run| dry_run.difference(pool));
             let ids = |all: Vec<observed::Container>| all.into_iter().map(|found| found.id).collect::<Vec<_>>();
             let after = pool.with(observed::summary);
             let has_moved = ids(containers_before) != ids(pool.with(|state| observed::containers(state, "shop")));
@@ -208,6 +228,7 @@ impl Scenario {
             revisions_before,
             after,
             changes,
+            unplanned,
             running_after,
             revisions_after,
         }
@@ -308,6 +329,10 @@ impl Scenario {
                 let other = with(Addition::OtherRoutes, NEW);
                 vec![routed, (other, Command::UpUpgrade), (other, Command::Rollback)]
             }
+            Scenario::UpWithRoute => vec![routed, (with(Addition::Route, NEW), Command::Up)],
+            Scenario::UpFailingRoute => vec![routed, (with(Addition::FailingRoute, OLD), Command::Up)],
+            Scenario::UpSlowRoute => vec![routed, (with(Addition::SlowRoute, NEW), Command::Up)],
+            Scenario::RollbackAfterFailure => vec![(pauses, Command::FailedUp), (pauses, Command::Rollback)],
             Scenario::DownWithRoute => vec![routed, (routed.0, Command::Down)],
             Scenario::DownWithImages => vec![(OLD, Command::DownWithImages)],
             Scenario::Save => vec![(OLD, Command::Save)],
