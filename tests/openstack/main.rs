@@ -16,5 +16,6 @@ mod keys;
 mod lab;
 mod mission;
 mod parallel_servers;
+mod ports;
 mod refusals;
 mod restore;

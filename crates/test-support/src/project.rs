@@ -144,6 +144,35 @@ impl Project {
         self.run_with(&[("XDG_STATE_HOME", &holder)], &approve).succeeds();
     }
 
+    /// Runs the first new command that each output suggests, apart from `logs`, until `is_done`. Allows
+    /// three commands, and returns them.
+    #[track_caller]
+    pub fn follow_hints(&self, mut last: CommandResult, is_done: impl Fn() -> bool) -> Vec<String> {
+        let (mut followed, failed) = (Vec::<String>::new(), last.command.clone());
+        while !is_done() {
+            assert!(followed.len() < 3, "{followed:?} do not help: {last}");
+            let text = if last.code == Some(0) {
+                last.output()
+            } else {
+                format!("{}{}", last.stdout, last.error())
+            };
+            let commands = text
+                .split("hoist ")
+                .skip(1)
+                .filter_map(|rest| rest.split(['`', '\n']).next());
+            let mut new = commands.filter(|words| {
+                !words.starts_with("logs") && !failed.ends_with(words) && !followed.iter().any(|own| own == words)
+            });
+            let words = new
+                .next()
+                .unwrap_or_else(|| panic!("no hint after {followed:?}: {last}"))
+                .to_owned();
+            last = self.run(&words.split_whitespace().collect::<Vec<_>>());
+            followed.push(words);
+        }
+        followed
+    }
+
     /// Sets an environment variable for all further commands.
     pub fn set(&mut self, name: &str, value: &str) {
         self.variables.push((name.to_owned(), value.to_owned()));

@@ -135,7 +135,12 @@ impl Markers {
             "",
             "the search finds nothing"
         );
-        assert_eq!(files_with(&self.secrets), "");
+        // Only root can read the files that containers mount.
+        let found = files_with(&self.secrets);
+        let elsewhere = found
+            .lines()
+            .filter(|file| !file.starts_with("/var/lib/hoist-secrets/"));
+        assert_eq!(Vec::from_iter(elsewhere), [""; 0]);
     }
 
     fn search_folder(&self, folder: &Path, except: &Path) {

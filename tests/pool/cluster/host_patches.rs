@@ -106,6 +106,41 @@ fn only_host_gets_updates_and_a_reboot() {
     assert_all_active(&hosts);
 }
 
+#[test]
+fn container_with_a_secret_returns_after_a_reboot() {
+    let compose = "
+x-hosts: {lab: {local: {image: hoist-test-host}}}
+x-pool: {container_secrets: '${PLACE:-disk}'}
+services:
+  app:
+    {image: busybox, command: [sleep, 1d], init: true, x-runtime: container, restart: always, secrets: [token]}
+secrets: {token: {file: ./token}}";
+    let mut project = crate::cluster::project("patch-secret", compose);
+    project.write("token", "swordfish");
+    let read = ["exec", "app", "cat", "/run/secrets/token"];
+    project.hoist(&["up"]);
+    let output = project.stderr_of(0, &["hosts", "patch", "--reboot"]);
+    assert!(output.contains("-app-1") && output.contains("warning"), "{output}");
+    assert_eq!(project.hoist(&read), "swordfish");
+
+    project.set("PLACE", "memory");
+    project.hoist(&["up"]);
+    assert_eq!(
+        inside(&project.hosts()[0].id, "find /var/lib/hoist-secrets -type f -size +0"),
+        ""
+    );
+    let reboot = project.run(&["hosts", "patch", "--reboot", "--timeout", "45"]);
+    assert!(
+        reboot.code != Some(0) && reboot.error().contains("`hoist up`"),
+        "{reboot}"
+    );
+    assert_eq!(project.ps(&[]).len(), 1);
+    let doctor = project.run(&["doctor"]);
+    assert!(doctor.code != Some(0) && doctor.output().contains("-app-1"), "{doctor}");
+    project.hoist(&["up"]);
+    assert_eq!(project.hoist(&read), "swordfish");
+}
+
 /// Downloads the engine of Debian 13 and what it needs. Each run of the command reads the package
 /// lists, and those of the whole distribution would take most of the time.
 const NEWER_ENGINE: &str = "

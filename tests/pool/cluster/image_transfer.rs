@@ -99,6 +99,17 @@ impl Pool {
 }
 
 #[test]
+fn image_of_three_services_is_sent_once() {
+    let pool = Pool::start("once", "x-hosts: {lab: {local: {image: hoist-test-host}}}", true);
+    let (image, path) = (&pool.project.name, pool.project.path("compose.yaml"));
+    let third = format!("\n  third: {{image: {image}, command: [sleep, 1d], stop_signal: SIGKILL}}");
+    pool.project.compose(&(std::fs::read_to_string(path).unwrap() + &third));
+    pool.grow(8);
+    let sent = pool.up(&[]);
+    assert!((8..12).contains(&sent), "{sent} MB");
+}
+
+#[test]
 fn hosts_pass_an_image_on_to_each_other() {
     let pool = Pool::start(
         "relay",

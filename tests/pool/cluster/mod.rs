@@ -38,6 +38,7 @@ mod recovery;
 mod registry;
 mod registry_logins;
 mod registry_mirror;
+mod releases;
 mod replicas;
 mod revisions;
 mod single_engine;

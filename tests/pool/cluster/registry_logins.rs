@@ -31,7 +31,7 @@ services:
 /// Builds a version of an image, and pushes it with the credential helper.
 fn push(project: &Project, registry: &Registry, name: &str, version: u8) {
     let image = format!("{}/{name}", registry.loopback);
-    let build = format!(r#"{{dockerfile_inline: "FROM busybox\nENV VERSION={name}{version}"}}"#);
+    let build = format!(r#"{{dockerfile_inline: "FROM busybox\nENV VERSION={name}{version}\nRUN true"}}"#);
     project.write(
         "build.yaml",
         &format!("services: {{app: {{image: '{image}', build: {build}}}}}"),
@@ -108,6 +108,20 @@ fn intervals_are_kept(project: &Project, registry: &Registry, host: &LocalHost) 
     make_pull_due(project, registry);
     project.hoist(&["up"]);
     assert_eq!(version(host), "app2");
+
+    push(project, registry, "app", 3);
+    project.compose(&compose(registry, "missing", ""));
+    project.hoist(&["pull", "--policy", "always", "app"]);
+    for command in ["plan", "up"] {
+        let output = project.run(&[command]).succeeds().output();
+        assert!(
+            output.contains("than its hosts have pulled; use `--pull always`"),
+            "{output}"
+        );
+    }
+    project.hoist(&["up", "--pull", "always", "app"]);
+    assert_eq!(version(host), "app3");
+    make_pull_due(project, registry);
 }
 
 fn rate_limit_is_named(project: &Project, registry: &Registry) {

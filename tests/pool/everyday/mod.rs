@@ -21,7 +21,7 @@ mod pool;
 mod project_files;
 mod run;
 mod sequences;
-mod terminal;
+pub mod terminal;
 mod up;
 mod volume_moves;
 mod watch;

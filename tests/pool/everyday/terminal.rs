@@ -53,6 +53,12 @@ impl Terminal {
         self
     }
 
+    /// Answers a question with a line.
+    pub fn answer(&mut self, line: &str) -> &mut Terminal {
+        writeln!(self.keyboard, "{line}").unwrap();
+        self
+    }
+
     /// Reads the screen up to this text.
     #[track_caller]
     pub fn shows(&mut self, text: &str) -> &mut Terminal {

@@ -3,9 +3,10 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use hoist_test_support::{Line, LocalHost, Project, Running, inside};
+use hoist_test_support::{Line, LocalHost, Project, Running, get, inside};
 
 use super::{UpdatePeriod, address, assert_failures_only_in_periods, deployed, load_on};
+use crate::cluster::load::Load;
 
 /// For each of the two commands.
 const KILLS: u32 = 10;
@@ -54,6 +55,32 @@ fn lost_ca_key_is_replaced_over_ssh() {
     project.run(&["pki", "rotate", "--ca"]).fails(29, &["--adopt"]);
     project.hoist(&["pki", "rotate", "--ca", "--adopt"]);
     project.hoist(&["up"]);
+    assert_all_valid(&project);
+
+    // Now the whole state is lost, and SSH cannot reach the socket of an engine, as for a user with sudo.
+    let hosts = project.hosts();
+    for host in &hosts {
+        inside(
+            &host.id,
+            "echo 'AllowStreamLocalForwarding no' >/etc/ssh/sshd_config.d/test.conf; systemctl reload ssh",
+        );
+    }
+    for file in ["trust.json", "pool-key", "ca.pem", "ca-key.pem", "cert.pem", "key.pem"] {
+        std::fs::remove_file(project.keys().join(file)).unwrap();
+    }
+    let load = Load::with_failover(&hosts.iter().map(address).collect::<Vec<_>>(), 20);
+    let followed = project.follow_hints(project.run(&["up"]), || project.keys().join("ca-key.pem").exists());
+    assert_eq!(followed, ["hosts trust", "pki rotate --ca --adopt"]);
+    for host in &hosts {
+        get(&address(host), "/").unwrap();
+    }
+    let tally = load.end();
+    println!("{} of {} requests failed", tally.failures, tally.requests);
+    assert!(
+        tally.failures * 4 < tally.requests,
+        "the site was down: {:#?}",
+        tally.reasons
+    );
     assert_all_valid(&project);
 }
 
