@@ -55,7 +55,7 @@ fn rollback_continues_with_the_renamed_container() {
 }
 
 #[test]
-fn repeated_rollback_takes_no_cancelled_upgrade_for_a_failed_change() {
+fn repeated_rollback_knows_an_upgrade_from_a_failed_change() {
     // The config with the former version goes last, before the revision.
     check(
         Scenario::RollbackCancelled,
@@ -64,7 +64,7 @@ fn repeated_rollback_takes_no_cancelled_upgrade_for_a_failed_change() {
 }
 
 #[test]
-fn repeated_rollback_after_a_failure_completes_it_and_stores_no_revision() {
+fn repeated_rollback_after_a_failure_completes_it() {
     check(Scenario::RollbackAfterFailure, Script::default());
     check(
         Scenario::RollbackAfterFailure,
