@@ -17,7 +17,6 @@ use super::error::CliError;
 use super::options::global::GlobalArguments;
 use super::project;
 use super::settings::{Environment, Settings};
-use crate::deploy;
 use crate::hosts::groups::host_name;
 use crate::ui::output::{Capabilities, Output};
 use hoist_compose::Project;
@@ -220,7 +219,7 @@ fn revision_numbers() -> Vec<CompletionCandidate> {
         let operator = settings.read_only_operator(&output);
         tokio::time::timeout(
             REVISIONS_TIMEOUT,
-            deploy::commands::history::history(&project, &operator),
+            hoist_deploy::commands::history::history(&project, &operator),
         )
         .await
     });

@@ -6,18 +6,18 @@ use std::path::PathBuf;
 use super::interrupt;
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::recovery::NoRecovery;
-use crate::deploy::DeployError;
-use crate::deploy::error::{HostFailureCause, StepError};
 use crate::hosts::HostError;
 use crate::hosts::openstack::CloudError;
-use crate::plan::operations::backup::BackupError;
-use crate::plan::operations::in_service::Decision;
-use crate::plan::operations::volume_move::VolumeMoveError;
 use crate::ui::output::{Output, Stream};
 use crate::ui::style::hint_line;
 use crate::ui::{diagnostics, error as shown};
 use hoist_compose::Diagnostic;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::BackupError;
+use hoist_deploy::error::{HostFailureCause, StepError};
 use hoist_engine::EngineError;
+use hoist_plan::operations::in_service::Decision;
+use hoist_plan::operations::volume_move::VolumeMoveError;
 
 /// The error of a failed command.
 #[derive(Debug, thiserror::Error)]
@@ -155,7 +155,7 @@ impl CliError {
     }
 
     /// Shows the failure, and returns an error that only sets the exit code of Docker Compose.
-    pub(super) fn shown_as_compose(self, output: &Output) -> CliError {
+    pub(crate) fn shown_as_compose(self, output: &Output) -> CliError {
         self.show(output);
         CliError::Exit(self.compose_exit_code())
     }

@@ -9,9 +9,9 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::error::CliError;
 use super::interrupt;
-use crate::deploy::commands::attach::{AttachedProcess, Exit};
-use crate::deploy::commands::one_off::OneOffContainer;
 use crate::ui::terminal::{self, RelayError};
+use hoist_deploy::commands::attach::{AttachedProcess, Exit};
+use hoist_deploy::commands::one_off::OneOffContainer;
 use hoist_engine::attach::Attachment;
 
 /// Signals that would end Hoist. Hosts get their names, because numbers differ between systems.

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use super::error::CliError;
 use super::options::waiting::WaitFlags;
 use super::settings::Settings;
-use crate::deploy;
-use crate::plan::operations::in_service::Decision;
 use crate::ui::output::Output;
 use hoist_compose::Project;
+use hoist_plan::operations::in_service::Decision;
 
 /// Applies the decision to the named services and shows the progress. Without names, it applies to
 /// all services with a matching upgrade.
@@ -22,7 +21,7 @@ pub async fn decide(
 ) -> Result<(), CliError> {
     let progress = settings.progress(output);
     let operator = waiting.operator(settings, progress.events());
-    let outcome = deploy::commands::in_service::decide(project, &operator, decision, services).await;
+    let outcome = hoist_deploy::commands::in_service::decide(project, &operator, decision, services).await;
     progress.finish();
     Ok(outcome?)
 }

@@ -1,31 +1,29 @@
-//! Defines the command line. `commands` has one file for each command, and `options` the shared
-//! options.
+//! Defines the command line. `options` has the options that commands share.
 //!
 //! [`settings`] resolves arguments, environment and files once. Commands do not read the
 //! environment.
 
 mod command_line;
-mod commands;
 #[cfg(test)]
 mod commands_page;
 pub mod completion;
-mod discovery;
+pub(crate) mod discovery;
 pub mod error;
-mod foreground;
-mod in_service;
-mod interrupt;
+pub(crate) mod foreground;
+pub(crate) mod in_service;
+pub(crate) mod interrupt;
 mod log;
-mod options;
+pub(crate) mod options;
 pub mod panic;
-mod plugin;
-mod project;
+pub(crate) mod plugin;
+pub(crate) mod project;
 pub mod refusals;
 pub mod settings;
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 use tracing::Instrument;
 
-use commands::{Command, carry_out};
+use crate::commands::{Command, carry_out};
 pub use error::CliError;
 use options::global::GlobalArguments;
 use settings::Settings;
@@ -111,10 +109,7 @@ pub async fn run(mut arguments: Arguments) -> u8 {
         Ok(()) => 0,
         Err(error) => {
             error.show(&output);
-            let is_unknown = matches!(
-                error,
-                CliError::Deploy(crate::deploy::DeployError::NoSuchService { .. })
-            );
+            let is_unknown = matches!(error, CliError::Deploy(hoist_deploy::DeployError::NoSuchService { .. }));
             if as_compose || (is_list && is_unknown) {
                 error.compose_exit_code()
             } else {

@@ -8,13 +8,13 @@ use std::sync::{Arc, Once};
 use super::discovery::{self, ProjectFiles, is_stdin};
 use super::error::CliError;
 use super::settings::Settings;
-use crate::deploy::commands::selection::Selection;
-use crate::deploy::state::known_projects::{self, KnownProject};
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
 use hoist_compose::load::LoadedModel;
 use hoist_compose::model::DockerApi;
 use hoist_compose::{Diagnostic, LoadRequest, Loaded, Project, Stages};
+use hoist_deploy::commands::selection::Selection;
+use hoist_deploy::state::known_projects::{self, KnownProject};
 
 /// Loads the project and shows its warnings.
 ///
@@ -158,7 +158,7 @@ fn project_on_current_engine(name: &str, settings: &Settings, output: &Output) -
 }
 
 /// Loads the stored host settings of a project.
-pub(super) fn recalled(
+pub(crate) fn recalled(
     name: &str,
     known: KnownProject,
     settings: &Settings,
@@ -297,7 +297,7 @@ fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 /// Reads a file as text. `-` is the standard input.
-pub(super) fn read(here: &Path, file: &Path) -> Result<(PathBuf, String), CliError> {
+pub(crate) fn read(here: &Path, file: &Path) -> Result<(PathBuf, String), CliError> {
     let fail = |source| CliError::FileUnreadable {
         path: file.to_owned(),
         source,

@@ -13,12 +13,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::options::global::GlobalArguments;
 use crate::bootstrap::pki::CaAccess;
-use crate::deploy::Operator;
-use crate::deploy::event::{Event, Events};
 use crate::hosts::UnknownHostKeys;
 use crate::hosts::openstack::CloudInputs;
 use crate::ui::output::{Output, Stream};
 use crate::ui::progress::{ProgressDisplay, ProgressMode};
+use hoist_deploy::Operator;
+use hoist_deploy::event::{Event, Events};
 use hoist_engine::context::ContextInputs;
 use hoist_engine::logins::{LoginProblem, Logins};
 

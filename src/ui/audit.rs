@@ -2,7 +2,7 @@
 
 use super::tables::{self, Table};
 use super::text;
-use crate::deploy::state::audit::AuditRecord;
+use hoist_deploy::state::audit::AuditRecord;
 
 /// Renders `hoist audit`.
 pub fn table(records: &[AuditRecord]) -> String {

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::tables::{self, Table};
 use super::{style, text};
-use crate::deploy::commands::history::{History, RevisionComparison};
-use crate::plan::operations::revision::{DiffSection, FailedChange, Obsolete, Revision};
+use hoist_deploy::commands::history::{History, RevisionComparison};
+use hoist_plan::operations::revision::{DiffSection, FailedChange, Obsolete, Revision};
 
 /// Renders `hoist history`, newest first. Failed changes have no number, because a rollback cannot
 /// restore them.
@@ -160,7 +160,7 @@ fn title(section: &DiffSection) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::operations::revision::{Applied, FailedResult, ValueChange};
+    use hoist_plan::operations::revision::{Applied, FailedResult, ValueChange};
 
     fn revision(number: u64, command: &str, changed: &[&str]) -> Revision {
         Revision {

@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 
 use super::measure::{ago, decimal_size};
 use super::tables::Table;
-use crate::deploy::commands::host_images::HostImage;
-use crate::plan::resources::images::short_id;
-use crate::plan::resources::own_names;
+use hoist_deploy::commands::host_images::HostImage;
 use hoist_engine::ImageName;
 use hoist_engine::image_list::ListedImage;
+use hoist_plan::resources::images::short_id;
+use hoist_plan::resources::own_names;
 
 /// One name of an image on a host. Both parts are empty if it has none.
 pub struct Row<'a> {

@@ -8,9 +8,9 @@ use serde_json::{Map, Value, json};
 
 use super::words;
 use crate::bootstrap::BootstrapProgress as Bootstrap;
-use crate::deploy::event::{Event, HostProgress, ImageProgress, ResourceProgress, ServiceProgress};
 use crate::hosts::CreateProgress;
 use hoist_compose::Place;
+use hoist_deploy::event::{Event, HostProgress, ImageProgress, ResourceProgress, ServiceProgress};
 
 /// Returns the JSON object of an event. `time` is in RFC 3339.
 pub fn object(event: &Event, time: &str) -> Value {

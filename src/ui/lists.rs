@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use super::measure::{ago, binary_size, decimal_size};
 use super::tables::{Table, joined_labels, json_lines};
-use crate::deploy::commands::inspect::LocatedVolume;
-use crate::deploy::commands::projects::ProjectStatus;
-use crate::plan::resources::images::short_id;
 use crate::visible;
+use hoist_deploy::commands::inspect::LocatedVolume;
+use hoist_deploy::commands::projects::ProjectStatus;
 use hoist_engine::activity::{ContainerEvent, ContainerUsage, ProcessColumns};
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{labels, models};
+use hoist_plan::resources::images::short_id;
 
 /// Renders `hoist top`. Hosts may differ in the columns of their `ps`.
 pub fn processes(rows: &[(ObservedContainer, Vec<ProcessColumns>)], on_pool: bool) -> (String, String) {

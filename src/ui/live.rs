@@ -14,7 +14,7 @@ use indexmap::IndexMap;
 use super::output::{Output, Stream};
 use super::words::{self, Section, StatusLine, Tone};
 use super::{measure, plural, style, text};
-use crate::deploy::event::Event;
+use hoist_deploy::event::Event;
 
 const TICK: Duration = Duration::from_millis(100);
 /// Time before the first drawing. A command that ends earlier does not flicker.

@@ -3,14 +3,10 @@
 //! The only I/O is writing to the streams of [`Output`], and the screen of [`monitor`].
 
 pub mod audit;
-pub mod backup;
 pub mod diagnostics;
-pub mod doctor;
-pub mod drill;
 pub mod error;
 pub mod history;
 pub mod host_images;
-pub mod host_patches;
 mod json;
 pub mod lists;
 mod live;
@@ -30,14 +26,14 @@ pub mod rolling;
 mod samples;
 pub(crate) mod style;
 pub mod support;
-pub mod survival;
 pub mod tables;
 pub mod template;
 pub mod terminal;
-mod text;
+pub(crate) mod text;
 mod timings;
 pub mod volume_move;
 mod words;
 
+pub use crate::public_paths::ui::*;
 pub use output::{ColourChoice, Output, Stream};
 pub use progress::{ProgressDisplay, ProgressMode};

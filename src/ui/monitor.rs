@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::widgets::TableState;
 
-use crate::deploy::commands::monitor::{MeasuredReplica, Snapshot};
 use crate::visible;
+use hoist_deploy::commands::monitor::{MeasuredReplica, Snapshot};
 
 /// Number of log lines that the view keeps.
 pub const LOG_LINES: usize = 1000;

@@ -4,9 +4,9 @@ use serde_json::json;
 
 use super::tables::{Table, array};
 use crate::bootstrap::pki::date;
-use crate::deploy::commands::pki::enrol::EnrolmentResult;
-use crate::deploy::commands::pki::migrate::Migration;
-use crate::deploy::commands::pki::status::PoolIdentity;
+use hoist_deploy::commands::pki::enrol::EnrolmentResult;
+use hoist_deploy::commands::pki::migrate::Migration;
+use hoist_deploy::commands::pki::status::PoolIdentity;
 
 pub fn status(identities: &[PoolIdentity]) -> String {
     let mut table = Table::new(["KIND", "NAME", "STATE", "GENERATION", "EXPIRES", "FINGERPRINT", "NOTE"]);

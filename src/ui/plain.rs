@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::words::{self, Section, StatusLine, Tone};
 use super::{measure, style, text};
-use crate::deploy::event::{Event, ImageProgress};
+use hoist_deploy::event::{Event, ImageProgress};
 
 /// Longer names exceed the column.
 const WIDEST_PREFIX: usize = 40;
@@ -106,7 +106,7 @@ fn capitalised(text: &str) -> String {
 mod tests {
     use super::super::samples::{self, converging, host, image, service};
     use super::*;
-    use crate::deploy::event::{HostProgress, ImageProgress, ServiceProgress};
+    use hoist_deploy::event::{HostProgress, ImageProgress, ServiceProgress};
 
     fn printed(events: impl IntoIterator<Item = (u64, Event)>) -> String {
         let mut plain = Plain::default();

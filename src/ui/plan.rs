@@ -7,8 +7,8 @@ mod lines;
 use serde_json::{Map, Value, json};
 
 use super::{plural, style, text};
-use crate::plan::{Action, Plan, Step};
 use hoist_compose::Place;
+use hoist_plan::{Action, Plan, Step};
 use lines::{Effect, PlanLine, PlanSection, all_lines, lines};
 
 /// Renders the plan as text: the changes by kind, the addresses, the notes, and a summary in the

@@ -8,7 +8,7 @@ use super::live::Live;
 use super::output::{Output, Stream};
 use super::plain::Plain;
 use super::timings::Timings;
-use crate::deploy::event::{Event, Events, ImageProgress};
+use hoist_deploy::event::{Event, Events, ImageProgress};
 
 /// The values of `--progress`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
@@ -172,7 +172,7 @@ mod tests {
     use super::super::output::tests::{captured, plain, terminal};
     use super::super::samples::{every_event, service};
     use super::*;
-    use crate::deploy::event::ServiceProgress;
+    use hoist_deploy::event::ServiceProgress;
 
     fn stderr_of(mode: ProgressMode, on_terminal: bool, quiet: bool) -> String {
         let capabilities = if on_terminal { terminal(80, 24) } else { plain() };

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 
 use super::tables::{Table, joined_labels, json_lines};
 use super::{measure, style, text};
-use crate::deploy::commands::ps::ReplicaStatus;
-use crate::plan::resources::images::short_id;
+use hoist_deploy::commands::ps::ReplicaStatus;
 use hoist_engine::listing::ListedPort;
 use hoist_engine::observation::Health;
+use hoist_plan::resources::images::short_id;
 
 /// Renders the table. With `whole`, no value is shortened.
 pub fn table(rows: &[ReplicaStatus], on_pool: bool, whole: bool) -> String {

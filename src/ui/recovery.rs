@@ -2,7 +2,7 @@
 
 use super::words;
 use crate::bootstrap::recovery::Recovery;
-use crate::deploy::commands::recover::LeaderlessCluster;
+use hoist_deploy::commands::recover::LeaderlessCluster;
 
 /// Returns the state of the hosts, the steps in their order, and notes about the risks.
 pub fn steps(leaderless: &LeaderlessCluster) -> String {
@@ -49,8 +49,8 @@ pub fn steps(leaderless: &LeaderlessCluster) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::deploy::DeployError;
-    use crate::deploy::error::LeaderLoss;
+    use hoist_deploy::DeployError;
+    use hoist_deploy::error::LeaderLoss;
 
     fn leaderless(recovery: Recovery, away: &[&str]) -> LeaderlessCluster {
         let host_state = |host: &str, state: &str| (host.to_owned(), state.to_owned());

@@ -1,7 +1,7 @@
 //! Renders the steps of a rolling upgrade as a table or JSON.
 
 use super::tables::{Table, array};
-use crate::plan::operations::rolling::{Scales, UpgradeRequest};
+use hoist_plan::operations::rolling::{Scales, UpgradeRequest};
 
 /// Returns one line for each step with the number of replicas of both services.
 pub fn steps(upgrade: &UpgradeRequest, steps: &[Scales]) -> String {

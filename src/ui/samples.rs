@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::bootstrap::BootstrapProgress as Bootstrap;
-use crate::deploy::event::{Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
 use crate::hosts::CreateProgress;
+use hoist_deploy::event::{Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
 
 pub fn host(host: &str, progress: HostProgress) -> Event {
     Event::Host {
@@ -82,7 +82,7 @@ pub fn every_event() -> Vec<Event> {
         Event::Rolling {
             old: "blue".to_owned(),
             new: "green".to_owned(),
-            scales: crate::plan::operations::rolling::Scales { old: 2, new: 4 },
+            scales: hoist_plan::operations::rolling::Scales { old: 2, new: 4 },
         },
         Event::Published {
             service: "web".to_owned(),

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{style, text};
-use crate::deploy::commands::status::{HostStatus, VolumeStatus};
-use crate::plan::operations::rebalance::ReplicaMove;
+use hoist_deploy::commands::status::{HostStatus, VolumeStatus};
+use hoist_plan::operations::rebalance::ReplicaMove;
 
 /// Rows with headings. Cells may contain escape codes.
 #[derive(Debug, Clone)]
@@ -205,7 +205,7 @@ pub(super) fn json_lines(objects: impl IntoIterator<Item = Value>) -> String {
 }
 
 /// Renders a JSON array with one object per line.
-pub(super) fn array(objects: impl Iterator<Item = Value>) -> String {
+pub(crate) fn array(objects: impl Iterator<Item = Value>) -> String {
     let objects: Vec<String> = objects.map(|object| format!("  {object}")).collect();
     if objects.is_empty() {
         return "[]\n".to_owned();

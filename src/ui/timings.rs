@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::tables::Table;
 use super::words::{self, Tone};
-use crate::deploy::event::{Event, Timing, TimingLevel};
+use hoist_deploy::event::{Event, Timing, TimingLevel};
 
 /// The number of columns that stand for the whole command.
 const TIMELINE: usize = 30;
@@ -115,7 +115,7 @@ impl Timings {
 mod tests {
     use super::*;
     use crate::bootstrap::BootstrapProgress;
-    use crate::deploy::event::HostProgress;
+    use hoist_deploy::event::HostProgress;
 
     fn timings() -> Timings {
         let began = Instant::now();

@@ -1,6 +1,6 @@
 //! Renders the steps of a volume move.
 
-use crate::plan::operations::volume_move::{Stage, VolumeMove};
+use hoist_plan::operations::volume_move::{Stage, VolumeMove};
 
 /// Returns one line for each volume, and one for the services.
 pub fn steps(planned: &VolumeMove) -> String {

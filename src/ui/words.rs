@@ -2,13 +2,13 @@
 
 use super::{measure, plural, style, text};
 use crate::bootstrap::BootstrapProgress as Bootstrap;
-use crate::deploy::event::{
+use crate::hosts::CreateProgress;
+use hoist_compose::Place;
+use hoist_deploy::event::{
     ContainerProgress, Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress,
 };
-use crate::hosts::CreateProgress;
-use crate::plan::Difference;
-use crate::plan::operations::rolling::Scales;
-use hoist_compose::Place;
+use hoist_plan::Difference;
+use hoist_plan::operations::rolling::Scales;
 
 /// Maximum length of a build step. A `RUN` instruction may contain a whole script.
 const LONGEST_STEP: usize = 70;

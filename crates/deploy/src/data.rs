@@ -1,9 +1,9 @@
 //! Observes and protects the [data on hosts](hoist_plan::data), and keeps its records.
 
-pub(crate) mod guard;
-pub(crate) mod on_host;
-pub(crate) mod paths;
-pub(crate) mod remembered;
+pub mod guard;
+pub mod on_host;
+pub mod paths;
+pub mod remembered;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -83,12 +83,7 @@ async fn same_folder(
 
 /// Returns the data of a project on hosts that are gone, or down although their provider has not
 /// stopped them. Without a cluster, `observed` is empty, and only missing machines count.
-pub(crate) fn lost(
-    project: &Project,
-    operator: &Operator,
-    survey: &PoolSurvey,
-    mut observed: Observation,
-) -> Vec<LostData> {
+pub fn lost(project: &Project, operator: &Operator, survey: &PoolSurvey, mut observed: Observation) -> Vec<LostData> {
     remembered::add(project, operator, &mut observed);
     let machine = |name: &str| survey.existing.iter().find(|host| host.name == name);
     let is_missing =
@@ -105,7 +100,7 @@ pub(crate) fn lost(
 }
 
 /// Shows what [`lost`] returns, with the ways on.
-pub(crate) fn warn_of_lost(project: &Project, operator: &Operator, survey: &PoolSurvey, observed: Observation) {
+pub fn warn_of_lost(project: &Project, operator: &Operator, survey: &PoolSurvey, observed: Observation) {
     for lost in lost(project, operator, survey, observed) {
         warn(&lost, operator);
     }

@@ -138,7 +138,7 @@ impl Deployment {
     }
 
     /// Returns the engine for cluster calls. Without a cluster, this is the only engine.
-    pub(super) fn manager(&self) -> Result<&Engine, EngineError> {
+    pub fn manager(&self) -> Result<&Engine, EngineError> {
         let first = self.engines.hosts.values().next();
         self.engines
             .manager
@@ -197,7 +197,7 @@ impl Deployment {
 }
 
 /// Returns the engine of a host, or the error that it did not answer.
-pub(super) fn engine_of<'a>(engines: &'a Engines, host: &str) -> Result<&'a Engine, EngineError> {
+pub fn engine_of<'a>(engines: &'a Engines, host: &str) -> Result<&'a Engine, EngineError> {
     engines.hosts.get(host).ok_or_else(|| EngineError::Unreachable {
         engine: host.to_owned(),
         endpoint: "its Docker API".to_owned(),

@@ -2,8 +2,12 @@
 //!
 //! A partial failure does not undo the completed steps. The error lists what failed or was skipped.
 
+mod backup;
+mod patch;
 mod step;
 
+pub use backup::BackupError;
+pub use patch::EngineRefusal;
 pub use step::{RestoredReplicas, StepError, StepFailure};
 
 use super::state::lock::holder::{Holder, locked_subject};
@@ -13,7 +17,6 @@ use hoist_compose::{Place, Project};
 use hoist_engine::EngineError;
 use hoist_hosts::HostError;
 use hoist_plan::PlanError;
-use hoist_plan::operations::backup::BackupError;
 use hoist_plan::operations::in_service::{Decision, UpgradeState};
 use hoist_plan::operations::rolling::{Scales, UpgradeError};
 use hoist_plan::operations::volume_move::VolumeMoveError;
@@ -28,7 +31,7 @@ pub struct LocatedError {
 
 impl LocatedError {
     /// Adds its location in the project's files to each planning error.
-    pub(super) fn all(project: &Project, errors: Vec<PlanError>) -> DeployError {
+    pub fn all(project: &Project, errors: Vec<PlanError>) -> DeployError {
         let place = |error: &PlanError| project.places.nearest(&error.path()?).cloned();
         let located = errors.into_iter().map(|error| LocatedError {
             place: place(&error),
@@ -268,10 +271,7 @@ pub enum DeployError {
     Silent { silent: Vec<EngineError> },
     /// `hosts patch --engine` must not or cannot install the version.
     #[error("cannot install Docker {version}: {refusal}")]
-    EngineRefused {
-        version: String,
-        refusal: hoist_plan::operations::host_patches::EngineRefusal,
-    },
+    EngineRefused { version: String, refusal: EngineRefusal },
     /// The pool has no host with this name.
     #[error("no host `{host}` in pool `{pool}`")]
     NoSuchHost {

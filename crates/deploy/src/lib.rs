@@ -6,14 +6,14 @@
 
 mod builders;
 pub mod commands;
-mod data;
+pub mod data;
 pub mod deployment;
 pub mod error;
 pub mod event;
 pub mod hosts;
 pub mod operator;
 pub mod pipeline;
-mod session;
+pub mod session;
 pub mod state;
 pub mod steps;
 mod timing;

@@ -112,11 +112,7 @@ impl Operator {
     }
 
     /// Runs `work` until the operator interrupts. `subject` names it in the error.
-    pub(super) async fn unless_interrupted<T>(
-        &self,
-        subject: &str,
-        work: impl Future<Output = T>,
-    ) -> Result<T, DeployError> {
+    pub async fn unless_interrupted<T>(&self, subject: &str, work: impl Future<Output = T>) -> Result<T, DeployError> {
         let done = self.interrupt.run_until_cancelled(work).await;
         done.ok_or_else(|| DeployError::Interrupted {
             unfinished: vec![subject.to_owned()],
@@ -170,7 +166,7 @@ impl Operator {
     }
 
     /// Reports the progress of a host.
-    pub(super) fn report_host(&self, host: &str, progress: HostProgress) {
+    pub fn report_host(&self, host: &str, progress: HostProgress) {
         self.events.emit(Event::Host {
             host: host.to_owned(),
             progress,

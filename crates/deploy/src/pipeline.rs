@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 pub use planner::Planned;
-pub(crate) use planner::{Hosts, Locking, Planner};
+pub use planner::{Hosts, Locking, Planner};
 
 use crate::error::{DeployError, HostFailure};
 use crate::operator::Operator;
@@ -37,7 +37,7 @@ use hoist_plan::Plan;
 
 /// One command on one project.
 #[derive(Clone, Copy)]
-pub(crate) struct Command<'a> {
+pub struct Command<'a> {
     pub project: &'a Arc<Project>,
     pub operator: &'a Operator,
     /// The name in the final message. A command without one has no such message.
@@ -56,7 +56,7 @@ impl Command<'_> {
     }
 
     /// Does the same as [`Self::change`] for a caller that has more to do under the lock.
-    pub(crate) async fn change_with<P: Planner>(self, planner: &P, lock: &Lock) -> Result<Done<P>, DeployError> {
+    pub async fn change_with<P: Planner>(self, planner: &P, lock: &Lock) -> Result<Done<P>, DeployError> {
         let mut run = Run::new(self, planner.intent(), Some(lock));
         loop {
             match Box::pin(run.stages(planner)).await {
@@ -93,7 +93,7 @@ pub(crate) async fn dry_run<P: Planner>(
 }
 
 /// The result of the stages.
-pub(crate) struct Done<P: Planner> {
+pub struct Done<P: Planner> {
     pub session: Arc<Session>,
     pub planned: Planned<P::Sequence>,
 }

@@ -66,7 +66,7 @@ fn has_silent_hosts(observed: &Observation) -> bool {
 }
 
 /// The context of a command whose hosts are ready.
-pub(crate) struct Session {
+pub struct Session {
     pub project: Arc<Project>,
     pub operator: Operator,
     pub pool: Pool,
@@ -137,7 +137,7 @@ impl Session {
     ///
     /// Waits until a silent host of the cluster answers or is marked as down, because its replicas
     /// then start on other hosts. Also gives a newly elected leader time to hear from all hosts.
-    pub(super) fn observe(&self) -> BoxFuture<'_, Result<Observation, DeployError>> {
+    pub fn observe(&self) -> BoxFuture<'_, Result<Observation, DeployError>> {
         Box::pin(async {
             let (project, engines, started) = (&*self.project, &self.pool.engines, Instant::now());
             let mut observed = loop {
@@ -191,7 +191,7 @@ impl Session {
     }
 
     /// Returns the context that steps need to run.
-    pub(super) fn deployment(&self) -> Deployment {
+    pub fn deployment(&self) -> Deployment {
         let mut deployment = Deployment::new(
             Arc::clone(&self.project),
             &self.operator,
@@ -232,7 +232,7 @@ impl Session {
     }
 
     /// Plans and executes one step of a sequence on the present state. Returns the number of changes.
-    pub(super) async fn apply(&self, intent: &Intent) -> Result<usize, DeployError> {
+    pub async fn apply(&self, intent: &Intent) -> Result<usize, DeployError> {
         let plan = self.plan(&self.observe().await?, intent)?;
         execute::execute(&plan, &self.deployment()).await
     }

@@ -5,12 +5,10 @@
 
 mod affinity;
 pub mod comparison;
-mod containers;
+pub mod containers;
 pub mod data;
 pub mod dependencies;
-pub mod diagnosis;
 pub mod digest;
-pub mod drill;
 pub mod engine_releases;
 mod engine_types;
 pub mod error;
@@ -26,7 +24,7 @@ pub mod registry_mirror;
 pub mod replacement;
 pub mod resources;
 mod running_service;
-pub mod survival;
+pub mod shell;
 pub mod swarm;
 
 use std::collections::{BTreeMap, BTreeSet};

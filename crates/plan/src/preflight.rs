@@ -11,7 +11,7 @@ pub mod external;
 pub mod hosts;
 mod names;
 mod networks;
-pub(crate) mod placeholders;
+pub mod placeholders;
 mod ports;
 mod replicas;
 pub mod requirements;

@@ -4,9 +4,9 @@
 use std::io;
 
 use super::CliError;
-use crate::deploy::DeployError;
-use crate::deploy::error::{HostFailure, HostFailureCause};
 use hoist_compose::Diagnostic;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::{HostFailure, HostFailureCause};
 use hoist_test_support::compose_text;
 
 /// An error as a command returns it.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use super::CliError;
 use super::samples::{Sample, all};
-use crate::cli::commands::doctor;
 use crate::cli::{interrupt, panic};
+use crate::commands::doctor;
 use crate::ui::output::tests::{captured, plain};
 
 const MESSAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli/error/messages.txt");

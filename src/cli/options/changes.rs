@@ -10,10 +10,9 @@ use crate::cli::options::builder::BuilderOption;
 use crate::cli::options::global;
 use crate::cli::options::images::ImageArguments;
 use crate::cli::settings::{Settings, is_true};
-use crate::deploy;
-use crate::plan::{Consequence, UpOptions};
 use crate::ui::output::Output;
 use hoist_compose::Project;
+use hoist_plan::{Consequence, UpOptions};
 
 /// Options that select which existing objects are replaced or removed.
 #[derive(Debug, Args)]
@@ -23,7 +22,7 @@ pub struct ChangeOptions {
     #[command(flatten)]
     pub builder: BuilderOption,
     /// Override the number of replicas of a service
-    #[arg(long, value_name = "SERVICE=N", value_parser = crate::cli::commands::scale::parse_scale)]
+    #[arg(long, value_name = "SERVICE=N", value_parser = crate::commands::scale::parse_scale)]
     scale: Vec<(String, u64)>,
     /// Replace all replicas of the named services, even without changes
     #[arg(long)]
@@ -99,7 +98,7 @@ pub async fn ask_about_volumes(project: &Project, options: &mut UpOptions, setti
     }
     let operator = settings.read_only_operator(output);
     // The deployment reports why there is no plan.
-    let Ok(plan) = deploy::commands::plan_up::plan(project, &operator, &(&*options).into(), |_| {}).await else {
+    let Ok(plan) = hoist_deploy::commands::plan_up::plan(project, &operator, &(&*options).into(), |_| {}).await else {
         return;
     };
     let mut changed = false;

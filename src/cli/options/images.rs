@@ -4,8 +4,8 @@ use std::ffi::OsString;
 
 use clap::{Args, ValueEnum};
 
-use crate::plan::resources::images::ImageOptions;
 use hoist_compose::model::PullPolicy;
+use hoist_plan::resources::images::ImageOptions;
 
 /// When images are built and pulled.
 #[derive(Debug, Clone, Default, Args)]

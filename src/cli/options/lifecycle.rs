@@ -6,8 +6,8 @@ use crate::cli::error::CliError;
 use crate::cli::options::global;
 use crate::cli::settings::Settings;
 use crate::cli::{discovery, project};
-use crate::deploy::commands::selection::Selection;
 use crate::ui::output::Output;
+use hoist_deploy::commands::selection::Selection;
 
 /// The replicas that a command acts on.
 #[derive(Debug, Args)]

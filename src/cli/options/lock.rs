@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::deploy::Operator;
+use hoist_deploy::Operator;
 
 /// Behaviour if another command holds the lock.
 #[derive(Debug, Default, Args)]

@@ -5,9 +5,9 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::deploy::commands::access::HostAccess;
-use crate::deploy::commands::selection::{Replica, Selection};
 use crate::ui::output::Output;
+use hoist_deploy::commands::access::HostAccess;
+use hoist_deploy::commands::selection::{Replica, Selection};
 
 /// The choice among the replicas.
 #[derive(Debug, Args)]

@@ -8,8 +8,8 @@ use jiff::tz::TimeZone;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::deploy::commands::selection::Selection;
 use crate::ui::output::Output;
+use hoist_deploy::commands::selection::Selection;
 
 /// The services and hosts to show.
 #[derive(Debug, Args)]

@@ -5,8 +5,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::options::lock::LockArguments;
 use crate::cli::settings::Settings;
-use crate::deploy::event::Events;
-use crate::deploy::operator::Operator;
+use hoist_deploy::event::Events;
+use hoist_deploy::operator::Operator;
 
 /// Wait options of these commands.
 #[derive(Debug, Default, Args)]

@@ -4,7 +4,7 @@ use super::super::output::tests::{captured, terminal};
 use super::super::samples::{converging, every_event, finished, host, image, resource, service};
 use super::*;
 use crate::bootstrap::BootstrapProgress as Bootstrap;
-use crate::deploy::event::{HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
+use hoist_deploy::event::{HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
 
 fn board(events: impl IntoIterator<Item = (u64, Event)>) -> Board {
     let mut board = Board::default();

@@ -8,9 +8,9 @@ use ratatui::text::Line;
 use ratatui::widgets::{Block, Borders, Paragraph, Row, Table};
 
 use super::{InputMode, View};
-use crate::deploy::commands::monitor::MeasuredReplica;
 use crate::ui::measure::{binary_size, decimal_size};
 use crate::visible;
+use hoist_deploy::commands::monitor::MeasuredReplica;
 use hoist_engine::observation::Health;
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::plan::Plan;
 use crate::ui::{plural, style, text};
 use hoist_compose::model::Cidr;
+use hoist_plan::Plan;
 
 fn names(subnets: &[Cidr]) -> Vec<String> {
     subnets.iter().map(Cidr::to_string).collect()

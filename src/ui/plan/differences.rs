@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 
-use crate::plan::comparison::Values;
-use crate::plan::{Consequence, Difference, Reason};
+use hoist_plan::comparison::Values;
+use hoist_plan::{Consequence, Difference, Reason};
 
 /// Returns the differences that the text of the reason does not contain.
 pub(super) fn listed(reason: &Reason) -> &[Difference] {

@@ -2,10 +2,10 @@
 
 use super::differences;
 use crate::hosts::ResourceAction;
-use crate::plan::ingress::{IngressChange, IngressPlan};
-use crate::plan::resources::project_files;
-use crate::plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
 use crate::ui::{measure, plural, style};
+use hoist_plan::ingress::{IngressChange, IngressPlan};
+use hoist_plan::resources::project_files;
+use hoist_plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PlanSection {
@@ -249,7 +249,7 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
                 if *is_new { Effect::Create } else { Effect::Change },
                 "settle_registry_mirror",
                 "mirror",
-                crate::plan::registry_mirror::NAME,
+                hoist_plan::registry_mirror::NAME,
             )
         },
         Action::SettleIngress { ingress } => PlanLine {
@@ -259,7 +259,7 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
                 ingress_effect(ingress),
                 "settle_ingress",
                 "ingress",
-                crate::plan::ingress::NAME,
+                hoist_plan::ingress::NAME,
             )
         },
         Action::RemoveNetwork { name, host, .. } => PlanLine {

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::plan::{
+use hoist_compose::source::Source;
+use hoist_engine::{ImageName, models};
+use hoist_plan::{
     Action, ContainerPlan, ContainerReplacement, NetworkPlan, Note, ObjectKind, ObjectPlan, Readiness, ServicePlan,
     UpdatePace, VolumePlan,
 };
-use hoist_compose::source::Source;
-use hoist_engine::{ImageName, models};
 
 fn plain(plan: &Plan) -> String {
     anstream::adapter::strip_str(&render(plan)).to_string()

@@ -6,19 +6,21 @@ use crate::architecture::imports::{Imports, module_of};
 
 /// The modules of `src/`, from the lowest layer to the highest. The layers below them are crates,
 /// whose manifests say what they may use.
-const LAYERS: [&str; 3] = ["ui", "cli", "main"];
+const LAYERS: [&[&str]; 4] = [&["ui"], &["cli", "commands"], &["public_paths"], &["main"]];
+/// The only import upwards: `ui` exports the output of some commands under its own path.
+const RE_EXPORT: (&str, &str) = ("src/ui/mod.rs", "src/public_paths.rs");
 
 /// Returns the imports that lead to a higher layer.
 pub fn against_layers(imports: &Imports) -> Vec<String> {
     let layer = |module| {
-        let layer = LAYERS.iter().position(|name| *name == module);
+        let layer = LAYERS.iter().position(|names| names.contains(&module));
         layer.unwrap_or_else(|| panic!("add `{module}` to `LAYERS` and to docs/internals/architecture.md"))
     };
     let is_allowed = |&(from, to): &(_, _)| match (module_of(from).first(), module_of(to).first()) {
         (Some(&from), Some(&to)) => layer(from) >= layer(to),
         _ => true,
     };
-    let refused = pairs(imports).filter(|pair| !is_allowed(pair));
+    let refused = pairs(imports).filter(|pair| !is_allowed(pair) && *pair != RE_EXPORT);
     refused.map(|(from, to)| format!("{from} -> {to}")).collect()
 }
 

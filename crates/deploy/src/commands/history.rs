@@ -274,7 +274,7 @@ async fn former(
 }
 
 /// Returns the intent to run the exact images and numbers of replicas of a revision.
-pub(super) fn intent_of(former: &Project, revision: &Revision) -> Intent {
+pub fn intent_of(former: &Project, revision: &Revision) -> Intent {
     let services = &revision.applied.services;
     // Revisions count the containers of global services too, but these cannot be scaled.
     let is_global = |name: &String| {

@@ -293,7 +293,7 @@ fn nodes_of(
     Ok((manager, nodes))
 }
 
-pub(super) fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) -> Result<Vec<&'a Host>, DeployError> {
+pub fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) -> Result<Vec<&'a Host>, DeployError> {
     if let Some(unknown) = names.iter().find(|name| !all.iter().any(|host| host.name == **name)) {
         return Err(DeployError::NoSuchHost {
             host: unknown.clone(),
@@ -305,7 +305,7 @@ pub(super) fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) ->
 }
 
 /// Fails if the project has no `x-hosts`, and so no pool.
-pub(crate) fn needs_groups(project: &Project) -> Result<(), DeployError> {
+pub fn needs_groups(project: &Project) -> Result<(), DeployError> {
     if project.hosts.is_empty() {
         return Err(DeployError::NoGroups {
             project: project.name.clone(),
@@ -314,7 +314,7 @@ pub(crate) fn needs_groups(project: &Project) -> Result<(), DeployError> {
     Ok(())
 }
 
-pub(super) fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> {
+pub fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> {
     if failed.is_empty() {
         return Ok(());
     }
@@ -325,19 +325,13 @@ pub(super) fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), Deploy
     })
 }
 
-pub(super) fn interrupted() -> DeployError {
+pub fn interrupted() -> DeployError {
     DeployError::Interrupted {
         unfinished: vec!["the hosts".into()],
     }
 }
 
-pub(super) fn finished(
-    command: &'static str,
-    project: &Project,
-    operator: &Operator,
-    changes: usize,
-    started: Instant,
-) {
+pub fn finished(command: &'static str, project: &Project, operator: &Operator, changes: usize, started: Instant) {
     operator.events.emit(Event::Finished {
         command,
         project: project.name.clone(),

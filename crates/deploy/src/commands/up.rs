@@ -76,7 +76,7 @@ async fn run(
 }
 
 /// Makes hosts and services match a Compose file, as far as the intent asks for it.
-pub(super) struct FromFile<'a> {
+pub struct FromFile<'a> {
     pub intent: &'a Intent,
     /// The contents of a revision or backup. `None`: those of the project's files.
     pub contents: Option<&'a Contents>,

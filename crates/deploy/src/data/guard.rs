@@ -110,7 +110,7 @@ impl NewNode<'_> {
 }
 
 /// Makes sure that a pinned service does not start on a host.
-pub(crate) async fn keep_off(manager: &Engine, service: &ObservedService, host: &str) -> Result<(), EngineError> {
+pub async fn keep_off(manager: &Engine, service: &ObservedService, host: &str) -> Result<(), EngineError> {
     if pin::without_host(service, host).is_none() {
         return Ok(());
     }

@@ -18,7 +18,7 @@ use hoist_plan::swarm::pin;
 
 /// What is known about the paths of a pool before a host is asked.
 #[derive(Default)]
-pub(crate) struct KnownPaths {
+pub struct KnownPaths {
     records: Vec<DataRecord>,
     services: Vec<ObservedService>,
     /// Projects that may have copies although nothing of them runs.

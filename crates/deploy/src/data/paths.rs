@@ -10,7 +10,7 @@ use hoist_engine::{Engine, EngineError, Engines, Observation};
 use hoist_plan::data::DataSource;
 
 /// Returns what a host has at a path.
-pub(crate) async fn content(engine: &Engine, path: &str) -> Result<PathContent, EngineError> {
+pub async fn content(engine: &Engine, path: &str) -> Result<PathContent, EngineError> {
     // Only a replica knows the path that Swarm makes of a placeholder.
     if let Some((start, _)) = path.split_once("{{") {
         let folder = &start[..=start.rfind('/').unwrap_or_default()];
@@ -35,7 +35,7 @@ pub(crate) async fn content(engine: &Engine, path: &str) -> Result<PathContent, 
 }
 
 /// Returns the path at which a host has a source. Until it has a copy, that is the former path.
-pub(crate) async fn in_use<'a>(engine: &Engine, source: &'a DataSource) -> Result<&'a str, EngineError> {
+pub async fn in_use<'a>(engine: &Engine, source: &'a DataSource) -> Result<&'a str, EngineError> {
     match &source.former_path {
         Some(former) if !engine.has_path(&source.name).await? => Ok(former),
         _ => Ok(&source.name),
@@ -43,7 +43,7 @@ pub(crate) async fn in_use<'a>(engine: &Engine, source: &'a DataSource) -> Resul
 }
 
 /// Adds to an observation what its hosts have at the paths among these sources.
-pub(crate) async fn examine<'a>(
+pub async fn examine<'a>(
     sources: impl IntoIterator<Item = &'a DataSource>,
     engines: &Engines,
     observed: &mut Observation,
@@ -69,7 +69,7 @@ async fn with_host(engine: &Engine, source: &DataSource) -> Result<(String, Path
 }
 
 /// Deletes a path, and the host's record of the files that Hoist has copied there.
-pub(crate) async fn delete(engine: &Engine, path: &str) -> Result<(), EngineError> {
+pub async fn delete(engine: &Engine, path: &str) -> Result<(), EngineError> {
     if engine.has_path(path).await? {
         engine.delete_path(path).await?;
     }

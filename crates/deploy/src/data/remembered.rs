@@ -43,7 +43,7 @@ pub(super) fn update(project: &Project, operator: &Operator, observed: &mut Obse
     }
 }
 
-pub(crate) fn store(project: &Project, operator: &Operator, records: &[DataRecord]) {
+pub fn store(project: &Project, operator: &Operator, records: &[DataRecord]) {
     let path = file(project, operator);
     if read(&path) != records
         && let Err(error) = json_file::write(&path, &records)

@@ -28,10 +28,10 @@ use hoist_hosts::{CreateProgress, Host, HostRequest};
 use hoist_plan::operations::host_updates;
 
 /// Time limit for a node to rejoin its cluster. With a running engine, it takes much less.
-pub(crate) const REJOIN_TIMEOUT: Duration = Duration::from_secs(90);
+pub const REJOIN_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The context for changing the hosts of one project.
-pub(crate) struct HostChangeContext<'a> {
+pub struct HostChangeContext<'a> {
     pub project: &'a Project,
     pub operator: &'a Operator,
     pub providers: &'a Providers,
@@ -55,7 +55,7 @@ pub(super) struct Connected {
 
 impl<'a> HostChangeContext<'a> {
     /// Creates the context for a surveyed pool. Engines restart in turns, and no host rejoins.
-    pub(crate) fn new(project: &'a Project, operator: &'a Operator, survey: &'a PoolSurvey) -> Self {
+    pub fn new(project: &'a Project, operator: &'a Operator, survey: &'a PoolSurvey) -> Self {
         HostChangeContext {
             project,
             operator,

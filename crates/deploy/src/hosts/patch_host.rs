@@ -10,7 +10,18 @@ use hoist_bootstrap::{BootstrapProgress, BootstrapSettings, OnBootstrapProgress,
 use hoist_engine::Engine;
 use hoist_engine::error::cause_chain;
 use hoist_hosts::Host;
-use hoist_plan::operations::host_patches::HostPatch;
+
+/// The work of one host's turn, in this order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct HostPatch {
+    pub packages: bool,
+    /// The engine version to install.
+    pub install: Option<String>,
+    /// Restart the engine, also without an installation.
+    pub restart: bool,
+    /// The id of the boot that a reboot has to end.
+    pub reboot: Option<String>,
+}
 
 /// Updates a drained host. `turn` names all hosts of its turn. The bootstrap at the end verifies
 /// the engine.
@@ -53,7 +64,7 @@ pub(super) async fn update(
 }
 
 /// Returns the means to run the steps of a patch on a host.
-pub(crate) fn access<'a>(
+pub fn access<'a>(
     host: &'a Host,
     settings: &'a BootstrapSettings,
     operator: &'a Operator,
@@ -69,7 +80,7 @@ pub(crate) fn access<'a>(
 }
 
 /// Reports a failed step, and returns it as the failure of its host.
-pub(crate) fn failure(host: &Host, operator: &Operator, error: impl Into<HostFailureCause>) -> HostFailure {
+pub fn failure(host: &Host, operator: &Operator, error: impl Into<HostFailureCause>) -> HostFailure {
     let error = error.into();
     let reason = cause_chain(&error);
     operator.report_host(&host.name, HostProgress::Failed { reason });

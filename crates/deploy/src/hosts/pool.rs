@@ -32,7 +32,7 @@ use hoist_plan::operations::hosts::HostsSituation;
 use hoist_plan::resources::host_data::RetainedHost;
 use hoist_plan::{self as plan, Note, Reason, Step};
 pub use surveying::survey;
-pub(crate) use surveying::{providers, survey_unchecked};
+pub use surveying::{providers, survey_unchecked};
 
 /// The hosts that a project runs on, and the engines that answer.
 pub struct Pool {
@@ -51,7 +51,7 @@ pub struct Pool {
 impl Pool {
     /// Returns the number of existing and requested hosts. A failed host may exist nevertheless,
     /// but counts once.
-    pub(crate) fn host_count(&self) -> usize {
+    pub fn host_count(&self) -> usize {
         let is_there = |failure: &&HostFailure| self.hosts.iter().any(|host| host.name == failure.host);
         self.hosts.len() + self.failed.iter().filter(|failure| !is_there(failure)).count()
     }
@@ -105,16 +105,16 @@ pub struct PoolSurvey {
     pub not_replaced: Vec<RetainedHost>,
     /// Number of hosts that should manage the cluster.
     pub managers: usize,
-    pub(crate) tunnels: Vec<Arc<Tunnel>>,
+    pub tunnels: Vec<Arc<Tunnel>>,
     pub(crate) providers: Arc<Providers>,
-    pub(crate) certificate_store: Arc<CertificateStore>,
+    pub certificate_store: Arc<CertificateStore>,
     /// Whether this machine may use the pool.
-    pub(crate) access: Result<(), TrustError>,
+    pub access: Result<(), TrustError>,
 }
 
 impl PoolSurvey {
     /// Fails if this machine may not use the pool. It may read a pool that is not migrated yet.
-    pub(crate) fn check_access(&self, operator: &Operator) -> Result<(), DeployError> {
+    pub fn check_access(&self, operator: &Operator) -> Result<(), DeployError> {
         let pool = self.certificate_store.pool();
         match self.access.clone() {
             Err(error @ TrustError::NotMigrated) if operator.read_only && self.engines.manager.is_some() => {
@@ -186,7 +186,7 @@ impl PoolSurvey {
 
     /// Returns the error for a cluster in which no manager answers or no answering manager has a
     /// leader.
-    pub(crate) fn not_ready(&self, project: &Project) -> DeployError {
+    pub fn not_ready(&self, project: &Project) -> DeployError {
         let pool = project.pool.name.clone();
         let reasons: Vec<String> = self.quorum.tls_failures().into_values().collect();
         if !reasons.is_empty() {
@@ -254,7 +254,7 @@ impl PoolSurvey {
 
     /// Returns whether hosts belong to a cluster or may belong to one. A second cluster would
     /// abandon the services of the first one and their data.
-    pub(crate) fn may_have_a_cluster(&self) -> bool {
+    pub fn may_have_a_cluster(&self) -> bool {
         let may = |answer: &QuorumAnswer| answer.is_member() || matches!(answer, QuorumAnswer::Silent(_));
         self.quorum.answers.values().any(may) || self.existing.iter().any(|host| !host.running)
     }
@@ -264,7 +264,7 @@ impl PoolSurvey {
     /// # Errors
     ///
     /// The same as [`reached`].
-    pub(crate) fn to_pool(&self, project: &Project) -> Result<Pool, DeployError> {
+    pub fn to_pool(&self, project: &Project) -> Result<Pool, DeployError> {
         if self.existing.is_empty() {
             return Err(DeployError::NoHosts {
                 pool: project.pool.name.clone(),
@@ -362,7 +362,7 @@ pub fn reached<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
     })
 }
 
-pub(crate) fn without_hosts(engine: Engine) -> Pool {
+pub fn without_hosts(engine: Engine) -> Pool {
     let hosts = IndexMap::from([(engine.name.clone(), engine)]);
     Pool {
         hosts: Vec::new(),

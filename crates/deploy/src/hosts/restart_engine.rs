@@ -19,7 +19,7 @@ const REQUEST: &str = "touch /etc/hoist/unfinished";
 /// # Errors
 ///
 /// The host has other pending changes, its engine must not stop now, or the update fails.
-pub(crate) async fn restart_engine(project: &Project, operator: &Operator, name: &str) -> Result<(), DeployError> {
+pub async fn restart_engine(project: &Project, operator: &Operator, name: &str) -> Result<(), DeployError> {
     lock::while_holding_pool(operator, async |lock, operator| {
         restart(project, operator, name, lock).await
     })

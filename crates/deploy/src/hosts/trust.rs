@@ -17,7 +17,7 @@ use hoist_hosts::Host;
 const WARN_BEFORE: i64 = 180 * pki::DAY;
 
 /// Returns a function that converts an error about this pool.
-pub(crate) fn of_pool(pool: &str) -> impl Fn(TrustError) -> DeployError + Copy {
+pub fn of_pool(pool: &str) -> impl Fn(TrustError) -> DeployError + Copy {
     move |error| DeployError::Cluster(error.of_pool(pool))
 }
 

@@ -20,6 +20,7 @@ use super::serving;
 use super::{outages, patch_host};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
+use crate::hosts::patch_host::HostPatch;
 use crate::operator::Operator;
 use crate::state::signing;
 use hoist_bootstrap::ReadyHost;
@@ -28,7 +29,6 @@ use hoist_engine::observation::{ObservedNode, ObservedService};
 use hoist_engine::wait::{Progress as Waiting, wait_until};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_hosts::Host;
-use hoist_plan::operations::host_patches::HostPatch;
 use hoist_plan::operations::host_updates;
 
 const INTERVAL: Duration = Duration::from_millis(300);
@@ -49,7 +49,7 @@ pub(crate) async fn update(work: &HostChangeContext<'_>, hosts: Vec<Host>, pool:
 /// # Errors
 ///
 /// The same as [`update`].
-pub(crate) async fn update_with_patches(
+pub async fn update_with_patches(
     work: &HostChangeContext<'_>,
     hosts: Vec<Host>,
     patches: &BTreeMap<String, HostPatch>,

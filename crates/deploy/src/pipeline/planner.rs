@@ -14,7 +14,7 @@ use hoist_engine::Observation;
 use hoist_plan::{Intent, Plan};
 
 /// What a command does with the hosts.
-pub(crate) enum Hosts {
+pub enum Hosts {
     /// It creates, prepares and removes hosts until they match the file.
     AsInFile(HostOptions),
     AsTheyAre,
@@ -22,7 +22,7 @@ pub(crate) enum Hosts {
 
 /// When a command takes the project's lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Locking {
+pub enum Locking {
     First,
     /// As soon as it may change something.
     IfChanging,
@@ -30,7 +30,11 @@ pub(crate) enum Locking {
 }
 
 /// The part of a command that the pipeline does not know.
-pub(crate) trait Planner: Sync {
+#[expect(
+    async_fn_in_trait,
+    reason = "the pipeline is generic over its planner, and spawns no task"
+)]
+pub trait Planner: Sync {
     /// The steps that must run one after another, each on the result of the one before.
     type Sequence: Send + Sync;
 
@@ -122,7 +126,7 @@ pub struct Planned<Sequence> {
 }
 
 impl<Sequence> Planned<Sequence> {
-    pub(crate) fn new(plan: Plan, sequence: Sequence) -> Self {
+    pub fn new(plan: Plan, sequence: Sequence) -> Self {
         Planned {
             plan,
             sequence,

@@ -2,9 +2,9 @@
 //!
 //! Contents go to engines only. They never appear in `Debug` output, events or errors.
 
-pub(crate) mod bind_sources;
+pub mod bind_sources;
 mod certificates;
-pub(crate) mod in_cluster;
+pub mod in_cluster;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ pub struct Contents {
     pub config_digests: BTreeMap<String, String>,
     pub secret_digests: BTreeMap<String, String>,
     /// The sources of bind mounts, by their path in the project folder.
-    pub(crate) sources: BTreeMap<PathBuf, bind_sources::BindSource>,
+    pub sources: BTreeMap<PathBuf, bind_sources::BindSource>,
 }
 
 impl std::fmt::Debug for Contents {
@@ -67,7 +67,7 @@ impl Contents {
     }
 
     /// Adds a content that comes from no file.
-    pub(crate) fn insert(&mut self, kind: ObjectKind, key: &str, content: Vec<u8>) {
+    pub fn insert(&mut self, kind: ObjectKind, key: &str, content: Vec<u8>) {
         let all = match kind {
             ObjectKind::Config => &mut self.configs,
             ObjectKind::Secret => &mut self.secrets,
@@ -81,7 +81,7 @@ impl Contents {
     }
 
     /// Returns the key of a content that [`Contents::with_files`] would read.
-    pub(crate) fn first_missing(&self, project: &Project) -> Option<String> {
+    pub fn first_missing(&self, project: &Project) -> Option<String> {
         let objects = used(project).filter(|(_, _, object)| !object.external);
         let certificates = certificates::all(project).map(|(key, ..)| (ObjectKind::Secret, key));
         let mut all = objects.map(|(kind, key, _)| (kind, key.clone())).chain(certificates);
@@ -153,7 +153,7 @@ pub(crate) fn content_of(kind: &'static str, key: &str, object: &FileObject) -> 
     }
 }
 
-pub(crate) fn keyed_digest(key: &[u8], content: &[u8]) -> String {
+pub fn keyed_digest(key: &[u8], content: &[u8]) -> String {
     // HMAC accepts keys of any length, so this never fails.
     let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(key) else {
         return String::new();

@@ -30,7 +30,7 @@ pub(crate) fn of_project(project: &Project, operator: &Operator) -> Result<Vec<u
 }
 
 /// Returns the key of a project's pool, whether the project needs digests or not.
-pub(crate) fn of_pool(project: &Project, operator: &Operator) -> Result<Vec<u8>, DeployError> {
+pub fn of_pool(project: &Project, operator: &Operator) -> Result<Vec<u8>, DeployError> {
     of(&operator.state, Some(&project.pool.name))
 }
 

@@ -25,7 +25,7 @@ pub struct KnownProject {
 /// # Errors
 ///
 /// The state directory cannot be written.
-pub(crate) fn remember(state: &Path, project: &Project) -> Result<(), DeployError> {
+pub fn remember(state: &Path, project: &Project) -> Result<(), DeployError> {
     let known = KnownProject {
         directory: project.directory.clone(),
         compose: project.hosts_part.clone(),

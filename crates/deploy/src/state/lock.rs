@@ -19,9 +19,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-pub(crate) use all_projects::{projects_in_cluster, while_holding_all};
-use holder::{Holder, locked_subject};
-pub(crate) use pool_lock::while_holding_pool;
+pub use all_projects::{projects_in_cluster, while_holding_all};
+pub use holder::{Holder, locked_subject};
+pub use pool_lock::while_holding_pool;
 
 use self::cluster::ClusterLock;
 use self::file::FileLock;
@@ -53,7 +53,7 @@ const KEEP_LIMIT: Duration = Duration::from_secs(5);
 /// # Errors
 ///
 /// The errors of `work`; [`DeployError::LockLost`] if it stopped because the lock was lost.
-pub(crate) async fn while_holding<T>(
+pub async fn while_holding<T>(
     project: &str,
     operator: &Operator,
     command: &str,
@@ -121,7 +121,7 @@ async fn remove(name: &str, command: &str, project: &Project, operator: &Operato
 
 /// How the lock was taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Acquisition {
+pub enum Acquisition {
     AtOnce,
     /// Another command held the lock first, so earlier observations may be outdated.
     AfterWaiting,
@@ -146,7 +146,7 @@ pub(crate) enum LockCheck {
 }
 
 /// A lock, which may not be taken yet.
-pub(crate) struct Lock {
+pub struct Lock {
     /// The name of the project, or [`labels::LOCK_OF_POOL`].
     project: String,
     operator: Operator,
@@ -195,7 +195,7 @@ impl Lock {
     /// # Errors
     ///
     /// The same as [`pool::reached`] and [`Lock::take`].
-    pub(crate) async fn reach(&self, project: &Project, operator: &Operator) -> Result<Pool, DeployError> {
+    pub async fn reach(&self, project: &Project, operator: &Operator) -> Result<Pool, DeployError> {
         loop {
             let pool = pool::reached(project, operator).await?;
             // The previous holder may have changed the hosts.
@@ -261,7 +261,7 @@ impl Lock {
     ///
     /// [`DeployError::Locked`] if another command holds the lock and the operator does not wait;
     /// [`DeployError::NewerFormat`].
-    pub(crate) async fn take(&self, pool: &Pool) -> Result<Acquisition, DeployError> {
+    pub async fn take(&self, pool: &Pool) -> Result<Acquisition, DeployError> {
         self.take_with_engines(&pool.engines, &pool.tunnels).await
     }
 

@@ -1,17 +1,16 @@
 //! State that outlives a command: locks, revisions, audit records, known projects and digests.
 
 pub mod audit;
-pub mod backup_file;
 pub(crate) mod brought_images;
 pub(crate) mod built_from;
 pub mod command_text;
 pub mod contents;
-pub(crate) mod digest_key;
+pub mod digest_key;
 pub(crate) mod first_reads;
 pub(crate) mod format;
 pub(super) mod json_file;
 pub mod known_projects;
 pub mod lock;
-pub(crate) mod paused_for_save;
-pub(crate) mod revisions;
+pub mod paused_for_save;
+pub mod revisions;
 pub(crate) mod signing;

@@ -9,7 +9,7 @@ use hoist_engine::objects::object_name;
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 
 /// The paused containers of one host.
-pub(crate) struct PausedContainers {
+pub struct PausedContainers {
     config: String,
     host: String,
     /// Their names by id.
@@ -17,7 +17,7 @@ pub(crate) struct PausedContainers {
 }
 
 /// Stores the names of containers by id, before they are paused.
-pub(crate) async fn store(manager: &Engine, host: &str, names: &BTreeMap<String, String>) -> Result<(), EngineError> {
+pub async fn store(manager: &Engine, host: &str, names: &BTreeMap<String, String>) -> Result<(), EngineError> {
     let list = serde_json::json!((host, names)).to_string();
     let own = [(labels::PAUSED_FOR_SAVE.to_owned(), "true".to_owned())].into();
     let name = object_name(&format!("hoist-paused-for-save-{host}"));
@@ -26,7 +26,7 @@ pub(crate) async fn store(manager: &Engine, host: &str, names: &BTreeMap<String,
 
 /// Returns the stored lists. They are signed, so only a newer version can have stored one that this
 /// version cannot read. That one stays.
-pub(crate) async fn all(manager: &Engine) -> Result<Vec<PausedContainers>, EngineError> {
+pub async fn all(manager: &Engine) -> Result<Vec<PausedContainers>, EngineError> {
     let configs = manager.versioned_configs(&[labels::PAUSED_FOR_SAVE]).await?;
     let lists = configs.into_iter().filter_map(|found| {
         let (host, names) = serde_json::from_slice(&found.content()).ok()?;
@@ -50,7 +50,7 @@ pub(crate) async fn affects(observed: &Observation, engines: &Engines) -> Result
 
 /// Lets the listed containers continue, and returns their number. A save holds the locks of all
 /// projects, so no other one runs while the caller holds one of them.
-pub(crate) async fn resume(engines: &Engines, events: &Events) -> Result<usize, EngineError> {
+pub async fn resume(engines: &Engines, events: &Events) -> Result<usize, EngineError> {
     let Some(manager) = &engines.manager else {
         return Ok(0);
     };
@@ -66,11 +66,7 @@ pub(crate) async fn resume(engines: &Engines, events: &Events) -> Result<usize, 
 }
 
 /// Lets those of the containers continue that are paused, and returns their number. Needs no manager.
-pub(crate) async fn unpause(
-    engine: &Engine,
-    names: &BTreeMap<String, String>,
-    events: &Events,
-) -> Result<usize, EngineError> {
+pub async fn unpause(engine: &Engine, names: &BTreeMap<String, String>, events: &Events) -> Result<usize, EngineError> {
     let mut paused = engine.containers(&[]).await?;
     paused.retain(|found| found.state == "paused" && names.contains_key(&found.id));
     let mut outcome = Ok(());

@@ -16,7 +16,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
 pub(crate) use failed::result_of;
-pub(crate) use load::{check_files, load};
+pub use load::{check_files, load};
 
 use crate::error::DeployError;
 use crate::operator::Operator;
@@ -33,7 +33,7 @@ const LARGEST_COMPRESSED: usize = 1 << 20;
 const LARGEST: usize = 16 << 20;
 
 /// The revisions of one project.
-pub(crate) struct Revisions {
+pub struct Revisions {
     project: String,
     storage: Storage,
 }
@@ -45,7 +45,7 @@ enum Storage {
 
 impl Revisions {
     /// Returns the revisions of a project that runs on these engines.
-    pub(crate) fn of(project: &str, operator: &Operator, engines: &Engines) -> Revisions {
+    pub fn of(project: &str, operator: &Operator, engines: &Engines) -> Revisions {
         let storage = match &engines.manager {
             Some(manager) => Storage::Cluster(Box::new(manager.clone())),
             None => Storage::Folder(
@@ -66,7 +66,7 @@ impl Revisions {
     /// # Errors
     ///
     /// The cluster does not answer, or a revision cannot be read.
-    pub(crate) async fn all(&self) -> Result<Vec<Revision>, DeployError> {
+    pub async fn all(&self) -> Result<Vec<Revision>, DeployError> {
         let mut found = Vec::new();
         match &self.storage {
             Storage::Cluster(manager) => {
@@ -106,7 +106,7 @@ impl Revisions {
     }
 
     /// Stores a revision.
-    pub(crate) async fn add(&self, revision: &Revision) -> Result<(), DeployError> {
+    pub async fn add(&self, revision: &Revision) -> Result<(), DeployError> {
         let content = compressed(revision).map_err(|error| self.unreadable(revision.number, &error))?;
         match &self.storage {
             Storage::Cluster(manager) => {
@@ -153,7 +153,7 @@ impl Revisions {
     }
 
     /// Removes old revisions of `all`, and the configs and secrets that only those use.
-    pub(crate) async fn drop_old(&self, mut all: Vec<Revision>) -> Result<(), DeployError> {
+    pub async fn drop_old(&self, mut all: Vec<Revision>) -> Result<(), DeployError> {
         if all.len() <= KEPT {
             return Ok(());
         }

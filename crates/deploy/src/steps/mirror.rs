@@ -3,9 +3,9 @@
 //! Copies change in place, so running containers see the changes. Hoist replaces and deletes only
 //! files that are still as it has written them.
 
-pub(crate) mod copied_files;
+pub mod copied_files;
 mod manifest;
-pub(crate) mod saved_copy;
+pub mod saved_copy;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

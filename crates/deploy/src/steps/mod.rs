@@ -13,7 +13,7 @@ pub(crate) mod hooks;
 pub(crate) mod host_paths;
 pub mod images;
 pub(crate) mod ingress;
-pub(crate) mod mirror;
+pub mod mirror;
 pub(crate) mod named_locks;
 pub(crate) mod networks;
 pub(crate) mod object_ids;

@@ -28,7 +28,7 @@ const PAUSE: Duration = Duration::from_millis(150);
 /// *errorfile*).
 const NO_REPLICA_STATUS: u16 = 503;
 /// The reason for a port that nothing listens on.
-pub(crate) const REFUSED: &str = "connection refused";
+pub const REFUSED: &str = "connection refused";
 
 /// The reason for an address from which nothing comes back.
 pub(crate) const NO_ANSWER: &str = "no answer";
@@ -99,7 +99,7 @@ async fn probe_once(probe: &Probe) -> Result<(), String> {
 }
 
 /// Connects, and returns the status of the answer if the probe has a request.
-pub(crate) async fn status(probe: &Probe) -> Result<Option<u16>, String> {
+pub async fn status(probe: &Probe) -> Result<Option<u16>, String> {
     let describe_error = |error: io::Error| match error.kind() {
         io::ErrorKind::ConnectionRefused => REFUSED.to_owned(),
         _ => error.to_string(),

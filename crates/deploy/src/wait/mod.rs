@@ -1,6 +1,6 @@
 //! Waits until changes have taken effect, and finds out why they have not.
 
-pub(crate) mod address_probe;
+pub mod address_probe;
 mod blocked;
 pub(crate) mod condition;
 pub(crate) mod container_watch;

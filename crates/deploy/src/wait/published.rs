@@ -38,7 +38,7 @@ pub(crate) struct PublishedAddress {
 
 /// How to check whether an address answers. UDP ports cannot be checked.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Probe {
+pub struct Probe {
     pub host: String,
     pub port: u16,
     /// The request for an HTTP route. A connection alone is not enough, because the ingress also
@@ -47,7 +47,7 @@ pub(crate) struct Probe {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ProbeRequest {
+pub struct ProbeRequest {
     pub host: String,
     pub path: String,
     pub tls: bool,

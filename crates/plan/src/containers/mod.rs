@@ -3,4 +3,4 @@
 pub(crate) mod container_changes;
 pub(crate) mod container_spec;
 pub mod secret_folder;
-pub(crate) mod shared_host;
+pub mod shared_host;

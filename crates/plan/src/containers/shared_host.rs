@@ -44,7 +44,7 @@ pub(crate) fn host(
 
 /// Returns the services whose containers share a network, namespace or volumes with those of this
 /// one. If such a container is replaced, the containers of this service must be replaced too.
-pub(crate) fn partners(service: &Service) -> impl Iterator<Item = &str> {
+pub fn partners(service: &Service) -> impl Iterator<Item = &str> {
     let name_spaces = [&service.network_mode, &service.pid, &service.ipc]
         .into_iter()
         .flatten()
@@ -57,7 +57,7 @@ pub(crate) fn partners(service: &Service) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the services that have this one among their [`partners`].
-pub(crate) fn users<'a>(project: &'a Project, service: &'a Service) -> impl Iterator<Item = &'a Service> {
+pub fn users<'a>(project: &'a Project, service: &'a Service) -> impl Iterator<Item = &'a Service> {
     let all = project.services.values();
     all.filter(|other| partners(other).any(|name| name == service.name))
 }

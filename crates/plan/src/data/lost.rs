@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::DataSource;
 use super::location::Location;
-use crate::diagnosis::word;
+use crate::shell::word;
 use hoist_compose::Project;
 use hoist_engine::Observation;
 

@@ -1,11 +1,9 @@
 //! Plans the changes of each operation, such as `up`, `down` or a rolling upgrade.
 
-pub mod backup;
 pub mod down;
 pub mod draining;
 pub(crate) mod former_runtime;
 mod handover;
-pub mod host_patches;
 pub mod host_updates;
 pub mod hosts;
 pub mod in_service;

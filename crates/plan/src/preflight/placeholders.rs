@@ -68,7 +68,7 @@ fn has_field(action: &str) -> bool {
 }
 
 /// Returns whether Swarm can expand a text to `name`. Without placeholders, both must be equal.
-pub(crate) fn expands_to(text: &str, name: &str) -> bool {
+pub fn expands_to(text: &str, name: &str) -> bool {
     let Some((before, after)) = first(text).and_then(|placeholder| text.split_once(placeholder)) else {
         return text == name;
     };

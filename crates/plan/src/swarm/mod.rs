@@ -4,7 +4,7 @@ pub mod outages;
 pub mod pin;
 pub mod replicas;
 pub mod runtime;
-pub(crate) mod service_changes;
+pub mod service_changes;
 pub mod service_spec;
 pub mod stopped;
 pub mod trial;

@@ -250,7 +250,7 @@ pub(crate) fn replicas_wanted(running: &ObservedService) -> Option<u64> {
     before.or(stopped::replicas_before(running)).or(running.replicas)
 }
 
-pub(crate) fn is_global(service: &Service) -> bool {
+pub fn is_global(service: &Service) -> bool {
     matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob)
 }
 

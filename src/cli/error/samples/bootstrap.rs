@@ -5,8 +5,8 @@ use crate::bootstrap::BootstrapError;
 use crate::bootstrap::pki::TrustError;
 use crate::bootstrap::recovery::NoRecovery;
 use crate::cli::CliError;
-use crate::deploy::DeployError;
-use crate::deploy::error::HostFailureCause;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::HostFailureCause;
 
 pub fn bootstraps() -> Vec<Sample> {
     samples!(

@@ -3,16 +3,16 @@
 use super::{Sample, bootstrap, engine, lines, on_host, pairs};
 use crate::bootstrap::recovery::NoRecovery;
 use crate::cli::CliError;
-use crate::deploy::DeployError;
-use crate::deploy::error::{HostFailure, HostFailureCause, LeaderLoss, LocatedError, StepError, StepFailure};
-use crate::deploy::state::lock::holder::Holder;
 use crate::hosts::HostError;
-use crate::plan::PlanError;
-use crate::plan::operations::backup::BackupError;
-use crate::plan::operations::in_service::Decision;
-use crate::plan::operations::in_service::UpgradeState;
-use crate::plan::operations::rolling::{Scales, UpgradeError};
-use crate::plan::operations::volume_move::VolumeMoveError;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::BackupError;
+use hoist_deploy::error::{HostFailure, HostFailureCause, LeaderLoss, LocatedError, StepError, StepFailure};
+use hoist_deploy::state::lock::holder::Holder;
+use hoist_plan::PlanError;
+use hoist_plan::operations::in_service::Decision;
+use hoist_plan::operations::in_service::UpgradeState;
+use hoist_plan::operations::rolling::{Scales, UpgradeError};
+use hoist_plan::operations::volume_move::VolumeMoveError;
 use hoist_test_support::compose_text;
 
 pub fn deployments() -> Vec<Sample> {
@@ -241,7 +241,7 @@ pub fn deployments() -> Vec<Sample> {
         },
         EngineRefused {
             version: "29".into(),
-            refusal: crate::plan::operations::host_patches::EngineRefusal::OtherInFile { version: "28.*".into() }
+            refusal: hoist_deploy::error::EngineRefusal::OtherInFile { version: "28.*".into() }
         },
         NoSuchHost {
             host: "lab-9".into(),

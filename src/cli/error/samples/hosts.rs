@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::{Sample, denied, engine, lines, not_found, on_host};
 use crate::cli::CliError;
-use crate::deploy::DeployError;
-use crate::deploy::error::HostFailureCause;
 use crate::hosts::HostError;
 use crate::hosts::openstack::CloudError;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::HostFailureCause;
 use hoist_engine::EngineError;
 
 pub fn providers() -> Vec<Sample> {

@@ -2,10 +2,10 @@
 
 use super::{Sample, lines};
 use crate::cli::CliError;
-use crate::deploy::DeployError;
-use crate::plan::operations::backup::BackupError;
-use crate::plan::operations::rolling::UpgradeError;
-use crate::plan::operations::volume_move::VolumeMoveError;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::BackupError;
+use hoist_plan::operations::rolling::UpgradeError;
+use hoist_plan::operations::volume_move::VolumeMoveError;
 
 pub fn volume_moves() -> Vec<Sample> {
     samples!(
@@ -39,11 +39,11 @@ pub fn volume_moves() -> Vec<Sample> {
         JobRunning {
             service: "backup".into()
         },
-        Lost(crate::plan::data::LostData {
+        Lost(hoist_plan::data::LostData {
             service: "db".into(),
             volumes: vec!["./data".into()],
             host: "lab-2".into(),
-            absence: crate::plan::data::Absence::Replaced
+            absence: hoist_plan::data::Absence::Replaced
         }),
         UserStays {
             service: "web".into(),

@@ -2,11 +2,11 @@
 
 use super::{Sample, lines, pairs};
 use crate::cli::CliError;
-use crate::deploy::DeployError;
-use crate::deploy::error::LocatedError;
-use crate::plan::PlanError;
-use crate::plan::ingress::IngressError;
-use crate::plan::preflight::PreflightError;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::LocatedError;
+use hoist_plan::PlanError;
+use hoist_plan::ingress::IngressError;
+use hoist_plan::preflight::PreflightError;
 
 pub fn plans() -> Vec<Sample> {
     samples!(
@@ -64,11 +64,11 @@ pub fn plans() -> Vec<Sample> {
             service: "db".into(),
             volumes: pairs([("data", "lab-1"), ("log", "lab-2")])
         },
-        DataLost(crate::plan::data::LostData {
+        DataLost(hoist_plan::data::LostData {
             service: "db".into(),
             volumes: vec!["./data".into()],
             host: "lab-2".into(),
-            absence: crate::plan::data::Absence::Gone
+            absence: hoist_plan::data::Absence::Gone
         }),
         DataAmbiguous {
             service: "db".into(),

@@ -2,10 +2,10 @@
 
 use super::{Sample, engine, lines};
 use crate::cli::CliError;
-use crate::deploy::DeployError;
-use crate::deploy::error::{RestoredReplicas, StepError, StepFailure};
-use crate::plan::ingress::IngressError;
+use hoist_deploy::DeployError;
+use hoist_deploy::error::{RestoredReplicas, StepError, StepFailure};
 use hoist_engine::EngineError;
+use hoist_plan::ingress::IngressError;
 
 pub fn steps() -> Vec<Sample> {
     samples!(
@@ -63,11 +63,11 @@ pub fn steps() -> Vec<Sample> {
             reason: "GET /healthz is answered with status 500".into(),
             log: lines(["no connection to the database"])
         },
-        WaitsForData(crate::plan::data::LostData {
+        WaitsForData(hoist_plan::data::LostData {
             service: "db".into(),
             volumes: vec!["./data".into()],
             host: "lab-2".into(),
-            absence: crate::plan::data::Absence::Down
+            absence: hoist_plan::data::Absence::Down
         }),
         NoAddress { service: "web".into() },
         NoHost {

@@ -28,7 +28,7 @@ use hoist_plan::resources::host_data::keep_hosts_with_data;
 /// # Errors
 ///
 /// A provider does not support its settings in the Compose file.
-pub(crate) fn providers(project: &Project, operator: &Operator) -> Result<Providers, DeployError> {
+pub fn providers(project: &Project, operator: &Operator) -> Result<Providers, DeployError> {
     let asked = SpecInputs {
         groups: &project.hosts,
         pool: &project.pool,
@@ -61,7 +61,7 @@ pub fn survey<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a,
 }
 
 /// Surveys the pool, also if this machine may not use it: see [`PoolSurvey::access`].
-pub(crate) async fn survey_unchecked(project: &Project, operator: &Operator) -> Result<PoolSurvey, DeployError> {
+pub async fn survey_unchecked(project: &Project, operator: &Operator) -> Result<PoolSurvey, DeployError> {
     survey_with(project, operator, &providers(project, operator)?).await
 }
 

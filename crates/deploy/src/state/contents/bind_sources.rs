@@ -16,7 +16,7 @@ use hoist_plan::resources::project_files;
 
 /// One version of a file, folder or symbolic link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FileEntry {
+pub struct FileEntry {
     pub state: FileState,
     /// The digest of a file, or the target of a link.
     pub content: String,
@@ -32,7 +32,7 @@ impl FileEntry {
 
 /// The source of a bind mount on this machine.
 #[derive(Clone, Default)]
-pub(crate) struct BindSource {
+pub struct BindSource {
     /// Absolute, without symbolic links.
     pub path: PathBuf,
     /// By their path in the [`base_folder`]. Empty if the source is missing or ignored.

@@ -11,7 +11,7 @@ use hoist_plan::operations::revision::Applied;
 use hoist_plan::{ObjectKind, ingress};
 
 /// Returns the contents of secrets in the same order. The caller must hold the project's lock.
-pub(crate) async fn secrets(
+pub async fn secrets(
     engines: &Engines,
     project: &str,
     wanted: &[&ObservedObject],

@@ -9,7 +9,7 @@ use crate::operator::Operator;
 use hoist_engine::{EngineError, Engines, labels};
 
 /// Returns the projects that have revisions or services in the cluster.
-pub(crate) async fn projects_in_cluster(engines: &Engines) -> Result<BTreeSet<String>, EngineError> {
+pub async fn projects_in_cluster(engines: &Engines) -> Result<BTreeSet<String>, EngineError> {
     let Some(manager) = &engines.manager else {
         return Ok(BTreeSet::new());
     };
@@ -29,7 +29,7 @@ pub(crate) async fn projects_in_cluster(engines: &Engines) -> Result<BTreeSet<St
 /// # Errors
 ///
 /// The errors of [`Lock::take`] and of `work`; [`DeployError::LockLost`].
-pub(crate) async fn while_holding_all<T>(
+pub async fn while_holding_all<T>(
     projects: &BTreeSet<String>,
     operator: &Operator,
     command: &str,

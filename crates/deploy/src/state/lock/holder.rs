@@ -114,7 +114,7 @@ impl Holder {
 }
 
 /// Returns what the lock with this name protects, such as ``project `shop` ``.
-pub(crate) fn locked_subject(name: &str) -> String {
+pub fn locked_subject(name: &str) -> String {
     match name {
         labels::LOCK_OF_POOL => "the pool".to_owned(),
         project => format!("project `{project}`"),

@@ -17,7 +17,7 @@ use hoist_engine::labels;
 /// # Errors
 ///
 /// The errors of `work`; [`DeployError::LockLost`].
-pub(crate) async fn while_holding_pool<T>(
+pub async fn while_holding_pool<T>(
     operator: &Operator,
     work: impl AsyncFnOnce(&Lock, &Operator) -> Result<T, DeployError>,
 ) -> Result<T, DeployError> {

@@ -38,7 +38,7 @@ impl Revisions {
     /// # Errors
     ///
     /// The same as [`Revisions::all`].
-    pub(crate) async fn failed(&self) -> Result<Vec<FailedChange>, DeployError> {
+    pub async fn failed(&self) -> Result<Vec<FailedChange>, DeployError> {
         let mut found = Vec::new();
         match &self.storage {
             Storage::Cluster(manager) => {
@@ -64,7 +64,7 @@ impl Revisions {
     /// # Errors
     ///
     /// The same as [`Revisions::all`].
-    pub(crate) async fn add_failed(&self, change: &FailedChange) -> Result<(), DeployError> {
+    pub async fn add_failed(&self, change: &FailedChange) -> Result<(), DeployError> {
         let now = jiff::Timestamp::now().as_millisecond().to_string();
         let content = serde_json::to_vec(change).map_err(|error| self.unreadable(&change.command, &error))?;
         match &self.storage {

@@ -17,7 +17,7 @@ use hoist_plan::resources::project_files;
 use hoist_plan::{ObjectKind, ingress};
 
 /// Loads the project of a revision, with the hosts of the current Compose file.
-pub(crate) fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
+pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
     let request = LoadRequest {
         files: vec![(
             PathBuf::from(format!("revision {}", revision.number)),
@@ -109,7 +109,7 @@ fn drop_reserved_labels(project: &mut Project) {
 /// Checks the files that a revision from a cluster would send to the hosts. Each one must be named
 /// by the current project, or be in its directory and neither hidden nor in the `state` directory.
 /// The files of `known` contents are not read.
-pub(crate) fn check_files(
+pub fn check_files(
     former: &Project,
     project: &Project,
     known: &Contents,

@@ -13,7 +13,7 @@ use hoist_plan::resources::project_files;
 
 /// The files that Hoist has copied to a path.
 #[derive(Default)]
-pub(crate) struct CopiedFiles {
+pub struct CopiedFiles {
     name: PathBuf,
     part: Manifest,
 }
@@ -52,7 +52,7 @@ async fn manifest(engine: &Engine, root: &str) -> Result<Manifest, EngineError> 
     folder.close().await.and(manifest)
 }
 
-pub(crate) async fn read(engine: &Engine, path: &str) -> Result<CopiedFiles, EngineError> {
+pub async fn read(engine: &Engine, path: &str) -> Result<CopiedFiles, EngineError> {
     let Some((root, name)) = place(path) else {
         return Ok(CopiedFiles::default());
     };

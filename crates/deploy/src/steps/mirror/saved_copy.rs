@@ -18,7 +18,7 @@ use hoist_plan::resources::project_files::{TREE, on_host, place, split};
 
 /// The state of a source on a host that a backup is restored to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CopyState {
+pub enum CopyState {
     /// The host has no copy, or one that an interrupted restore has begun.
     Missing,
     /// Hoist has completed a copy of the same files. Containers may have written to it since.
@@ -29,11 +29,7 @@ pub(crate) enum CopyState {
 
 /// Opens the project's folder, and returns it with the recorded files of a source. `None` if the host
 /// has no complete copy.
-pub(crate) async fn open(
-    engine: &Engine,
-    project: &str,
-    source: &Path,
-) -> Result<Option<(HostFolder, Value)>, EngineError> {
+pub async fn open(engine: &Engine, project: &str, source: &Path) -> Result<Option<(HostFolder, Value)>, EngineError> {
     if !engine.has_path(&on_host(project, source)).await? {
         return Ok(None);
     }
@@ -48,16 +44,11 @@ pub(crate) async fn open(
 }
 
 /// Returns the copy as a tar archive.
-pub(crate) fn pack(folder: &HostFolder, source: &Path) -> BoxStream<'static, Result<Bytes, EngineError>> {
+pub fn pack(folder: &HostFolder, source: &Path) -> BoxStream<'static, Result<Bytes, EngineError>> {
     folder.pack(&below(TREE, split(source).1))
 }
 
-pub(crate) async fn state(
-    engine: &Engine,
-    project: &str,
-    name: &Path,
-    source: &BindSource,
-) -> Result<CopyState, EngineError> {
+pub async fn state(engine: &Engine, project: &str, name: &Path, source: &BindSource) -> Result<CopyState, EngineError> {
     if !engine.has_path(&on_host(project, name)).await? {
         return Ok(CopyState::Missing);
     }
@@ -81,7 +72,7 @@ pub(crate) async fn state(
 }
 
 /// Writes a copy whose state is [`CopyState::Missing`]. It stays so until [`record`].
-pub(crate) async fn unpack(
+pub async fn unpack(
     folder: &HostFolder,
     name: &Path,
     archive: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
@@ -96,7 +87,7 @@ pub(crate) async fn unpack(
 }
 
 /// Records a verified copy, so that `up` treats it as its own.
-pub(crate) async fn record(folder: &HostFolder, name: &Path, source: &BindSource) -> Result<(), EngineError> {
+pub async fn record(folder: &HostFolder, name: &Path, source: &BindSource) -> Result<(), EngineError> {
     let mut manifest = Manifest::read(folder).await?;
     manifest.restoring.remove(name);
     manifest.entries.retain(|path, _| !path.starts_with(name));

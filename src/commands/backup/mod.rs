@@ -1,0 +1,13 @@
+//! Implements `hoist save` and `hoist restore`.
+//!
+//! `save` and `restore` have the arguments, `saving` and `restoring` the work on the pool.
+//! `inventory` describes a backup, and `file` encrypts it together with the data.
+
+pub mod file;
+pub mod inventory;
+pub mod output;
+mod passphrase;
+pub mod restore;
+pub mod restoring;
+pub mod save;
+pub mod saving;

@@ -1,0 +1,260 @@
+//! Runs the programs of `provision/doctor/` on the hosts, and reads their answers.
+//!
+//! All hosts record datagrams before the first one sends, and report after the last one has sent.
+//! So a slow host cannot make a port seem blocked.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use base64::Engine;
+use futures_util::future::join_all;
+
+use crate::commands::doctor::diagnosis::examination::{Arrival, Examination, FileSystem, HostHealth};
+use crate::commands::doctor::diagnosis::probes::{Answer, ProbeKind, Request};
+use hoist_bootstrap::pki::Certificate;
+use hoist_bootstrap::{BootstrapError, RootShell, SshSession};
+use hoist_deploy::operator::Operator;
+use hoist_engine::error::cause_chain;
+use hoist_hosts::Host;
+
+const HEALTH: &str = include_str!("../../../../provision/doctor/health.sh");
+const PROBES: &str = include_str!("../../../../provision/doctor/probes.pl");
+/// Time limit for a short step on a host.
+const STEP_LIMIT: Duration = Duration::from_secs(15);
+/// Time limit for all probes of a host.
+const PROBES_LIMIT: Duration = Duration::from_secs(90);
+
+/// The running probe program of a host.
+pub(super) struct Prober {
+    shell: RootShell,
+    /// The versions of IP for which it records datagrams: `ipv4`, `ipv6`.
+    records: Vec<String>,
+}
+
+async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, BootstrapError>>) -> Result<T, String> {
+    match tokio::time::timeout(limit, step).await {
+        Ok(answer) => answer.map_err(|error| cause_chain(&error)),
+        Err(_) => Err(format!("no answer over SSH within {} s", limit.as_secs())),
+    }
+}
+
+/// Logs in to a host, reads its state, and starts to record datagrams that contain `token`.
+pub(super) async fn open(
+    host: &Host,
+    operator: &Operator,
+    token: u32,
+) -> (Result<HostHealth, String>, Result<Prober, String>) {
+    let read = async {
+        let session = SshSession::connect(host, &operator.runtime, operator.ssh_timeout, &|_| ()).await?;
+        let mut shell = session.root_shell("examining the host").await?;
+        let mut health = parse_health(&shell.run(HEALTH).await?);
+        let now = || jiff::Timestamp::now().as_duration().as_secs_f64();
+        let (before, time, after) = (now(), shell.run("date +%s.%N").await?, now());
+        let time = time.first().and_then(|time| time.parse::<f64>().ok());
+        health.clock = time
+            .filter(|time| time.is_finite())
+            .map(|time| (time - after, time - before));
+        Ok((health, shell))
+    };
+    let read = match host.running {
+        true => within(operator.ssh_timeout + STEP_LIMIT, Box::pin(read)).await,
+        false => Err("the machine is stopped".to_owned()),
+    };
+    let (health, mut shell) = match read {
+        Ok(read) => read,
+        Err(reason) => return (Err(reason.clone()), Err(reason)),
+    };
+    // The shell must read all of this before Perl reads the next request, so it is one command.
+    let program = PROBES.replace('\'', r"'\''");
+    let start = format!("export PROBES='{program}'; exec perl -e \"$PROBES\" listen {token}\n");
+    let records = within(STEP_LIMIT, shell.ask(&start)).await;
+    (Ok(health), records.map(|records| Prober { shell, records }))
+}
+
+/// Runs the probes of an examination, and adds their answers. `probers`: one for each host.
+pub(super) async fn run(examined: &mut Examination, mut probers: Vec<Result<Prober, String>>, thorough: bool) {
+    // Seconds to wait for an answer, and for the last datagrams.
+    let (limit, travel) = if thorough { (3, 0.5) } else { (1, 0.05) };
+    let not_run = |kind: &ProbeKind| match kind {
+        ProbeKind::Resolve { source, .. } | ProbeKind::Ping { source, .. } => {
+            let replica = &examined.replicas[*source];
+            let id: String = replica.container.chars().take(12).collect();
+            format!("cannot enter the network namespace of {} ({id})", replica.name)
+        }
+        _ => "a probe has no result".to_owned(),
+    };
+    let sent = (probers.iter_mut().zip(&examined.hosts).enumerate()).map(async |(sender, (prober, host))| {
+        let own = (examined.probes.iter().enumerate()).filter(|(_, probe)| probe.host == host.name);
+        let line = |number, kind| Some(format!("{number} {}\n", request(examined, sender, kind)?));
+        let lines: String = own
+            .clone()
+            .filter_map(|(number, probe)| line(number, &probe.kind))
+            .collect();
+        let printed = match prober {
+            Ok(prober) => within(PROBES_LIMIT, prober.shell.ask(&format!("probe {limit}\n{lines}\n"))).await,
+            Err(reason) => Err(reason.clone()),
+        };
+        let results = printed.iter().flatten().filter_map(|line| line.split_once(' '));
+        let results: BTreeMap<&str, &str> = results.collect();
+        let answers = own.map(
+            |(number, probe)| match (&printed, results.get(number.to_string().as_str())) {
+                (Err(reason), _) => (number, Answer::NotRun(reason.clone())),
+                (_, None) => (number, Answer::NotRun(not_run(&probe.kind))),
+                (_, Some(result)) => (number, parse_answer(&probe.kind, result)),
+            },
+        );
+        let answers: Vec<(usize, Answer)> = answers.collect();
+        if let Err(reason) = printed {
+            // A late answer would be read as that of the next request.
+            *prober = Err(reason);
+        }
+        answers
+    });
+    let answers: BTreeMap<usize, Answer> = join_all(sent).await.into_iter().flatten().collect();
+    let received = probers.into_iter().zip(&examined.hosts).map(async |(prober, host)| {
+        let family = if examined.address(host)?.is_ipv4() {
+            "ipv4"
+        } else {
+            "ipv6"
+        };
+        let mut prober = prober
+            .ok()
+            .filter(|prober| prober.records.iter().any(|own| own == family))?;
+        let lines = within(STEP_LIMIT, prober.shell.ask(&format!("arrivals {travel}\n\n"))).await;
+        Some(lines.ok()?.iter().filter_map(|line| parse_arrival(line)).collect())
+    });
+    let received: Vec<Option<BTreeSet<Arrival>>> = join_all(received).await;
+    (examined.hosts.iter_mut().zip(received)).for_each(|(host, arrivals)| host.arrivals = arrivals);
+    examined.answers = answers.into_values().collect();
+}
+
+/// Returns the line that requests a probe. `None` if a name or path would change its meaning.
+fn request(examined: &Examination, sender: usize, kind: &ProbeKind) -> Option<String> {
+    let namespace = |source: &usize| examined.replicas[*source].namespace.clone();
+    let on_host = |kind: &str, address: &IpAddr, port: &u16, rest: &[String]| {
+        [
+            &["-".to_owned(), kind.to_owned(), address.to_string(), port.to_string()],
+            rest,
+        ]
+        .concat()
+    };
+    let words = match kind {
+        ProbeKind::Connect { address, port, .. } => on_host("connect", address, port, &[]),
+        ProbeKind::Datagrams {
+            address, port, sizes, ..
+        } => {
+            let numbers = std::iter::once(sender.to_string()).chain(sizes.iter().map(u16::to_string));
+            on_host("datagrams", address, port, &numbers.collect::<Vec<_>>())
+        }
+        ProbeKind::Published {
+            address, port, request, ..
+        } => match request {
+            Request::Nothing => on_host("connect", address, port, &[]),
+            Request::Http { host, path } => on_host("connect", address, port, &[host.clone(), path.clone()]),
+            Request::Tls { host } => on_host("certificate", address, port, std::slice::from_ref(host)),
+        },
+        // With the name of a network, the engine answers only from the records of that network.
+        ProbeKind::Resolve {
+            source,
+            network,
+            target,
+        } => {
+            let name = format!("{}.{network}", examined.replicas[*target].dns_name());
+            vec![namespace(source)?, "resolve".to_owned(), name]
+        }
+        ProbeKind::Ping {
+            source,
+            network,
+            target,
+            full,
+        } => {
+            let address = examined.replicas[*target].addresses.get(network)?;
+            vec![
+                namespace(source)?,
+                "ping".to_owned(),
+                address.to_string(),
+                u8::from(*full).to_string(),
+            ]
+        }
+        // The namespace of a load balancer is next to those of the containers.
+        ProbeKind::Backends { network_id, .. } => {
+            let own = (examined.replicas.iter()).filter(|replica| replica.host == examined.hosts[sender].name);
+            let (folder, _) = own
+                .filter_map(|replica| replica.namespace.as_ref())
+                .next()?
+                .rsplit_once('/')?;
+            vec![format!("{folder}/lb_{}", network_id.get(..9)?), "backends".to_owned()]
+        }
+    };
+    let is_word = |word: &String| !word.is_empty() && word.chars().all(|letter| letter.is_ascii_graphic());
+    words.iter().all(is_word).then(|| words.join(" "))
+}
+
+fn parse_answer(kind: &ProbeKind, result: &str) -> Answer {
+    let (verdict, text) = result.split_once(' ').unwrap_or((result, ""));
+    let unreadable = || Answer::NotRun("the result of a probe cannot be read".to_owned());
+    match (verdict, kind) {
+        ("ok", ProbeKind::Resolve { .. } | ProbeKind::Backends { .. }) => Answer::Addresses {
+            found: text.split(' ').filter_map(|address| address.parse().ok()).collect(),
+            truncated: text.starts_with('+'),
+        },
+        ("ok", ProbeKind::Published { request, .. }) => match request {
+            Request::Nothing => Answer::Succeeded,
+            Request::Http { .. } => text.parse().map_or_else(|_| unreadable(), Answer::Status),
+            Request::Tls { .. } => expiry(text).map_or_else(unreadable, Answer::Expires),
+        },
+        ("ok", _) => Answer::Succeeded,
+        ("failed", _) => Answer::Failed(text.to_owned()),
+        _ => Answer::NotRun(text.to_owned()),
+    }
+}
+
+fn parse_arrival(line: &str) -> Option<Arrival> {
+    let mut numbers = line.split(' ').map(|number| number.parse::<u16>().ok());
+    Some(Arrival {
+        sender: numbers.next()??.into(),
+        port: numbers.next()??,
+        size: numbers.next()??,
+    })
+}
+
+/// Returns the expiry of the first certificate in a PEM file in Base64.
+fn expiry(encoded: &str) -> Option<i64> {
+    let bytes = base64::engine::general_purpose::STANDARD.decode(encoded).ok()?;
+    Some(Certificate::first(&String::from_utf8_lossy(&bytes))?.expires)
+}
+
+fn parse_health(lines: &[String]) -> HostHealth {
+    let mut health = HostHealth::default();
+    let mut seen = BTreeSet::new();
+    for (name, value) in lines.iter().filter_map(|line| line.split_once(' ')) {
+        let numbers: Vec<u64> = value.split(' ').map_while(|number| number.parse().ok()).collect();
+        match (name, &numbers[..], value.split_once(' ')) {
+            ("disk", &[device, block, blocks, free, inodes, free_inodes], _) if seen.insert(device) => {
+                health.file_systems.push(FileSystem {
+                    path: value.splitn(7, ' ').last().unwrap_or_default().to_owned(),
+                    bytes: blocks.saturating_mul(block),
+                    free_bytes: free.saturating_mul(block),
+                    inodes,
+                    free_inodes,
+                });
+            }
+            ("memory", &[total, free], _) => {
+                health.memory = Some((total.saturating_mul(1024), free.saturating_mul(1024)))
+            }
+            ("engine", ..) => value.clone_into(&mut health.engine_unit),
+            ("member", ..) => {
+                let with_port = value.parse::<SocketAddr>().map(|address| address.ip());
+                health.address = with_port.or_else(|_| value.parse()).ok();
+            }
+            // A certificate that cannot be read is as useless as an expired one.
+            ("certificate", _, Some(("engine", text))) => health.engine_certificate = Some(expiry(text).unwrap_or(0)),
+            ("certificate", _, Some(("node", text))) => health.node_certificate = Some(expiry(text).unwrap_or(0)),
+            ("reboots", ..) => health.reboots_by_itself = true,
+            ("no-perl", ..) => health.cannot_probe = Some(value.to_owned()),
+            _ => {}
+        }
+    }
+    health
+}

@@ -1,0 +1,95 @@
+//! Implements `hoist plan` and `up --dry-run`.
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::format::TextFormat;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::commands::survive::failures::{self, FailureFlags};
+use crate::commands::survive::output as survival;
+use crate::ui::output::Output;
+use crate::ui::plan as shown;
+use hoist_compose::Project;
+use hoist_plan::resources::images::ImageOptions;
+use hoist_plan::{Intent, Plan, UpOptions};
+
+/// Show what `up` would change.
+///
+/// `+` marks new resources, `~` changed ones, `-` removed ones. The plan includes missing hosts as
+/// `up` would create them.
+#[derive(Debug, Args)]
+pub struct PlanArguments {
+    /// Limit to these services and their dependencies
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Show what `up --build` would change
+    #[arg(long)]
+    build: bool,
+    /// Show what `up --replace-hosts` would change
+    #[arg(long)]
+    replace_hosts: bool,
+    /// Also predict what the pool loses after `up` if N hosts, zones or label values fail
+    #[arg(long, value_name = "N", value_parser = failures::at_once())]
+    survive: Option<usize>,
+    #[command(flatten)]
+    failures: FailureFlags,
+    /// Output format
+    #[arg(long, value_enum, default_value = "text", value_name = "FORMAT")]
+    format: TextFormat,
+}
+
+/// Loads the project and prints the plan.
+pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    if arguments.survive.is_none() && !arguments.failures.by.is_empty() {
+        return Err(CliError::Usage {
+            message: "`--by` needs `--survive`".to_owned(),
+            hint: Some("add `--survive 1`".to_owned()),
+        });
+    }
+    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let images = ImageOptions {
+        build: arguments.build,
+        ..ImageOptions::default()
+    };
+    let options = UpOptions {
+        services: arguments.services,
+        images,
+        replace_hosts: arguments.replace_hosts,
+        strict: settings.strict,
+        all_resources: settings.all_resources,
+        ..UpOptions::default()
+    };
+    let operator = settings.read_only_operator(output);
+    let print = |plan: &Plan| {
+        output.data(&match arguments.format {
+            TextFormat::Json => shown::render_json(plan),
+            TextFormat::Text => shown::render(plan),
+        })
+    };
+    let plan = hoist_deploy::commands::plan_up::plan(&project, &operator, &Intent::Apply(options), print).await?;
+    let Some(at_once) = arguments.survive else {
+        print(&plan);
+        return Ok(());
+    };
+    let pool = super::survive::run::model(&project, &operator, Some(&plan)).await?;
+    let predicted = arguments.failures.predict(&pool, at_once)?;
+    output.data(&match arguments.format {
+        TextFormat::Json => shown::render_json_with(&plan, [("survival", survival::json(&predicted))]),
+        TextFormat::Text => format!("{}\n{}", shown::render(&plan), survival::render(&predicted)),
+    });
+    failures::check(&predicted)
+}
+
+/// Prints the plan of a command.
+pub(crate) async fn show(
+    project: &Project,
+    intent: &Intent,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let operator = settings.read_only_operator(output);
+    let print = |plan: &Plan| output.data(&shown::render(plan));
+    print(&hoist_deploy::commands::plan_up::plan(project, &operator, intent, print).await?);
+    Ok(())
+}

@@ -1,0 +1,65 @@
+//! Implements `hoist rollback`.
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::options::waiting::WaitFlags;
+use crate::cli::settings::Settings;
+use crate::cli::{in_service, project};
+use crate::ui::output::Output;
+use crate::ui::plan as shown;
+use hoist_plan::operations::in_service::Decision;
+
+/// Undo a failed change or an in-service upgrade, or restore a revision of the project.
+///
+/// After a failed change, the project returns to its last applied revision. An upgraded service gets
+/// its previous image, environment and number of replicas. Replicas are replaced according to
+/// `deploy.rollback_config`. If a replica does not start, the rollback stops; run the same command to
+/// try again.
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  hoist up --upgrade web || hoist rollback web
+  hoist rollback --to 4                          restore revision 4 of `hoist history`
+  hoist rollback --to 4 --dry-run                show what that would change")]
+pub struct RollbackArguments {
+    /// Limit to these services [default: all services with an unconfirmed upgrade]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    /// Restore the services of this revision and remove services added later; hosts do not change
+    #[arg(long, value_name = "REVISION", conflicts_with = "services")]
+    to: Option<u64>,
+    /// Show the changes without making them
+    #[arg(long, requires = "to")]
+    dry_run: bool,
+    #[command(flatten)]
+    waiting: WaitFlags,
+}
+
+/// Finds the project by name or Compose file and rolls back.
+pub async fn rollback(arguments: RollbackArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let project = project::load_or_recall(settings, output)?;
+    let waiting = &arguments.waiting;
+    if let Some(number) = arguments.to {
+        if arguments.dry_run {
+            let plan = hoist_deploy::commands::history::planned(&project, &settings.read_only_operator(output), number)
+                .await?;
+            output.data(&shown::render(&plan));
+            return Ok(());
+        }
+        let progress = settings.progress(output);
+        let operator = waiting.operator(settings, progress.events());
+        let outcome = hoist_deploy::commands::history::roll_back_to(project, &operator, number).await;
+        progress.finish();
+        return Ok(outcome?);
+    }
+    in_service::decide(
+        project,
+        Decision::RollBack,
+        &arguments.services,
+        waiting,
+        settings,
+        output,
+    )
+    .await
+}

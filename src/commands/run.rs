@@ -1,0 +1,105 @@
+//! Implements `hoist run`.
+
+mod overrides;
+
+use std::sync::Arc;
+
+use clap::Args;
+
+use self::overrides::Overrides;
+use crate::cli::error::CliError;
+use crate::cli::options::changes::OrphanOptions;
+use crate::cli::options::images::ImageArguments;
+use crate::cli::settings::Settings;
+use crate::cli::{foreground, project};
+use crate::commands::plan;
+use crate::ui::ProgressMode;
+use crate::ui::output::Output;
+use hoist_deploy::commands::one_off;
+use hoist_deploy::commands::run::create;
+use hoist_plan::{OneOff, UpOptions};
+
+/// Run a command in a new container of a service.
+///
+/// Starts the dependencies of the service first. On a pool, the container runs on a host that meets
+/// the service's placement rules and has its volumes. Exits with the exit code of the command.
+/// Options must come before the service.
+#[derive(Debug, Args)]
+pub struct RunArguments {
+    /// Service, followed by a command and its arguments [default: the service's command]
+    #[arg(value_name = "SERVICE", required = true, trailing_var_arg = true)]
+    words: Vec<String>,
+    /// Start the container, print its id and return
+    #[arg(short, long)]
+    detach: bool,
+    /// Remove the container and its anonymous volumes when it exits
+    #[arg(long)]
+    rm: bool,
+    /// Name the container
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Run the container on this host; repeat the option to allow several hosts
+    #[arg(long = "host", value_name = "HOST")]
+    hosts: Vec<String>,
+    /// Do not start or change dependencies
+    #[arg(long)]
+    no_deps: bool,
+    /// Use the service's name and network aliases for the container
+    #[arg(long)]
+    use_aliases: bool,
+    #[command(flatten)]
+    overrides: Overrides,
+    #[command(flatten)]
+    images: ImageArguments,
+    /// Hide progress output
+    #[arg(short, long)]
+    quiet: bool,
+    #[command(flatten)]
+    orphans: OrphanOptions,
+}
+
+/// Creates the container, starts it and follows it.
+pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let (service, command) = arguments.words.split_at(1);
+    let mut project = project::load_to_deploy_with(service, settings, output)?;
+    arguments
+        .overrides
+        .apply(Arc::make_mut(&mut project), &service[0], command, settings, output)?;
+    let one_off = OneOff {
+        service: service[0].clone(),
+        slug: one_off::slug(),
+        name: arguments.name,
+        hosts: arguments.hosts,
+        use_aliases: arguments.use_aliases,
+        remove: arguments.rm,
+        attached: !arguments.detach,
+    };
+    one_off.adapt(Arc::make_mut(&mut project));
+    let options = UpOptions {
+        images: arguments.images.options(),
+        services: service.to_vec(),
+        no_deps: arguments.no_deps,
+        detach: true,
+        one_off: Some(Box::new(one_off)),
+        ..arguments.orphans.resolve(settings)?
+    };
+    if settings.dry_run {
+        plan::show(&project, &(&options).into(), settings, output).await?;
+        output.data(&format!("would run a new container of `{}`", service[0]));
+        return Ok(());
+    }
+    let mut settings = settings.clone();
+    if arguments.quiet {
+        settings.progress = ProgressMode::Quiet;
+    }
+    let created = settings.with_progress(output, None, async |operator| {
+        create(&project, operator, &options).await
+    });
+    let container = created.await?;
+    if !arguments.detach {
+        return foreground::start_and_follow(&container).await;
+    }
+    container.start_detached().await?;
+    output.data(container.id());
+    Ok(())
+}
