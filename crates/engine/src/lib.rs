@@ -6,6 +6,7 @@
 #![deny(missing_docs)]
 
 mod api;
+pub mod archive;
 mod build;
 mod client_config;
 mod copy;

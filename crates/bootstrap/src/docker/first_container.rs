@@ -15,6 +15,7 @@ use crate::facts::HostSurvey;
 use crate::ssh::session::SshSession;
 use crate::templates::render;
 use crate::{BootstrapError, BootstrapProgress, Facts, OnBootstrapProgress};
+use hoist_engine::archive::Packer;
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::{Engine, EngineError, RetryPolicy, models, retry};
 
@@ -197,12 +198,9 @@ fn notices(warnings: Vec<String>) -> Vec<String> {
 }
 
 fn packed(program: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut archive = tar::Builder::new(Vec::new());
-    let mut header = tar::Header::new_ustar();
-    header.set_mode(0o755);
-    header.set_size(program.len() as u64);
-    archive.append_data(&mut header, "exit", program)?;
-    archive.into_inner()
+    let mut packer = Packer::new(Vec::new());
+    packer.add_bytes("exit", program, 0o755, (0, 0))?;
+    packer.finish()
 }
 
 /// Builds a static Linux program that exits with 0. `architecture` is the output of `uname -m`.

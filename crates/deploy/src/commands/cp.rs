@@ -1,6 +1,5 @@
 //! Runs `cp`: streams files between this machine and containers, without temporary files.
 
-mod pack;
 mod paths;
 mod unpack;
 
@@ -19,6 +18,7 @@ use crate::commands::selection::Replica;
 use crate::event::Event;
 use crate::operator::Operator;
 use hoist_engine::EngineError;
+use hoist_engine::archive::{CHUNK, ChunkReader, ChunkWriter, Packer, Unreadable, in_background, walk};
 use hoist_engine::file_system::PathKind;
 
 /// Number of chunks that may wait between the disk and a connection.
@@ -56,9 +56,8 @@ impl FileCopy<'_> {
         let (path, existing) = examine(replica, self.destination, true).await?;
         let placed = source.resolve_target(self.destination, &path, existing);
         let (folder, name) = placed.map_err(|reason| self.failure(replica, reason))?;
-        let (sender, receiver) = mpsc::channel(QUEUE);
         let path = source.path.clone();
-        let packing = tokio::task::spawn_blocking(move || pack::pack(&path, &name, sender));
+        let (receiver, packing) = in_background(move |writer| pack(&path, &name, writer));
         let sent = self.send(replica, &folder, receiver).await;
         self.finish(replica, packing).await.and(sent)
     }
@@ -76,7 +75,7 @@ impl FileCopy<'_> {
             .unzip();
         let reading = async move {
             loop {
-                let mut chunk = BytesMut::with_capacity(pack::CHUNK);
+                let mut chunk = BytesMut::with_capacity(CHUNK);
                 let chunk = match archive.read_buf(&mut chunk).await {
                     Ok(0) => break,
                     Ok(_) => Ok(chunk.freeze()),
@@ -149,8 +148,15 @@ impl FileCopy<'_> {
         let mut archive = replica
             .engine
             .download_archive(&replica.container.name, &source.path.to_string_lossy());
-        let (sender, receiver) = mpsc::channel(QUEUE);
-        let unpacking = tokio::task::spawn_blocking(move || target.unpack(unpack::DownloadReader::new(receiver)));
+        let (sender, queue) = mpsc::channel(QUEUE);
+        let download = io::Read::chain(
+            ChunkReader {
+                queue,
+                rest: Bytes::new(),
+            },
+            unpack::Truncated,
+        );
+        let unpacking = tokio::task::spawn_blocking(move || target.unpack(download));
         while let Some(chunk) = archive.next().await {
             if sender.send(chunk?).await.is_err() {
                 break;
@@ -170,8 +176,12 @@ impl FileCopy<'_> {
     }
 
     /// Waits for the work on the disk, and warns about the files that it has skipped.
-    async fn finish(&self, replica: &Replica, work: JoinHandle<io::Result<Vec<PathBuf>>>) -> Result<(), EngineError> {
-        let skipped = work.await.unwrap_or_else(|error| Err(error.into()));
+    async fn finish(
+        &self,
+        replica: &Replica,
+        work: JoinHandle<Result<Vec<PathBuf>, impl ToString>>,
+    ) -> Result<(), EngineError> {
+        let skipped = work.await.map_err(|error| self.failure(replica, &error.to_string()))?;
         for path in skipped.map_err(|error| self.failure(replica, &error.to_string()))? {
             self.operator.events.emit(Event::Warning {
                 message: format!("{} is not copied: it is a device, socket or pipe", path.display()),
@@ -191,6 +201,23 @@ impl FileCopy<'_> {
             status: None,
             message: reason.to_owned(),
         }
+    }
+}
+
+/// Sends `source` under this name, and returns the special files that it has skipped. With an empty
+/// name, sends the content of a folder.
+fn pack(source: &Path, name: &Path, writer: ChunkWriter) -> Result<Vec<PathBuf>, Unreadable> {
+    let (mut packer, mut skipped) = (Packer::new(writer), Vec::new());
+    let walked = walk(source, name, &mut |entry| {
+        if !entry.name.as_os_str().is_empty() && !packer.add(entry, None)? {
+            skipped.push(entry.path.to_owned());
+        }
+        Ok(true)
+    });
+    match walked.and_then(|()| packer.finish().map_err(Unreadable::at(source))) {
+        // The upload reports why the engine stopped reading.
+        Err(error) if error.cause.kind() != io::ErrorKind::BrokenPipe => Err(error),
+        _ => Ok(skipped),
     }
 }
 

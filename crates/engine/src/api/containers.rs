@@ -11,6 +11,7 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 
 use super::host_paths::with_legacy_binds;
+use crate::archive::Packer;
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::observation::{Health, MountedVolume, ObservedContainer, PublishedPort};
@@ -352,20 +353,11 @@ fn with_hardware_address(body: &models::ContainerCreateBody, address: &str) -> s
 }
 
 fn pack(files: &[UploadedFile]) -> std::io::Result<Vec<u8>> {
-    let mut archive = tar::Builder::new(Vec::new());
+    let mut packer = Packer::new(Vec::new());
     for file in files {
-        let mut header = tar::Header::new_gnu();
-        header.set_size(file.content.len() as u64);
-        header.set_mode(file.mode);
-        header.set_uid(file.user);
-        header.set_gid(file.group);
-        header.set_entry_type(match file.path.ends_with('/') {
-            true => tar::EntryType::Directory,
-            false => tar::EntryType::Regular,
-        });
-        archive.append_data(&mut header, file.path.trim_start_matches('/'), file.content.as_slice())?;
+        packer.add_bytes(&file.path, &file.content, file.mode, (file.user, file.group))?;
     }
-    archive.into_inner()
+    packer.finish()
 }
 
 fn observed_container(host: &str, summary: models::ContainerSummary) -> ObservedContainer {

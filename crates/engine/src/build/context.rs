@@ -4,14 +4,13 @@
 //! never completely in memory.
 
 use std::fs;
-use std::io::{self, BufWriter, Read, Write};
+use std::io::{self, Write};
 use std::path::{Component, Path, PathBuf};
 
-use bytes::Bytes;
-use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::dockerignore::Ignore;
+use crate::archive::{ChunkReceiver, Entry, Packer, Unreadable, in_background, walk_below};
 use crate::error::EngineError;
 use hoist_compose::model::Build;
 
@@ -19,8 +18,6 @@ use hoist_compose::model::Build;
 /// lists it too, so that the engine removes the file before the first `COPY`.
 const FOREIGN_DOCKERFILE: &str = ".hoist.dockerfile";
 const IGNORE_FILE: &str = ".dockerignore";
-pub(crate) const CHUNK: usize = 128 * 1024;
-const QUEUE: usize = 8;
 /// The `docker` command sets the same owner. The build cache then does not depend on the user.
 const OWNER: (u64, u64) = (0, 0);
 
@@ -35,8 +32,6 @@ pub(super) struct ContextPlan {
     extra: Vec<(String, Vec<u8>)>,
     pub(super) dockerfile: String,
 }
-
-pub(crate) type ChunkReceiver = mpsc::Receiver<io::Result<Bytes>>;
 
 impl ContextPlan {
     /// Reads the ignore file, and the Dockerfile if it is outside the context.
@@ -86,122 +81,32 @@ impl ContextPlan {
 
     /// Starts to pack the context. The handle returns the error if packing fails. Packing stops
     /// when the receiver is dropped.
-    pub(super) fn stream(self) -> (ChunkReceiver, JoinHandle<Result<(), EngineError>>) {
+    pub(super) fn stream(self) -> (ChunkReceiver, JoinHandle<Result<(), Unreadable>>) {
         in_background(move |writer| self.pack(writer))
     }
 
-    fn pack(&self, writer: impl Write) -> Result<(), EngineError> {
-        let mut archive = tar::Builder::new(BufWriter::with_capacity(CHUNK, writer));
-        archive.follow_symlinks(false);
+    fn pack(&self, writer: impl Write) -> Result<(), Unreadable> {
+        let (mut packer, failed) = (Packer::new(writer), Unreadable::at(&self.folder));
         for (name, content) in &self.extra {
-            let mut header = tar::Header::new_gnu();
-            header.set_size(content.len() as u64);
-            header.set_mode(0o644);
-            header.set_entry_type(tar::EntryType::Regular);
-            archive
-                .append_data(&mut header, name, content.as_slice())
-                .map_err(|source| unreadable(&self.folder, source))?;
+            packer.add_bytes(name, content, 0o644, OWNER).map_err(&failed)?;
         }
-        self.visit(&self.folder, "", &mut |path, name, metadata| {
-            append(&mut archive, path, name, metadata, OWNER)
-        })?;
-        archive
-            .into_inner()
-            .and_then(|mut writer| writer.flush())
-            .map_err(|source| unreadable(&self.folder, source))
+        self.visit(|entry| packer.add(entry, Some(OWNER)).map(drop))?;
+        packer.finish().map(drop).map_err(failed)
     }
 
-    /// Calls `found` with the path, name and metadata of everything that the engine gets from a folder.
-    pub(super) fn visit(
-        &self,
-        folder: &Path,
-        below: &str,
-        found: &mut dyn FnMut(&Path, &str, &fs::Metadata) -> Result<(), EngineError>,
-    ) -> Result<(), EngineError> {
-        let mut entries = fs::read_dir(folder)
-            .and_then(Iterator::collect::<io::Result<Vec<_>>>)
-            .map_err(|source| unreadable(folder, source))?;
-        entries.sort_by_key(fs::DirEntry::file_name);
-        for entry in entries {
-            let path = entry.path();
-            let Some(name) = entry.file_name().to_str().map(str::to_owned) else {
-                return Err(unreadable(
-                    &path,
-                    io::Error::new(io::ErrorKind::InvalidData, "its name is not UTF-8"),
-                ));
-            };
-            let name = if below.is_empty() {
-                name
-            } else {
-                format!("{below}/{name}")
-            };
-            if self.extra.iter().any(|(extra, _)| *extra == name) {
-                continue;
+    /// Calls `found` for everything that the engine gets from the folder.
+    pub(super) fn visit(&self, mut found: impl FnMut(&Entry<'_>) -> io::Result<()>) -> Result<(), Unreadable> {
+        walk_below(&self.folder, Path::new(""), &mut |entry| {
+            let name = entry.text_name()?;
+            if self.extra.iter().any(|(extra, _)| extra == name) {
+                return Ok(false);
             }
-            let metadata = fs::symlink_metadata(&path).map_err(|source| unreadable(&path, source))?;
-            let wanted = !self.ignore.excludes(&name) || self.always.contains(&name);
-            if metadata.is_dir() {
-                if wanted {
-                    found(&path, &name, &metadata)?;
-                }
-                let needed = self.always.iter().any(|always| always.starts_with(&format!("{name}/")));
-                if wanted || needed || self.ignore.may_include_again(&name) {
-                    self.visit(&path, &name, found)?;
-                }
-            } else if wanted {
-                found(&path, &name, &metadata)?;
+            if !self.ignore.excludes(name) || self.always.iter().any(|always| always == name) {
+                return found(entry).map(|()| true);
             }
-        }
-        Ok(())
-    }
-}
-
-/// Runs `pack` in a separate thread, and returns the chunks that it writes.
-pub(crate) fn in_background(
-    pack: impl FnOnce(&mut dyn Write) -> Result<(), EngineError> + Send + 'static,
-) -> (ChunkReceiver, JoinHandle<Result<(), EngineError>>) {
-    let (sender, receiver) = mpsc::channel(QUEUE);
-    let packing = tokio::task::spawn_blocking(move || {
-        let failed = sender.clone();
-        let outcome = pack(&mut ChunkWriter { sender });
-        if let Err(error) = &outcome {
-            let _ = failed.blocking_send(Err(io::Error::other(error.to_string())));
-        }
-        outcome
-    });
-    (receiver, packing)
-}
-
-/// Adds a file, folder or symbolic link with the ids of a user and a group.
-pub(crate) fn append(
-    archive: &mut tar::Builder<impl Write>,
-    path: &Path,
-    name: &str,
-    metadata: &fs::Metadata,
-    (user, group): (u64, u64),
-) -> Result<(), EngineError> {
-    let wrong = |source| unreadable(path, source);
-    let mut header = tar::Header::new_gnu();
-    header.set_metadata(metadata);
-    header.set_uid(user);
-    header.set_gid(group);
-    if metadata.is_symlink() {
-        header.set_size(0);
-        let target = fs::read_link(path).map_err(wrong)?;
-        archive.append_link(&mut header, name, target).map_err(wrong)
-    } else if metadata.is_dir() {
-        header.set_size(0);
-        archive.append_data(&mut header, name, io::empty()).map_err(wrong)
-    } else if metadata.is_file() {
-        let file = fs::File::open(path).map_err(wrong)?;
-        let content = ExactLengthReader {
-            inner: file.take(metadata.len()),
-        };
-        archive.append_data(&mut header, name, content).map_err(wrong)
-    } else {
-        // Skip sockets, pipes and devices, which have no content. The `docker` command skips
-        // sockets too.
-        Ok(())
+            let is_needed = self.always.iter().any(|always| Path::new(always).starts_with(name));
+            Ok(is_needed || self.ignore.may_include_again(name))
+        })
     }
 }
 
@@ -280,45 +185,10 @@ fn relative(folder: &Path, path: &Path) -> Option<String> {
     Some(inside.to_owned())
 }
 
-/// Reads a file of known length, and fails if the file becomes shorter in the meantime. The archive
-/// would otherwise be corrupt.
-struct ExactLengthReader<R> {
-    inner: io::Take<R>,
-}
-
-impl<R: Read> Read for ExactLengthReader<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        if count == 0 && !buffer.is_empty() && self.inner.limit() > 0 {
-            return Err(io::Error::new(
-                io::ErrorKind::UnexpectedEof,
-                "it became shorter while it was read",
-            ));
-        }
-        Ok(count)
-    }
-}
-
-/// Passes chunks to the request, and blocks while the queue is full.
-struct ChunkWriter {
-    sender: mpsc::Sender<io::Result<Bytes>>,
-}
-
-impl Write for ChunkWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.sender
-            .blocking_send(Ok(Bytes::copy_from_slice(bytes)))
-            .map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))?;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::io::Read;
+
     use super::*;
 
     fn folder(files: &[(&str, &str)]) -> tempfile::TempDir {

@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::context::{ContextPlan, is_remote, read_dockerfile, unreadable};
+use super::context::{ContextPlan, is_remote, read_dockerfile};
 use hoist_compose::model::Build;
 
 /// Larger files count by their size and time, so that a check reads little.
@@ -44,20 +44,19 @@ fn digest(build: &Build, reads_contents: bool) -> Option<String> {
         "{:?}",
         (&build.args, &build.target, read_dockerfile(build).ok()?)
     ));
-    let visited = ContextPlan::new(build)
-        .ok()?
-        .visit(&build.context, "", &mut |path, name, found| {
-            all.update(format!("\0{name}\0{}\0", found.mode()));
-            if found.is_symlink() {
-                let target = std::fs::read_link(path).map_err(|error| unreadable(path, error))?;
-                all.update(target.as_os_str().as_encoded_bytes());
-            } else if found.is_file() && reads_contents && found.len() <= LARGEST_READ {
-                all.update(std::fs::read(path).map_err(|error| unreadable(path, error))?);
-            } else if found.is_file() {
-                all.update(format!("{:?}", (found.len(), found.mtime(), found.mtime_nsec())));
-            }
-            Ok(())
-        });
+    let visited = ContextPlan::new(build).ok()?.visit(|entry| {
+        let (path, name, found) = (entry.path, entry.name.display(), &entry.metadata);
+        all.update(format!("\0{name}\0{}\0", found.mode()));
+        if found.is_symlink() {
+            let target = std::fs::read_link(path)?;
+            all.update(target.as_os_str().as_encoded_bytes());
+        } else if found.is_file() && reads_contents && found.len() <= LARGEST_READ {
+            all.update(std::fs::read(path)?);
+        } else if found.is_file() {
+            all.update(format!("{:?}", (found.len(), found.mtime(), found.mtime_nsec())));
+        }
+        Ok(())
+    });
     visited.ok()?;
     Some(all.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
 }

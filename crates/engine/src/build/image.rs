@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 use super::cache::Cache;
-use super::context::{ChunkReceiver, ContextPlan, is_remote};
+use super::context::{ContextPlan, is_remote};
+use crate::archive::{ChunkReceiver, Unreadable};
 use crate::client_config::credentials::Credentials;
 use crate::error::EngineError;
 use crate::transport::connection::Engine;
@@ -161,14 +162,13 @@ fn body_of(chunks: ChunkReceiver) -> Body {
 
 /// Returns the error of the packing task. A broken pipe does not count: it means that the engine
 /// stopped reading.
-async fn context_failure(packing: Option<JoinHandle<Result<(), EngineError>>>) -> Result<(), EngineError> {
+async fn context_failure(packing: Option<JoinHandle<Result<(), Unreadable>>>) -> Result<(), EngineError> {
     let Some(packing) = packing else {
         return Ok(());
     };
     match packing.await {
-        Ok(Err(EngineError::BuildContext { source, .. })) if source.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        Ok(Err(error)) => Err(error),
-        Ok(Ok(())) | Err(_) => Ok(()),
+        Ok(Err(error)) if error.cause.kind() != io::ErrorKind::BrokenPipe => Err(error.into()),
+        _ => Ok(()),
     }
 }
 

@@ -6,9 +6,7 @@
 
 use std::io::{self, Read};
 
-use bytes::Bytes;
 use sha2::{Digest, Sha256};
-use tokio::sync::mpsc::Receiver;
 
 /// The digest and the size of an archive's content.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,27 +105,6 @@ fn type_bits(kind: tar::EntryType) -> u32 {
         tar::EntryType::Block => 0o060_000,
         tar::EntryType::Symlink => 0o120_000,
         _ => 0o100_000,
-    }
-}
-
-/// Reads the chunks of a stream. It blocks until the next chunk arrives, so it must not run on a
-/// thread of the async runtime.
-pub(super) struct ChunkReader {
-    pub queue: Receiver<Bytes>,
-    pub rest: Bytes,
-}
-
-impl Read for ChunkReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.rest.is_empty() {
-            match self.queue.blocking_recv() {
-                Some(chunk) => self.rest = chunk,
-                None => return Ok(0),
-            }
-        }
-        let taken = self.rest.split_to(buffer.len().min(self.rest.len()));
-        buffer[..taken.len()].copy_from_slice(&taken);
-        Ok(taken.len())
     }
 }
 

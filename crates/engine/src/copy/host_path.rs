@@ -11,10 +11,11 @@ use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt};
 use tokio::sync::mpsc;
 
-use super::archive_digest::{ArchiveDigest, ChunkReader};
+use super::archive_digest::ArchiveDigest;
 use super::local_files::{FileKind, FileState};
 use super::volume_copy;
 use crate::api::host_paths::HostFolder;
+use crate::archive::ChunkReader;
 use crate::error::EngineError;
 use crate::transport::connection::Engine;
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, BufWriter, ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use bollard::query_parameters::UploadToContainerOptions;
 use futures_util::stream;
 use serde::{Deserialize, Serialize};
 
-use crate::build::context::{CHUNK, append, in_background, unreadable};
+use crate::archive::{Entry, Packer, Unreadable, in_background, walk};
 use crate::build::dockerignore::Ignore;
 use crate::error::{EngineError, unless_missing};
 use crate::transport::connection::Engine;
@@ -81,17 +81,6 @@ pub fn below(root: impl AsRef<Path>, name: impl AsRef<Path>) -> PathBuf {
     root.as_ref().components().chain(name.as_ref().components()).collect()
 }
 
-fn unless_gone<T>(read: io::Result<T>, path: &Path) -> io::Result<Option<T>> {
-    match read {
-        Ok(found) => Ok(Some(found)),
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
-        Err(error) => Err(io::Error::new(
-            error.kind(),
-            format!("cannot read {}: {error}", path.display()),
-        )),
-    }
-}
-
 /// Lists `path` under `name`, and everything below it, except for names that one of `ignored`
 /// excludes. Follows no symbolic link. A missing path has no entries.
 ///
@@ -100,57 +89,46 @@ fn unless_gone<T>(read: io::Result<T>, path: &Path) -> io::Result<Option<T>> {
 /// A folder cannot be read. The message contains its path.
 pub fn scan(path: &Path, name: &Path, ignored: &[(PathBuf, Ignore)]) -> io::Result<BTreeMap<PathBuf, FileState>> {
     let mut found = BTreeMap::new();
-    let mut waiting = vec![(path.to_owned(), name.to_owned())];
-    while let Some((path, name)) = waiting.pop() {
+    walk(path, name, &mut |Entry { name, metadata, .. }| {
         let (mut is_excluded, mut has_exceptions) = (false, true);
         // Each list has the prefix that makes a name relative to the root of its patterns.
         for (prefix, ignore) in ignored {
-            let text = below(prefix, &name).to_string_lossy().into_owned();
+            let text = below(prefix, name).to_string_lossy().into_owned();
             if !text.is_empty() && ignore.excludes(&text) {
                 is_excluded = true;
                 has_exceptions &= ignore.may_include_again(&text);
             }
         }
-        if !has_exceptions {
-            continue;
-        }
-        let Some(metadata) = unless_gone(fs::symlink_metadata(&path), &path)? else {
-            continue;
-        };
         let kind = match metadata.file_type() {
             kind if kind.is_dir() => FileKind::Folder,
             kind if kind.is_file() => FileKind::File,
             kind if kind.is_symlink() => FileKind::Link,
-            _ => continue,
+            _ => return Ok(false),
         };
-        if kind == FileKind::Folder {
-            let entries = fs::read_dir(&path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-            let entries = unless_gone(entries, &path)?.unwrap_or_default();
-            waiting.extend(entries.iter().map(|entry| (entry.path(), name.join(entry.file_name()))));
-        }
         if !is_excluded {
             let modified = (metadata.mtime(), metadata.mtime_nsec());
-            found.insert(name, FileState::new(kind, metadata.mode(), metadata.len(), modified));
+            found.insert(
+                name.to_path_buf(),
+                FileState::new(kind, metadata.mode(), metadata.len(), modified),
+            );
         }
-    }
+        Ok(has_exceptions)
+    })?;
     Ok(found)
 }
 
-fn pack(writer: &mut dyn Write, files: &[(PathBuf, PathBuf)], owner: FileOwner) -> Result<(), EngineError> {
-    let mut archive = tar::Builder::new(BufWriter::with_capacity(CHUNK, writer));
+fn pack(writer: impl Write, files: &[(PathBuf, PathBuf)], owner: FileOwner) -> Result<(), Unreadable> {
+    let mut packer = Packer::new(writer);
+    let ids = match owner {
+        FileOwner::Same => None,
+        FileOwner::Ids(user, group) => Some((user, group)),
+        FileOwner::Named => Some((0, 0)),
+    };
     for (name, path) in files {
-        let metadata = fs::symlink_metadata(path).map_err(|error| unreadable(path, error))?;
-        let ids = match owner {
-            FileOwner::Same => (metadata.uid().into(), metadata.gid().into()),
-            FileOwner::Ids(user, group) => (user, group),
-            FileOwner::Named => (0, 0),
-        };
-        append(&mut archive, path, &name.to_string_lossy(), &metadata, ids)?;
+        let added = fs::symlink_metadata(path).and_then(|metadata| packer.add(&Entry { path, name, metadata }, ids));
+        added.map_err(Unreadable::at(path))?;
     }
-    archive
-        .into_inner()
-        .and_then(|mut writer| writer.flush())
-        .map_err(|error| unreadable(Path::new(""), error))
+    packer.finish().map(drop).map_err(Unreadable::at(Path::new("")))
 }
 
 impl Engine {
@@ -180,8 +158,8 @@ impl Engine {
             .await;
         let action = "copy files";
         match packing.await {
-            Ok(Err(EngineError::BuildContext { path, source })) if source.kind() != ErrorKind::BrokenPipe => {
-                Err(self.refused(action, None, &format!("cannot read {}: {source}", path.display())))
+            Ok(Err(error)) if error.cause.kind() != ErrorKind::BrokenPipe => {
+                Err(self.refused(action, None, &error.to_string()))
             }
             _ => sent.map_err(self.failed(action)),
         }

@@ -14,7 +14,8 @@ use futures_util::{Stream, StreamExt};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use super::archive_digest::{self, ChunkReader};
+use super::archive_digest;
+use crate::archive::ChunkReader;
 use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::labels;

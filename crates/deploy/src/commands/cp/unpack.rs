@@ -10,9 +10,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt, lchown, s
 use std::path::{Component, Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use bytes::Bytes;
 use tar::{EntryType, Header};
-use tokio::sync::mpsc::Receiver;
 
 use super::paths::located;
 
@@ -151,31 +149,12 @@ fn remove_file(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Reads a download on a thread that may block.
-pub struct DownloadReader {
-    receiver: Receiver<Bytes>,
-    current: Bytes,
-}
+/// Follows a download. A tar archive has an end marker, so only a truncated one is read this far.
+pub struct Truncated;
 
-impl DownloadReader {
-    pub fn new(receiver: Receiver<Bytes>) -> DownloadReader {
-        DownloadReader {
-            receiver,
-            current: Bytes::new(),
-        }
-    }
-}
-
-impl Read for DownloadReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.current.is_empty() {
-            // A tar archive has an end marker, so a read past the last chunk means that the archive
-            // is truncated.
-            self.current = self.receiver.blocking_recv().ok_or(ErrorKind::UnexpectedEof)?;
-        }
-        let part = self.current.split_to(buffer.len().min(self.current.len()));
-        buffer[..part.len()].copy_from_slice(&part);
-        Ok(part.len())
+impl Read for Truncated {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(ErrorKind::UnexpectedEof.into())
     }
 }
 

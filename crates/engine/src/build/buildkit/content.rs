@@ -18,7 +18,7 @@ use tonic::{Request, Status, Streaming};
 use super::layout::Layout;
 use super::session::Answers;
 use super::stores::Store;
-use crate::build::context::CHUNK;
+use crate::archive::CHUNK;
 
 /// The values of [`WriteRequest::action`]. The third one, 0, only asks for the offset.
 const WRITE: i32 = 1;

@@ -22,7 +22,8 @@ use tonic::{Request, Status, Streaming};
 use self::listing::{Content, Wanted};
 use super::folders::{Folder, Folders};
 use super::session::Answers;
-use crate::build::context::{CHUNK, unreadable};
+use crate::archive::CHUNK;
+use crate::build::context::unreadable;
 use crate::error::{EngineError, cause_chain};
 
 /// Packets that a thread reads ahead of the engine.

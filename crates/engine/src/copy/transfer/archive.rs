@@ -11,6 +11,7 @@ use flate2::write::GzEncoder;
 use serde_json::Value;
 use tokio::sync::mpsc;
 
+use crate::archive::ChunkWriter;
 use crate::copy::archive_digest::sha256;
 
 const CHUNK: usize = 64 << 10;
@@ -109,26 +110,13 @@ pub(super) struct Variant {
 }
 
 enum Output {
-    Plain(BufWriter<QueueWriter>),
-    Compressed(Box<GzEncoder<BufWriter<QueueWriter>>>),
-}
-
-struct QueueWriter(mpsc::Sender<io::Result<Bytes>>);
-
-impl Write for QueueWriter {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
-        sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
+    Plain(BufWriter<ChunkWriter>),
+    Compressed(Box<GzEncoder<BufWriter<ChunkWriter>>>),
 }
 
 impl Variant {
     pub(super) fn new(shared: usize, compresses: bool, queue: mpsc::Sender<io::Result<Bytes>>) -> Variant {
-        let plain = BufWriter::with_capacity(CHUNK, QueueWriter(queue));
+        let plain = BufWriter::with_capacity(CHUNK, ChunkWriter(queue));
         let output = match compresses {
             true => Output::Compressed(Box::new(GzEncoder::new(plain, Compression::new(LEVEL)))),
             false => Output::Plain(plain),

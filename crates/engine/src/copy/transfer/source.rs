@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::archive::{self, LayerFiles, Variant};
 use super::{Group, QUEUE, Transfer, layer_store, layers};
-use crate::copy::archive_digest::ChunkReader;
+use crate::archive::ChunkReader;
 use crate::error::cause_chain;
 
 /// An archive, or the reason why its rest cannot be read.

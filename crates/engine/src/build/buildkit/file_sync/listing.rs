@@ -1,13 +1,14 @@
 //! Lists the files of a folder in the order and format that the engine expects.
 
-use std::fs::{self, DirEntry, Metadata};
+use std::fs::{self, Metadata};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use bollard_buildkit_proto::fsutil::types::Stat;
 
-use super::selection::{Selection, join};
+use super::selection::Selection;
+use crate::archive::walk_below;
 use crate::build::buildkit::folders::Folder;
 use crate::build::context::unreadable;
 use crate::build::dockerignore::Ignore;
@@ -69,9 +70,7 @@ pub(super) fn list<'a>(folder: &'a Folder, wanted: &Wanted) -> Result<Vec<(Stat,
                     .transpose()?,
                 ignores: [ignore, &parse(&wanted.exclude)?],
             };
-            let mut entries = Vec::new();
-            filter.walk(root, "", &mut entries)?;
-            Ok(entries)
+            filter.list(root)
         }
     }
 }
@@ -84,47 +83,32 @@ struct Filter<'a> {
 }
 
 impl Filter<'_> {
-    fn walk(&self, folder: &Path, below: &str, entries: &mut Vec<(Stat, Content<'_>)>) -> Result<(), EngineError> {
-        let mut children = fs::read_dir(folder)
-            .and_then(Iterator::collect::<io::Result<Vec<_>>>)
-            .map_err(|source| unreadable(folder, source))?;
-        children.sort_by_cached_key(DirEntry::file_name);
-        for child in children {
-            let name = join(below, &child.file_name().to_string_lossy());
+    fn list(&self, root: &Path) -> Result<Vec<(Stat, Content<'static>)>, EngineError> {
+        let mut entries = Vec::new();
+        // The folders above the current entry that are listed only if something in them is wanted.
+        let mut parents: Vec<(Stat, Content<'_>)> = Vec::new();
+        walk_below(root, Path::new(""), &mut |found| {
+            let (name, metadata) = (found.name.to_string_lossy(), &found.metadata);
             let is_selected = self.selection.contains(&name);
             if !is_selected && !self.selection.leads_through(&name) {
-                continue;
+                return Ok(false);
             }
             let is_wanted = is_selected
                 && self.include.as_ref().is_none_or(|include| include.excludes(&name))
                 && !self.ignores.iter().any(|ignore| ignore.excludes(&name));
             let may_have_content = |ignore: &&Ignore| !ignore.excludes(&name) || ignore.may_include_again(&name);
-            if !is_wanted && !self.ignores.iter().all(may_have_content) {
-                continue;
-            }
-            let path = child.path();
-            let failed = |source| unreadable(&path, source);
-            let metadata = child.metadata().map_err(failed)?;
+            let is_entered = metadata.is_dir() && self.ignores.iter().all(may_have_content);
             // Sockets, pipes and devices have no content.
-            if !(metadata.is_dir() || is_wanted && (metadata.is_file() || metadata.is_symlink())) {
-                continue;
-            }
-            if child.file_name().to_str().is_none() {
-                return Err(failed(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "its name is not UTF-8",
-                )));
-            }
-            entries.push(entry(&path, &name, &metadata).map_err(failed)?);
-            if metadata.is_dir() {
-                let count = entries.len();
-                self.walk(&path, &name, entries)?;
-                if !is_wanted && entries.len() == count {
-                    entries.pop();
+            if is_entered || is_wanted && (metadata.is_file() || metadata.is_symlink()) {
+                parents.retain(|(parent, _)| found.name.starts_with(&parent.path));
+                parents.push(entry(found.path, found.text_name()?, metadata)?);
+                if is_wanted {
+                    entries.append(&mut parents);
                 }
             }
-        }
-        Ok(())
+            Ok(is_entered)
+        })?;
+        Ok(entries)
     }
 }
 

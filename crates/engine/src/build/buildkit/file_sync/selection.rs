@@ -86,7 +86,7 @@ fn matching(folder: &Path, part: &str) -> BTreeSet<String> {
     names
 }
 
-pub(super) fn join(folder: &str, name: &str) -> String {
+fn join(folder: &str, name: &str) -> String {
     match folder {
         "" => name.to_owned(),
         _ => format!("{folder}/{name}"),
