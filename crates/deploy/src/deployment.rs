@@ -14,6 +14,7 @@ use super::state::contents::Contents;
 use super::state::revisions::Revisions;
 use super::steps::hooks::definitions::Definitions;
 use super::wait::container_watch::ContainerWatch;
+use super::wait::polling::{Wait, interruptible};
 use hoist_compose::{Project, Service};
 use hoist_engine::transfer::{BlockedRecord, TransferOptions};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
@@ -179,15 +180,17 @@ impl Deployment {
 
     /// Sleeps for `duration`. Fails at once if the operator interrupts.
     pub(super) async fn pause(&self, duration: Duration) -> Result<(), StepError> {
-        self.pause_until(tokio::time::sleep(duration)).await
+        self.unless_interrupted(tokio::time::sleep(duration)).await
     }
 
-    /// Does the same as [`Self::pause`] until `end` is ready.
-    pub(super) async fn pause_until(&self, end: impl Future<Output = ()>) -> Result<(), StepError> {
-        tokio::select! {
-            () = self.interrupt.cancelled() => Err(StepError::Interrupted),
-            () = end => Ok(()),
-        }
+    /// Runs `work` until the operator interrupts.
+    pub(super) async fn unless_interrupted<T>(&self, work: impl Future<Output = T>) -> Result<T, StepError> {
+        Ok(interruptible(&self.interrupt, work).await?)
+    }
+
+    /// Starts a wait that takes no longer than one service may.
+    pub(super) fn wait(&self, limit: Duration, interval: Duration) -> Wait<'_> {
+        Wait::new(&self.interrupt, limit.min(self.timeout), interval)
     }
 
     /// Lets another step start, because this one gives the engines no more work.

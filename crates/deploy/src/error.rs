@@ -11,6 +11,7 @@ pub use patch::EngineRefusal;
 pub use step::{RestoredReplicas, StepError, StepFailure};
 
 use super::state::lock::holder::{Holder, locked_subject};
+use super::wait::polling::Interrupted;
 use hoist_bootstrap::BootstrapError;
 use hoist_bootstrap::recovery::NoRecovery;
 use hoist_compose::{Place, Project};
@@ -279,6 +280,27 @@ pub enum DeployError {
         pool: String,
         known: Vec<String>,
     },
+}
+
+impl Interrupted {
+    /// Returns the error of a command that has not finished with `subject`.
+    pub fn during(self, subject: &str) -> DeployError {
+        DeployError::Interrupted {
+            unfinished: vec![subject.to_owned()],
+        }
+    }
+}
+
+impl From<Interrupted> for StepError {
+    fn from(_: Interrupted) -> Self {
+        StepError::Interrupted
+    }
+}
+
+impl From<Interrupted> for HostFailureCause {
+    fn from(_: Interrupted) -> Self {
+        HostFailureCause::Interrupted
+    }
 }
 
 fn because(reasons: &[(String, String)]) -> String {

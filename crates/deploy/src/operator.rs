@@ -11,10 +11,11 @@ use tokio_util::sync::CancellationToken;
 use super::error::DeployError;
 use super::event::{Event, Events, HostProgress, ImageProgress};
 use super::state::audit::Audit;
+use super::wait::polling::{Interrupted, Wait, interruptible};
 use hoist_bootstrap::pki::{CaAccess, CertificateStore};
 use hoist_engine::error::cause_chain;
 use hoist_engine::read_ahead::ReadAhead;
-use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins, Progress, WaitError, wait_until};
+use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins};
 use hoist_hosts::UnknownHostKeys;
 use hoist_hosts::openstack::{Caller, CloudInputs};
 use hoist_plan::digest;
@@ -113,22 +114,14 @@ impl Operator {
 
     /// Runs `work` until the operator interrupts. `subject` names it in the error.
     pub async fn unless_interrupted<T>(&self, subject: &str, work: impl Future<Output = T>) -> Result<T, DeployError> {
-        let done = self.interrupt.run_until_cancelled(work).await;
-        done.ok_or_else(|| DeployError::Interrupted {
-            unfinished: vec![subject.to_owned()],
-        })
+        interruptible(&self.interrupt, work)
+            .await
+            .map_err(|stop| stop.during(subject))
     }
 
-    /// Does the same as [`wait_until`], and returns `None` if the operator interrupts.
-    pub(super) async fn wait<T, E, Check: Future<Output = Result<Progress<T>, E>>>(
-        &self,
-        limit: Duration,
-        interval: Duration,
-        condition: impl FnMut() -> Check,
-    ) -> Option<Result<T, WaitError<E>>> {
-        self.interrupt
-            .run_until_cancelled(wait_until(limit, interval, condition))
-            .await
+    /// Starts a wait that the operator can interrupt.
+    pub fn wait(&self, limit: Duration, interval: Duration) -> Wait<'_> {
+        Wait::new(&self.interrupt, limit, interval)
     }
 
     /// Says which services are about to be interrupted, and asks whether to continue.
@@ -150,9 +143,7 @@ impl Operator {
         {
             return Ok(());
         }
-        Err(DeployError::Interrupted {
-            unfinished: vec![SUBJECT.to_owned()],
-        })
+        Err(Interrupted.during(SUBJECT))
     }
 
     /// Returns the receiver of reports about calls to a cloud.

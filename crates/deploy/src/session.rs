@@ -11,7 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use tokio::time::Instant;
 
 use super::builders::Builders;
 use super::deployment::Deployment;
@@ -139,16 +138,16 @@ impl Session {
     /// then start on other hosts. Also gives a newly elected leader time to hear from all hosts.
     pub fn observe(&self) -> BoxFuture<'_, Result<Observation, DeployError>> {
         Box::pin(async {
-            let (project, engines, started) = (&*self.project, &self.pool.engines, Instant::now());
+            let (project, engines) = (&*self.project, &self.pool.engines);
+            let wait = self.operator.wait(NEW_LEADER, Duration::from_secs(1));
             let mut observed = loop {
                 if self.is_dry_run {
                     break self.ask_engines().await?;
                 }
                 let observed = until_hosts_answer(engines, || self.ask_engines()).await?;
-                if !has_silent_hosts(&observed) || started.elapsed() > NEW_LEADER {
+                if !has_silent_hosts(&observed) || !wait.again().await.map_err(|stop| stop.during("the hosts"))? {
                     break observed;
                 }
-                tokio::time::sleep(Duration::from_secs(1)).await;
             };
             observed.pulled.clone_from(&self.pulled);
             observed.builds.extend(self.builders.observed(project));

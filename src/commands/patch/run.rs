@@ -231,15 +231,11 @@ fn chosen(project: &Project, survey: &PoolSurvey, names: &[String]) -> Result<Ve
 /// Surveys the pool until a manager answers and the hosts of an interrupted turn are back. At
 /// its time limit, returns the last survey: the rules of the turns then refuse what is not safe.
 async fn settled_survey(project: &Project, operator: &Operator, hosts: &[Host]) -> Result<PoolSurvey, DeployError> {
-    let deadline = tokio::time::Instant::now() + REJOIN_TIMEOUT;
+    let wait = operator.wait(REJOIN_TIMEOUT, Duration::from_secs(1));
     loop {
         let survey = survey(project, operator).await?;
-        if is_settled(&survey, hosts).await || tokio::time::Instant::now() >= deadline {
+        if is_settled(&survey, hosts).await || !wait.again().await.map_err(|_| interrupted())? {
             return Ok(survey);
-        }
-        tokio::select! {
-            () = operator.interrupt.cancelled() => return Err(interrupted()),
-            () = tokio::time::sleep(Duration::from_secs(1)) => {}
         }
     }
 }
@@ -298,10 +294,7 @@ async fn ask(project: &Project, operator: &Operator, hosts: &[Host], packages: b
         let status = access.status(packages).await;
         status.map_err(|error| patch_host::failure(host, operator, error))
     }));
-    let answers = tokio::select! {
-        () = operator.interrupt.cancelled() => return Err(interrupted()),
-        answers = asked => answers,
-    };
+    let answers = operator.unless_interrupted("the hosts", asked).await?;
     let (mut answered, mut failed) = (Vec::new(), Vec::new());
     for (host, answer) in hosts.iter().zip(answers) {
         match answer {

@@ -20,6 +20,7 @@ use crate::pipeline::{self, Command, Planned, Planner};
 use crate::session::Session;
 use crate::state::contents::Contents;
 use crate::steps::{ingress, scale_running};
+use crate::wait::polling::interruptible;
 use crate::wait::routes;
 use hoist_compose::Project;
 use hoist_engine::{Observation, labels};
@@ -421,10 +422,8 @@ impl Upgrade<'_> {
 
     async fn rest(&self) -> Result<(), DeployError> {
         let interrupt = &self.session.operator.interrupt;
-        tokio::select! {
-            () = interrupt.cancelled() => self.not_interrupted(),
-            () = tokio::time::sleep(self.request.interval) => Ok(()),
-        }
+        let pause = interruptible(interrupt, tokio::time::sleep(self.request.interval));
+        pause.await.map_err(|_| self.interrupted())
     }
 
     fn not_interrupted(&self) -> Result<(), DeployError> {

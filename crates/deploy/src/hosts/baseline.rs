@@ -9,7 +9,7 @@ use crate::error::HostFailureCause;
 use crate::hosts::serving;
 use crate::operator::Operator;
 use hoist_engine::observation::{ObservedNode, TaskState};
-use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
+use hoist_engine::wait::{Progress as Waiting, WaitError};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_hosts::Host;
 use hoist_plan::swarm::replicas::{Replicas, is_job};
@@ -95,18 +95,14 @@ impl Baseline {
         engines: &Engines,
         operator: &Operator,
     ) -> Result<(), HostFailureCause> {
-        let waited = wait_until(operator.service_timeout, INTERVAL, || async {
+        let waited = operator.wait(operator.service_timeout, INTERVAL).until(|| async {
             let missing = match self.missing(engines).await {
                 Ok(missing) => missing,
                 Err(error) => Some(error.to_string()),
             };
             Ok::<_, EngineError>(missing.map_or(Waiting::Ready(()), Waiting::Pending))
         });
-        let waited = tokio::select! {
-            () = operator.interrupt.cancelled() => return Err(HostFailureCause::Interrupted),
-            waited = waited => waited,
-        };
-        waited.map_err(|error| {
+        waited.await?.map_err(|error| {
             let reason = match error {
                 WaitError::TimedOut { waited, last } => format!("{last} (after {} s)", waited.as_secs()),
                 failed @ WaitError::Failed(_) => failed.to_string(),

@@ -102,12 +102,9 @@ impl<'a> HostChangeContext<'a> {
             operator.report_host(name, progress);
         }
         let work = join_all(all.into_iter().map(|wanted| self.prepare(&settings, wanted)));
-        let outcomes = tokio::select! {
-            // Work that has started on a host may or may not finish. The next run continues from
-            // either state.
-            () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the hosts".into()] }),
-            outcomes = work => outcomes,
-        };
+        // Work that has started on a host may or may not finish. The next run continues from
+        // either state.
+        let outcomes = operator.unless_interrupted("the hosts", work).await?;
         let (mut ready, mut failed, mut deferred, mut unreached) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for outcome in outcomes {
             match outcome {
@@ -157,10 +154,10 @@ impl<'a> HostChangeContext<'a> {
         let joining = operator
             .events
             .step("cluster: joining hosts and promoting managers", joining);
-        let cluster = tokio::select! {
-            () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the cluster".into()] }),
-            joined = joining => joined.map_err(DeployError::Cluster)?,
-        };
+        let cluster = operator
+            .unless_interrupted("the cluster", joining)
+            .await?
+            .map_err(DeployError::Cluster)?;
         if let Err(error) = known_cluster::remember_cluster(certificate_store.folder(), &cluster.id) {
             let folder = certificate_store.folder().display();
             operator.events.emit(Event::Warning {

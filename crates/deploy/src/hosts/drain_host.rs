@@ -27,6 +27,7 @@ use crate::error::HostFailureCause;
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
 use crate::steps::images::from_hosts;
+use crate::wait::polling::interruptible;
 use crate::wait::task_watch::TaskWatch;
 use hoist_bootstrap::BootstrapError;
 use hoist_engine::models::ServiceSpec;
@@ -105,7 +106,8 @@ pub fn drain<'a>(
             return Ok(false);
         };
         let draining_it = |source| during(host, source);
-        let nodes = reported_nodes(host, engines, manager).await.map_err(draining_it)?;
+        let nodes = interruptible(&operator.interrupt, reported_nodes(host, engines, manager)).await?;
+        let nodes = nodes.map_err(draining_it)?;
         let Some(node) = ObservedNode::of_host(&nodes, host) else {
             return Ok(false);
         };
@@ -191,10 +193,7 @@ pub fn drain<'a>(
         let all_run = ahead
             .iter()
             .map(|one| wait_elsewhere(manager, &node.id, one, one.running + one.here, operator));
-        tokio::select! {
-            () = operator.interrupt.cancelled() => {}
-            _ = join_all(all_run) => {}
-        }
+        let _ = interruptible(&operator.interrupt, join_all(all_run)).await;
         put_numbers_back(manager).await.map_err(draining_it)?;
         wait_until_empty(host, manager, &node.id, operator).await?;
         let awaited = found
@@ -202,8 +201,8 @@ pub fn drain<'a>(
             .iter()
             .filter(|one| purpose == Purpose::Leave || one.overlap.is_ok());
         for one in awaited {
-            let missing = wait_for_all_replicas(manager, one, operator)
-                .await
+            let missing = interruptible(&operator.interrupt, wait_for_all_replicas(manager, one, operator))
+                .await?
                 .map_err(draining_it)?;
             if let Some((running, reason)) = missing.filter(|_| purpose == Purpose::Leave) {
                 return Err(HostFailureCause::ReplicasDoNotFit {
@@ -406,7 +405,7 @@ async fn wait_until_empty(
     node: &str,
     operator: &Operator,
 ) -> Result<(), HostFailureCause> {
-    let waited = wait_until(operator.service_timeout, INTERVAL, || async {
+    let waited = operator.wait(operator.service_timeout, INTERVAL).until(|| async {
         let left = manager.tasks_on(node).await?.len();
         Ok(match left {
             0 => Waiting::Ready(()),
@@ -419,11 +418,7 @@ async fn wait_until_empty(
             }
         })
     });
-    let waited = tokio::select! {
-        () = operator.interrupt.cancelled() => return Err(HostFailureCause::Interrupted),
-        waited = waited => waited,
-    };
-    waited.map_err(|error| match error {
+    waited.await?.map_err(|error| match error {
         WaitError::Failed(source) => during(host, source),
         timed_out @ WaitError::TimedOut { .. } => HostFailureCause::NotEmpty {
             host: host.to_owned(),

@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 
 use crate::error::{DeployError, LocatedError};
 use crate::operator::Operator;
+use crate::wait::polling::interruptible;
 use hoist_bootstrap::SshSession;
 use hoist_compose::Project;
 use hoist_engine::images::ImageProperties;
@@ -43,11 +44,10 @@ impl Preflight<'_> {
     ///
     /// [`DeployError::Plan`] with the requirements that are certainly not met.
     pub async fn check(&self, project: &Project, observed: &Observation, mut plan: Plan) -> Result<Plan, DeployError> {
-        let mut reports = tokio::select! {
-            // The executor reports the interruption.
-            () = self.operator.interrupt.cancelled() => Reports::default(),
-            reports = Box::pin(self.query(&plan.requirements)) => reports,
-        };
+        // The executor reports the interruption.
+        let mut reports = interruptible(&self.operator.interrupt, self.query(&plan.requirements))
+            .await
+            .unwrap_or_default();
         for (image, build) in observed.builds.iter().filter(|(_, build)| build.exact.is_some()) {
             reports.images.insert(image.clone(), build.properties.clone());
         }

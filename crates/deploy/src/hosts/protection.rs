@@ -69,10 +69,8 @@ pub(super) async fn check(
             Err(_) => Ok(()),
         }
     });
-    tokio::select! {
-        () = operator.interrupt.cancelled() => Err(DeployError::Interrupted { unfinished: vec!["the hosts".into()] }),
-        checked = try_join_all(asked) => checked.map(drop).map_err(DeployError::Cluster),
-    }
+    let checked = operator.unless_interrupted("the hosts", try_join_all(asked)).await?;
+    checked.map(drop).map_err(DeployError::Cluster)
 }
 
 /// Warns if the default asks for encryption, but hosts cannot encrypt.

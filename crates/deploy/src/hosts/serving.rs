@@ -13,7 +13,7 @@ use crate::operator::Operator;
 use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum as PublishMode};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::transfer::transfer;
-use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
+use hoist_engine::wait::{Progress as Waiting, WaitError};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, in_memory, labels};
 use hoist_plan::placement;
 use hoist_plan::resources::images;
@@ -120,17 +120,14 @@ pub(crate) async fn missing(manager: &Engine, node: &str) -> Result<Vec<String>,
 ///
 /// A call to the manager failed, or the operator interrupted.
 pub(crate) async fn wait(host: &str, node: &str, manager: &Engine, operator: &Operator) -> Result<(), DeployError> {
-    let waited = wait_until(SERVES_AGAIN, Duration::from_millis(300), || async {
+    let waited = operator.wait(SERVES_AGAIN, Duration::from_millis(300)).until(|| async {
         let missing = missing(manager, node).await?;
         Ok(match missing.is_empty() {
             true => Waiting::Ready(()),
             false => Waiting::Pending(format!("{} does not run there yet", missing.join(", "))),
         })
     });
-    let waited = tokio::select! {
-        () = operator.interrupt.cancelled() => return Err(DeployError::Interrupted { unfinished: vec!["the hosts".into()] }),
-        waited = waited => waited,
-    };
+    let waited = waited.await.map_err(|stop| stop.during("the hosts"))?;
     match waited {
         Ok(()) => Ok(()),
         Err(WaitError::Failed(error)) => Err(DeployError::Engine(error)),

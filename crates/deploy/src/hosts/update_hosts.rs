@@ -23,6 +23,7 @@ use crate::event::{Event, HostProgress};
 use crate::hosts::patch_host::HostPatch;
 use crate::operator::Operator;
 use crate::state::signing;
+use crate::wait::polling::interruptible;
 use hoist_bootstrap::ReadyHost;
 use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, ObservedService};
@@ -74,10 +75,8 @@ pub async fn update_with_patches(
     let mut done: Vec<&str> = Vec::new();
     for (number, turn) in turns.iter().enumerate() {
         if number > 0 {
-            tokio::select! {
-                () = work.operator.interrupt.cancelled() => return Err(interrupted(&turns[number..])),
-                () = tokio::time::sleep(pace.delay) => {}
-            }
+            let pause = interruptible(&work.operator.interrupt, tokio::time::sleep(pace.delay));
+            pause.await.map_err(|_| interrupted(&turns[number..]))?;
         }
         let of_turn: Vec<&Host> = hosts.iter().filter(|host| turn.contains(&host.name.as_str())).collect();
         let failed = one_turn(work, &of_turn, patches, pool).await?;

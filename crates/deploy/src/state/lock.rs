@@ -31,6 +31,7 @@ use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::pool::{self, Pool, PoolSurvey};
 use crate::operator::Operator;
+use crate::wait::polling::interruptible;
 use hoist_bootstrap::Tunnel;
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
@@ -413,12 +414,9 @@ impl Lock {
     }
 
     async fn pause(&self) -> Result<(), DeployError> {
-        tokio::select! {
-            () = self.stop.cancelled() => Err(DeployError::Interrupted {
-                unfinished: vec![format!("waiting for the lock of {}", locked_subject(&self.project))],
-            }),
-            () = tokio::time::sleep(POLL_INTERVAL) => Ok(()),
-        }
+        let subject = format!("waiting for the lock of {}", locked_subject(&self.project));
+        let pause = interruptible(&self.stop, tokio::time::sleep(POLL_INTERVAL));
+        pause.await.map_err(|stop| stop.during(&subject))
     }
 
     fn note(&self, message: String) {

@@ -466,7 +466,7 @@ async fn start_and_wait(
                 deployment.only_waits();
                 changes = Some(deployment.containers.follow(engine, id));
             }
-            Some(changes) => deployment.pause_until(changes.next()).await?,
+            Some(changes) => deployment.unless_interrupted(changes.next()).await?,
         }
     }
 }

@@ -82,7 +82,7 @@ async fn outcome(
             _ if has_ended(&state) => Err(format!("exited ({code})")),
             _ if state.running != Some(true) => Err("does not run".to_owned()),
             (DependencyCondition::CompletedSuccessfully, _) | (_, Some(Health::STARTING)) => {
-                deployment.pause_until(changes.next()).await?;
+                deployment.unless_interrupted(changes.next()).await?;
                 continue;
             }
             (_, Some(Health::HEALTHY)) => Ok(ContainerProgress::Healthy),

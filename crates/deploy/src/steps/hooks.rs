@@ -175,10 +175,10 @@ async fn run(
         deployment.events.hook_output(container, &written.bytes);
         output.extend_from_slice(&written.bytes)
     });
-    let ended = tokio::select! {
-        () = deployment.interrupt.cancelled() => return Err(HookFailure::Interrupted),
-        ended = tokio::time::timeout(deployment.timeout, running) => ended,
-    };
+    let ended = deployment
+        .unless_interrupted(tokio::time::timeout(deployment.timeout, running))
+        .await
+        .map_err(|_| HookFailure::Interrupted)?;
     let reason = match ended {
         Ok(Ok(0)) => return Ok(()),
         Ok(Ok(code)) => format!("hook exited with status {code}: `{shown}`"),

@@ -64,10 +64,7 @@ pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &
             .build_service_image(image.as_str(), &build, &inputs, report)
             .await
     };
-    tokio::select! {
-        () = deployment.interrupt.cancelled() => return Err(StepError::Interrupted),
-        built = building => drop(built?),
-    }
+    deployment.unless_interrupted(building).await??;
     if let (Ok(Some(inputs)), Some(built)) = (inputs.await, builder.image(image.as_str()).await?) {
         built_from::store(&deployment.operator, image, built.id, inputs);
     }
@@ -135,10 +132,7 @@ pub(crate) async fn provide(
             false => Ok(()),
         }
     };
-    tokio::select! {
-        () = deployment.interrupt.cancelled() => Err(StepError::Interrupted),
-        outcome = work => outcome,
-    }
+    deployment.unless_interrupted(work).await?
 }
 
 fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {

@@ -52,7 +52,7 @@ pub(crate) async fn create(deployment: &Deployment, network: &NetworkPlan) -> Re
 
 /// Waits until no host has a copy of a removed network, which would still have its name.
 async fn wait_until_removed(deployment: &Deployment, name: &str, id: &str) -> Result<(), StepError> {
-    let started = Instant::now();
+    let wait = deployment.wait(LIMIT, PAUSE);
     loop {
         let queries = deployment.engines.hosts.iter().map(|(host, engine)| async move {
             let found = engine.with_timeout(ANSWER).inspect_network(id).await;
@@ -61,27 +61,25 @@ async fn wait_until_removed(deployment: &Deployment, name: &str, id: &str) -> Re
         let Some(host) = join_all(queries).await.into_iter().flatten().next() else {
             return Ok(());
         };
-        if started.elapsed() > LIMIT.min(deployment.timeout) {
+        if !wait.again().await? {
             let network = name.to_owned();
             return Err(StepError::NetworkKept { network, host });
         }
-        deployment.pause(PAUSE).await?;
     }
 }
 
 /// Waits until the cluster has assigned the subnets of a network. Until then, it reports no driver.
 async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> Result<(), StepError> {
-    let started = Instant::now();
+    let wait = deployment.wait(LIMIT, PAUSE);
     let manager = deployment.manager()?;
     // Later steps report a manager that does not answer.
     while let Ok(found) = manager.inspect_network(id).await
         && found.driver.unwrap_or_default().is_empty()
     {
-        if started.elapsed() > LIMIT.min(deployment.timeout) {
+        if !wait.again().await? {
             let network = name.to_owned();
             return Err(StepError::NetworkNotAllocated { network });
         }
-        deployment.pause(PAUSE).await?;
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::deployment::Deployment;
 use crate::error::StepError;
 use hoist_engine::observation::{ObservedTask, TaskState};
-use hoist_engine::{Progress, WaitError, wait_until};
+use hoist_engine::{Progress, WaitError};
 
 /// Interval between two checks of a service.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
@@ -37,10 +37,7 @@ impl Deployment {
                 Progress::Pending(_) => Err(StepError::Interrupted),
             };
         }
-        let waited = tokio::select! {
-            () = self.interrupt.cancelled() => return Err(StepError::Interrupted),
-            waited = wait_until(self.timeout, INTERVAL, condition) => waited,
-        };
+        let waited = self.wait(self.timeout, INTERVAL).until(condition).await?;
         waited.map_err(|error| match error {
             WaitError::Failed(error) => error,
             WaitError::TimedOut { waited, last } => StepError::TimedOut {

@@ -7,6 +7,7 @@ use crate::data::paths;
 use crate::error::DeployError;
 use crate::event::{Event, ResourceProgress};
 use crate::steps::mirror::copied_files;
+use crate::wait::polling::interruptible;
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Engine, labels, models, volume_copy};
 use hoist_plan::data;
@@ -38,10 +39,9 @@ impl RunningMove<'_> {
             let found = source.volume(&moving_volume.name).await?;
             target.create_volume(copy_of(moving_volume, from, found)).await?;
         }
-        let copied = tokio::select! {
-            () = self.deployment.interrupt.cancelled() => Err(self.interrupted()),
-            copied = Box::pin(self.copied(moving_volume, source, target)) => copied,
-        };
+        let copied = interruptible(&self.deployment.interrupt, self.copied(moving_volume, source, target))
+            .await
+            .unwrap_or_else(|_| Err(self.interrupted()));
         if !is_path {
             source.release_volume(&moving_volume.name).await?;
             target.release_volume(&moving_volume.name).await?;

@@ -116,9 +116,10 @@ async fn with_leader(work: &HostChangeContext<'_>, ready: &[ReadyHost]) -> Resul
             },
         )
     };
-    let waited = work.operator.wait(REJOIN_TIMEOUT, INTERVAL, elected).await;
-    Ok(match waited.ok_or(HostFailureCause::Interrupted)? {
-        Ok(quorum) => Engines::led_by(hosts, &quorum),
-        Err(_) => Engines { manager: None, hosts },
-    })
+    Ok(
+        match work.operator.wait(REJOIN_TIMEOUT, INTERVAL).until(elected).await? {
+            Ok(quorum) => Engines::led_by(hosts, &quorum),
+            Err(_) => Engines { manager: None, hosts },
+        },
+    )
 }

@@ -149,14 +149,13 @@ pub(super) async fn ask(hosts: &IndexMap<String, Engine>, all_run: bool, operato
     if operator.read_only {
         return Quorum::ask_briefly(hosts, QUERY_LIMIT, !all_run).await;
     }
-    let started = Instant::now();
+    let (started, wait) = (Instant::now(), operator.wait(Duration::MAX, Duration::from_secs(1)));
     loop {
         let quorum = Quorum::ask(hosts, ANSWER_LIMIT).await;
-        let waits = quorum.is_leaderless() && all_run && !operator.interrupt.is_cancelled();
-        if !waits || started.elapsed() >= quorum.election() {
+        let waits = quorum.is_leaderless() && all_run && started.elapsed() < quorum.election();
+        if !waits || wait.again().await != Ok(true) {
             return quorum;
         }
-        tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 

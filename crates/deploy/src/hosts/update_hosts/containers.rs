@@ -46,11 +46,9 @@ pub(super) async fn bring_back(
                 _ => Progress::Ready(()),
             })
         };
-        let waited = operator
-            .wait(LIMIT.min(operator.service_timeout), INTERVAL * 10, runs)
-            .await;
-        waited
-            .ok_or(HostFailureCause::Interrupted)?
+        let wait = operator.wait(LIMIT.min(operator.service_timeout), INTERVAL * 10);
+        wait.until(runs)
+            .await?
             .map_err(|error| HostFailureCause::NotRecovered {
                 hosts: vec![found.host.clone()],
                 reason: format!(

@@ -43,10 +43,7 @@ pub(in crate::steps) async fn provide(
         }
         Ok(reference)
     };
-    tokio::select! {
-        () = deployment.interrupt.cancelled() => Err(StepError::Interrupted),
-        outcome = work => outcome,
-    }
+    deployment.unless_interrupted(work).await?
 }
 
 /// Returns the name of the image that is built here.
