@@ -57,7 +57,7 @@ where
 
 /// Returns whether the cluster reports a host as down although its engine answers.
 fn has_silent_hosts(observed: &Observation) -> bool {
-    let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let nodes = observed.nodes();
     let answered = observed.images.keys();
     answered
         .filter_map(|host| ObservedNode::of_host(nodes, host))
@@ -183,7 +183,7 @@ impl Session {
                 .insert(builder.name.clone(), builder.images(&images).await?);
         }
         origin::observe(&self.operator, project, builder, &mut observed).await;
-        if observed.cluster.is_some() || project.hosts.is_empty() {
+        if observed.target().is_cluster() || project.hosts.is_empty() {
             aliases::observe(engines, project, builder, &mut observed).await?;
         }
         Ok(observed)

@@ -60,13 +60,13 @@ pub(super) fn affinity(
 
 /// Returns the names of the hosts that have a matching container.
 fn hosts_with(builder: &PlanBuilder<'_>, cluster: &Cluster, who: &AffinityTarget) -> BTreeSet<String> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let is = |name: &str, own: &BTreeMap<String, String>| match who {
         AffinityTarget::Service(service) => own.get(labels::SERVICE) == Some(service),
         AffinityTarget::Label { key, value } => own.get(key) == Some(value),
         AffinityTarget::Name(wanted) => name == wanted,
     };
-    let planned = builder.plan.steps.iter().flat_map(|step| step.action.containers());
+    let planned = builder.steps().flat_map(|step| step.action.containers());
     let planned = planned.filter_map(|container| {
         let own = container.body.labels.clone().unwrap_or_default().into_iter().collect();
         is(&container.name, &own).then(|| container.host.clone())

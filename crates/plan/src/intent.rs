@@ -256,7 +256,7 @@ impl Intent {
 
     /// Returns whether the command is for one engine and does not wait until services are up.
     pub fn detaches(&self, observed: &Observation) -> bool {
-        observed.cluster.is_none() && self.has(|options| options.detach || options.no_start)
+        !observed.target().is_cluster() && self.has(|options| options.detach || options.no_start)
     }
 
     /// Returns the options of an upgrade in place.

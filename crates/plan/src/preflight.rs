@@ -32,10 +32,7 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec
     let mut workloads = Vec::new();
     for service in services {
         // Services without a cluster always run as containers.
-        let as_containers = match (
-            &builder.situation.observed.cluster,
-            runtime::of(builder.project, service),
-        ) {
+        let as_containers = match (&builder.observed().cluster, runtime::of(builder.project(), service)) {
             (None, _) | (Some(_), Ok(Runtime::Container { .. })) => true,
             (Some(_), Ok(Runtime::Service)) => false,
             // The planner has reported the error.
@@ -61,7 +58,7 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec
             }
         }
     }
-    builder.plan.requirements = requirements::of(builder, &workloads);
+    builder.details_mut().requirements = requirements::of(builder, &workloads);
     let of_project = [
         replicas::check(builder, &workloads),
         subnets::check(builder, &workloads),
@@ -72,14 +69,14 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec
 
 /// Adds a note about an attribute, unless the plan does not change the service.
 fn note(builder: &mut PlanBuilder<'_>, service: &Service, message: String, path: String) {
-    if !builder.plan.unchanged.contains(&service.name) {
+    if !builder.details().unchanged.contains(&service.name) {
         builder.note(message, Some(path));
     }
 }
 
 /// Adds a note about an attribute that engines ignore. With `--strict`, returns the error instead.
 fn warn(builder: &mut PlanBuilder<'_>, service: &Service, error: PreflightError) -> Option<PreflightError> {
-    if builder.intent.is_strict() {
+    if builder.intent().is_strict() {
         return Some(error);
     }
     note(builder, service, error.to_string(), error.path());
@@ -88,6 +85,7 @@ fn warn(builder: &mut PlanBuilder<'_>, service: &Service, error: PreflightError)
 
 /// Returns whether a Swarm service runs and keeps its definition, regardless of the file.
 fn keeps_definition(builder: &PlanBuilder<'_>, service: &Service) -> bool {
-    let mut running = builder.situation.observed.services.iter();
-    builder.intent.keeps_definitions() && running.any(|found| found.labels.get(labels::SERVICE) == Some(&service.name))
+    let mut running = builder.observed().services.iter();
+    builder.intent().keeps_definitions()
+        && running.any(|found| found.labels.get(labels::SERVICE) == Some(&service.name))
 }

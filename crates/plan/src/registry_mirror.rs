@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::plan_builder::PlanBuilder;
+use super::plan_builder::{PlanBuilder, StepId};
 use super::resources::encryption;
 use super::{Action, Readiness, ServicePlan, digest, ingress};
 use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
@@ -138,17 +138,17 @@ fn service(
 }
 
 /// Adds the steps that create, repair or remove the mirror. Returns the step that pulls wait for.
-pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) -> Option<usize> {
-    builder.intent.up()?;
-    let observed = builder.situation.observed;
-    let Some(upstream) = builder.project.pool.docker.registry_mirror.clone() else {
+pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) -> Option<StepId> {
+    builder.intent().up()?;
+    let observed = builder.observed();
+    let Some(upstream) = builder.project().pool.docker.registry_mirror.clone() else {
         remove(builder);
         return None;
     };
     let mut after = Vec::new();
     if !observed.networks.iter().any(|found| found.name == NAME) {
-        let mtu = super::resources::mtu::of_pool(builder.project, &cluster.nodes);
-        let mut network = ingress::network(NAME, encryption::is_on(builder.project, &cluster.nodes), mtu);
+        let mtu = super::resources::mtu::of_pool(builder.project(), &cluster.nodes);
+        let mut network = ingress::network(NAME, encryption::is_on(builder.project(), &cluster.nodes), mtu);
         network.request.labels = Some(own_labels());
         let network = Box::new(network);
         after.push(builder.push(Action::CreateNetwork { network }, Vec::new(), "new"));
@@ -189,7 +189,7 @@ fn is_up(service: &ObservedService, tasks: &[ObservedTask], cluster: &Cluster) -
 }
 
 fn remove(builder: &mut PlanBuilder<'_>) {
-    let (observed, reason) = (builder.situation.observed, "`x-pool.registry_mirror` is not set");
+    let (observed, reason) = (builder.observed(), "`x-pool.registry_mirror` is not set");
     let mut services = Vec::new();
     for (found, _) in &observed.registry_mirror {
         let (service, name, id) = (found.name.clone(), found.name.clone(), found.id.clone());
@@ -220,10 +220,8 @@ fn remove(builder: &mut PlanBuilder<'_>) {
 
 /// Lets the steps that depend on pulls wait for this step. Swarm starts replicas on a new host
 /// before the mirror runs there.
-pub(crate) fn pull_after(builder: &mut PlanBuilder<'_>, mirror: usize) {
-    for step in &mut builder.plan.steps[mirror..] {
-        if matches!(step.action, Action::ProvideImage { .. } | Action::AwaitService { .. }) {
-            step.after.push(mirror);
-        }
-    }
+pub(crate) fn pull_after(builder: &mut PlanBuilder<'_>, mirror: StepId) {
+    builder.before_later_steps(mirror, |action| {
+        matches!(action, Action::ProvideImage { .. } | Action::AwaitService { .. })
+    });
 }

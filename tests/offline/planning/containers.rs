@@ -265,6 +265,12 @@ services:
             .collect()
     };
     let plan = up(&project, &cluster(2));
+    // `scale` and `run` also start a missing service in this way.
+    let keeping = UpOptions {
+        no_recreate: true,
+        ..UpOptions::default()
+    };
+    assert_eq!(paths(&try_up(&project, &cluster(2), &keeping).unwrap()), paths(&plan));
     assert_eq!(
         paths(&plan),
         ["/srv/new on lab-1 lab-2 true", "/srv/old on lab-1 lab-2 false"]

@@ -333,7 +333,7 @@ impl Upgrade<'_> {
         let observed = self.session.observe().await?;
         let done = scale_running::up(&self.session.deployment(), &observed, &upgrade.old, first).await;
         done.map_err(|error| self.failure(&upgrade.old, error))?;
-        if observed.cluster.is_none() && self.session.project.services.contains_key(&upgrade.old) {
+        if !observed.target().is_cluster() && self.session.project.services.contains_key(&upgrade.old) {
             let old = Intent::Apply(UpOptions {
                 services: vec![upgrade.old.clone()],
                 no_deps: true,

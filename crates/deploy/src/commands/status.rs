@@ -55,7 +55,7 @@ pub(super) fn paths(project: &Project, observed: &Observation) -> Vec<DataSource
             all.push(DataSource::of_record(record));
         }
     }
-    all.retain(|source| source.is_path() && observed.cluster.is_some());
+    all.retain(|source| source.is_path() && observed.target().is_cluster());
     all
 }
 

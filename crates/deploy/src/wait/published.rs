@@ -65,7 +65,7 @@ pub(crate) fn addresses(
 ) -> Vec<(String, Vec<PublishedAddress>)> {
     let mut all = Vec::new();
     // Drained hosts run no ingress router.
-    let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let nodes = observed.nodes();
     let is_drained = |host: &Host| nodes.iter().any(|node| node.host_name() == host.name && !node.active);
     let with_router: Vec<&Host> = hosts.iter().filter(|host| !is_drained(host)).collect();
     for service in project.services.values() {

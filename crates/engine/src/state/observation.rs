@@ -80,7 +80,39 @@ pub struct Observation {
     pub unreachable: Vec<(String, String)>,
 }
 
+/// What a project runs on.
+#[derive(Debug, Clone, Copy)]
+pub enum Target<'a> {
+    /// The one engine with this name.
+    Engine(&'a str),
+    /// The hosts of a pool.
+    Cluster(&'a Cluster),
+}
+
+impl<'a> Target<'a> {
+    /// Returns whether this is [`Target::Cluster`].
+    pub fn is_cluster(self) -> bool {
+        matches!(self, Target::Cluster(_))
+    }
+
+    /// Returns the name of the engine; `None` for a cluster.
+    pub fn engine(self) -> Option<&'a str> {
+        match self {
+            Target::Engine(name) => Some(name),
+            Target::Cluster(_) => None,
+        }
+    }
+}
+
 impl Observation {
+    /// Returns what the project runs on.
+    pub fn target(&self) -> Target<'_> {
+        match &self.cluster {
+            Some(cluster) => Target::Cluster(cluster),
+            None => Target::Engine(self.engine.as_deref().unwrap_or("local")),
+        }
+    }
+
     /// Returns the nodes of the cluster; none without one.
     pub fn nodes(&self) -> &[ObservedNode] {
         self.cluster.as_ref().map_or(&[], |cluster| &cluster.nodes)

@@ -17,37 +17,28 @@ use self::replica::ReplicaChange;
 use super::{container_spec, shared_host};
 use crate::operations::revision::Digests;
 use crate::placement::{PlacementFailure, ReplicaCount, Reservation};
-use crate::plan_builder::{PlanBuilder, readiness};
+use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::resources::anonymous_volumes;
 use crate::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement};
 use hoist_compose::model::{DeployMode, Service};
-use hoist_engine::observation::{Cluster, ObservedContainer, ObservedNode};
+use hoist_engine::observation::{ObservedContainer, ObservedNode, Target};
 use hoist_engine::{Observation, labels};
-
-/// Returns the engine's name, for a project without a cluster.
-pub(crate) fn only_engine(observed: &Observation) -> &str {
-    observed.engine.as_deref().unwrap_or("local")
-}
 
 /// Plans one service.
 ///
 /// # Errors
 ///
 /// [`PlanError`] if no host fits, or an external volume is missing.
-pub(crate) fn plan(
-    builder: &mut PlanBuilder<'_>,
-    cluster: Option<&Cluster>,
-    service: &Service,
-) -> Result<(), PlanError> {
-    let observed = builder.situation.observed;
-    let existing = existing(&builder.project.name, observed, service);
+pub(crate) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) -> Result<(), PlanError> {
+    let observed = builder.observed();
+    let existing = existing(&builder.project().name, observed, service);
     dependencies::check_partners(builder, service)?;
-    let hosts = hosts(builder, cluster, service, &existing)?;
-    builder.container_hosts.insert(service.name.clone(), hosts.clone());
-    let must_be = readiness(builder.project, service);
+    let hosts = hosts(builder, service, &existing)?;
+    builder.set_container_hosts(service, hosts.clone());
+    let must_be = readiness(builder.project(), service);
     let digests = Digests {
-        configs: builder.situation.configs,
-        secrets: builder.situation.secrets,
+        configs: builder.situation().configs,
+        secrets: builder.situation().secrets,
     };
     let own = || existing.values().flatten().map(|found| &found.labels);
     // Containers created before a rolling upgrade do not have this label.
@@ -55,25 +46,25 @@ pub(crate) fn plan(
         .find(|own| own.contains_key(labels::REPLACES))
         .or_else(|| own().next());
     let standing = builder.standing(service, running);
-    let in_service = builder.intent.in_service().is_some() && !existing.is_empty();
+    let in_service = builder.intent().in_service().is_some() && !existing.is_empty();
     let container = |number: u64, host: &str| {
         let mut planned =
-            container_spec::container(builder.project, service, number, host, must_be, digests, &standing);
-        if let Some(exact) = builder.intent.exact_image(&service.name) {
+            container_spec::container(builder.project(), service, number, host, must_be, digests, &standing);
+        if let Some(exact) = builder.intent().exact_image(&service.name) {
             // Set after the digest, which uses the image name.
             planned.body.image = Some(exact.to_string());
         }
-        if builder.intent.has(|options| options.no_start) {
+        if builder.intent().has(|options| options.no_start) {
             planned.must_be = Readiness::Created;
         } else if builder.detaches() {
             planned.must_be = Readiness::Started;
         }
         planned
     };
-    let numbers: Vec<u64> = match cluster {
-        Some(_) => (1..=hosts.len() as u64).collect(),
-        None => {
-            let planned = |number| container(number, only_engine(observed));
+    let numbers: Vec<u64> = match observed.target() {
+        Target::Cluster(_) => (1..=hosts.len() as u64).collect(),
+        Target::Engine(engine) => {
+            let planned = |number| container(number, engine);
             // After an interrupted rollback, a replica may have only containers that are set aside.
             let aside = set_aside(observed, &service.name)
                 .into_iter()
@@ -93,7 +84,7 @@ pub(crate) fn plan(
     provisions::provide(builder, service, &wanted, &existing)?;
     let mut left = existing.clone();
     for found in left.values_mut() {
-        found.retain(|found| !builder.removed_containers.contains(&found.id));
+        found.retain(|found| !builder.removes_container(&found.id));
     }
     let mut steps = replicas(builder, service, wanted, &left);
     let surplus = left
@@ -114,7 +105,7 @@ pub(crate) fn plan(
         };
         removals.push(builder.push(action, Vec::new(), "fewer replicas"));
     }
-    let confirmed = match builder.intent.in_service().is_none() && !builder.intent.keeps_definitions() {
+    let confirmed = match builder.intent().in_service().is_none() && !builder.intent().keeps_definitions() {
         true => set_aside(observed, &service.name),
         false => Vec::new(),
     };
@@ -122,17 +113,17 @@ pub(crate) fn plan(
         builder.push(removal(found, None), steps.clone(), "upgrade confirmed");
     }
     if steps.is_empty() && confirmed.is_empty() {
-        builder.plan.unchanged.push(service.name.clone());
+        builder.details_mut().unchanged.push(service.name.clone());
     }
-    if cluster.is_none() {
+    if !observed.target().is_cluster() {
         // Dependents must not wait for a surplus container, or share its namespaces.
         steps.extend(removals);
     }
-    builder.services.insert(service.name.clone(), steps);
+    builder.set_steps_of(service, steps);
     Ok(())
 }
 
-/// Plans the steps for a service's replicas and returns their indices.
+/// Plans the steps for a service's replicas and returns them.
 ///
 /// Starts stopped containers, then replaces outdated ones, then creates new ones. The steps run one
 /// after another, so that the other replicas keep serving requests. Replicas that must complete
@@ -142,11 +133,11 @@ fn replicas(
     service: &Service,
     wanted: Vec<ContainerPlan>,
     existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
-) -> Vec<usize> {
+) -> Vec<StepId> {
     let mut before = builder.prerequisites(service);
     // Engines can give the same port of a range to containers that start at the same time.
     let has_range = service.ports.iter().any(|port| port.last_published.is_some());
-    let at_once = readiness(builder.project, service) == Readiness::Completed
+    let at_once = readiness(builder.project(), service) == Readiness::Completed
         || builder.detaches() && !is_paced(builder, service) && !has_range;
     let (mut starts, mut replacements, mut new) = (Vec::new(), Vec::new(), Vec::new());
     for planned in wanted {
@@ -161,10 +152,10 @@ fn replicas(
             None => {}
         }
     }
-    let gone: Vec<Action> = match builder.intent.renews_volumes() && builder.intent.in_service().is_none() {
+    let gone: Vec<Action> = match builder.intent().renews_volumes() && builder.intent().in_service().is_none() {
         true => {
             let old = |found: &&ObservedContainer| replacements.iter().any(|replaced| replaced.old == found.id);
-            anonymous_volumes::removals(builder.project, existing.values().flatten().copied().filter(old))
+            anonymous_volumes::removals(builder.project(), existing.values().flatten().copied().filter(old))
         }
         false => Vec::new(),
     };
@@ -175,21 +166,21 @@ fn replicas(
         all.any(|found| found.id == replacement.old && found.state == "running")
     });
     let replace = reason.map(|reason| {
-        let mut pace = UpdatePace::of_update(&service.deploy, builder.intent.in_service());
+        let mut pace = UpdatePace::of_update(&service.deploy, builder.intent().in_service());
         if at_once {
             pace.parallelism = 0;
         }
         let action = Action::ReplaceContainers {
             service: service.name.clone(),
             pace,
-            in_place: builder.intent.in_service().is_some(),
+            in_place: builder.intent().in_service().is_some(),
             replacements,
         };
         (action, reason)
     });
     let changes = !starts.is_empty() || replace.is_some() || !new.is_empty();
     before.extend(dependencies::await_conditions(builder, service, changes));
-    let mut steps: Vec<usize> = Vec::new();
+    let mut steps: Vec<StepId> = Vec::new();
     for (action, reason) in starts.into_iter().chain(replace).chain(new) {
         let mut after = before.clone();
         after.extend(steps.last().filter(|_| !at_once));
@@ -203,7 +194,7 @@ fn replicas(
 
 /// Returns whether the file or the command specifies how the replicas of a service are updated.
 fn is_paced(builder: &PlanBuilder<'_>, service: &Service) -> bool {
-    service.deploy.update.is_some() || builder.intent.in_service().is_some()
+    service.deploy.update.is_some() || builder.intent().in_service().is_some()
 }
 
 /// Returns the action that stops and removes a container.
@@ -250,7 +241,6 @@ fn existing<'a>(
 /// [`placement::Placer`] chooses.
 fn hosts(
     builder: &mut PlanBuilder<'_>,
-    cluster: Option<&Cluster>,
     service: &Service,
     existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
 ) -> Result<Vec<String>, PlanError> {
@@ -259,18 +249,18 @@ fn hosts(
     let replicas = builder.replicas(service, running);
     let fixed_port = service.ports.iter().find_map(|port| port.published);
     let check_ports = |hosts: usize| placement::check_hosts_for_port(service, fixed_port, replicas, hosts);
-    let Some(cluster) = cluster else {
-        note_ignored_placement(builder, service);
-        for port in &service.ports {
-            let range = port.published.zip(port.last_published);
-            if range.is_none_or(|(first, last)| replicas > u64::from(last.saturating_sub(first)) + 1) {
-                placement::check_hosts_for_port(service, port.published, replicas, 1)?;
+    let cluster = match builder.target() {
+        Target::Cluster(cluster) => cluster,
+        Target::Engine(engine) => {
+            note_ignored_placement(builder, service);
+            for port in &service.ports {
+                let range = port.published.zip(port.last_published);
+                if range.is_none_or(|(first, last)| replicas > u64::from(last.saturating_sub(first)) + 1) {
+                    placement::check_hosts_for_port(service, port.published, replicas, 1)?;
+                }
             }
+            return Ok(vec![engine.to_owned(); usize::try_from(replicas).unwrap_or(0)]);
         }
-        return Ok(vec![
-            only_engine(builder.situation.observed).to_owned();
-            usize::try_from(replicas).unwrap_or(0)
-        ]);
     };
     let shared = shared_host::host(builder, service, replicas, &cluster.nodes);
     // New volumes are created on the shared host.
@@ -294,7 +284,7 @@ fn hosts(
     let present: BTreeMap<u64, String> = existing
         .iter()
         .filter_map(|(number, found)| {
-            let moves = builder.intent.new_host(&service.name, *number);
+            let moves = builder.intent().new_host(&service.name, *number);
             Some((*number, moves.unwrap_or(&found.first()?.host).clone()))
         })
         .filter(|(_, host)| is_allowed(host))
@@ -315,8 +305,7 @@ fn hosts(
         present: &present,
         affinity: affinity::affinity(builder, service, cluster)?.only_on(&allowed, &cluster.nodes),
     };
-    let placed = builder.placer.as_mut().map(|placer| placer.place(&demand));
-    match placed.unwrap_or_else(|| Ok(Vec::new())) {
+    match builder.place(&demand) {
         Ok(chosen) => Ok(chosen),
         Err(PlacementFailure::Unreadable(error)) => Err(error),
         Err(PlacementFailure::Full { placed, reasons }) => Err(PlanError::HostsFull {

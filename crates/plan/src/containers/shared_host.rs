@@ -18,7 +18,7 @@ pub(crate) fn host(
     replicas: u64,
     nodes: &[ObservedNode],
 ) -> Option<String> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     if let Some(host) = partners(service).find_map(|name| host_of_containers(builder, name)) {
         return Some(host);
     }
@@ -26,13 +26,13 @@ pub(crate) fn host(
         return None;
     }
     let others = group(project, service).split_off(1);
-    let planned = |other: &&Service| builder.container_hosts.get(&other.name)?.first().cloned();
+    let planned = |other: &&Service| builder.container_hosts(&other.name)?.first().cloned();
     let fits = |service: &Service, node: &ObservedNode| placement::broken(&service.deploy.constraints, node).is_none();
     let own = placement::fitting(service, nodes).ok()?;
     let common = own.iter().filter(|node| others.iter().all(|other| fits(other, node)));
     let mut common: Vec<&str> = common.map(|node| node.host_name()).collect();
     for other in &others {
-        let holders = builder.pins.hosts_with_data(project, other, observed);
+        let holders = builder.pins().hosts_with_data(project, other, observed);
         common.retain(|host| holders.is_empty() || holders.iter().any(|holder| holder == host));
     }
     others.iter().find_map(planned).or_else(|| {
@@ -68,7 +68,7 @@ pub(crate) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bo
         Action::CreateContainer { container } => container.service == service && container.number == 1,
         _ => false,
     };
-    builder.replaced.contains(service) || builder.plan.steps.iter().any(|step| is_first(&step.action))
+    builder.is_replaced(service) || builder.steps().any(|step| is_first(&step.action))
 }
 
 /// Returns the service, followed by all services that share a network, namespace or volumes with
@@ -90,9 +90,9 @@ pub(crate) fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a S
 
 /// Returns the host of a service's first container, planned or running.
 fn host_of_containers(builder: &PlanBuilder<'_>, service: &str) -> Option<String> {
-    if let Some(planned) = builder.container_hosts.get(service) {
+    if let Some(planned) = builder.container_hosts(service) {
         return planned.first().cloned();
     }
-    let running = RunningService::of(builder.situation.observed, service);
+    let running = RunningService::of(builder.observed(), service);
     running.first_container().map(|found| found.host.clone())
 }

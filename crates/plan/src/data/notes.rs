@@ -11,7 +11,7 @@ use hoist_engine::data_records::DataRecord;
 
 /// Completes a plan after all of `services` have their steps.
 pub(crate) fn add(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     for (other, volumes) in &observed.same_folder {
         let message = format!(
             "this folder is already deployed as project `{other}`, with {}; project `{}` starts on empty ones \
@@ -22,19 +22,17 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
         builder.note(message, None);
     }
     note_given_up(builder);
-    if observed.cluster.is_none() {
+    if !observed.target().is_cluster() {
         return;
     }
     // A move writes its records itself.
-    if !matches!(builder.intent, Intent::Move { .. }) {
-        builder.plan.data_records = changed_records(builder, services);
+    if !matches!(builder.intent(), Intent::Move { .. }) {
+        builder.details_mut().data_records = changed_records(builder, services);
     }
     for service in services {
-        let is_recorded_now = |source: &DataSource| builder.plan.data_records.iter().any(|new| new.name == source.name);
-        let has_steps = builder
-            .services
-            .get(&service.name)
-            .is_some_and(|steps| !steps.is_empty());
+        let is_recorded_now =
+            |source: &DataSource| builder.details().data_records.iter().any(|new| new.name == source.name);
+        let has_steps = builder.steps_of(&service.name).is_some_and(|steps| !steps.is_empty());
         if has_steps
             || super::binds(project, service)
                 .iter()
@@ -43,15 +41,15 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
             note_hosts(builder, service);
         }
     }
-    for waiting in std::mem::take(&mut builder.pins.waiting) {
+    for waiting in builder.pins().waiting.clone() {
         let path = format!("services.{}.volumes", waiting.service);
         builder.note(format!("{waiting}; {}", waiting.hint()), Some(path));
-        builder.plan.waiting.push(waiting);
+        builder.details_mut().waiting.push(waiting);
     }
 }
 
 fn changed_records(builder: &PlanBuilder<'_>, services: &[&Service]) -> Vec<DataRecord> {
-    let (project, observed, pins) = (builder.project, builder.situation.observed, &builder.pins);
+    let (project, observed, pins) = (builder.project(), builder.observed(), builder.pins());
     let pinning: BTreeSet<&DataSource> =
         (services.iter().flat_map(|service| pins.ties.sources(&service.name))).collect();
     let unpinned = services.iter().filter(|service| pins.of_service(service).is_none());
@@ -61,7 +59,7 @@ fn changed_records(builder: &PlanBuilder<'_>, services: &[&Service]) -> Vec<Data
     let shared = super::shared_paths(project);
     let mut sources: BTreeSet<DataSource> = pinning.iter().copied().cloned().collect();
     // `run` has mounts of its own, and a repeated restore needs the records that it has written.
-    if builder.intent.one_off().is_none() && !matches!(builder.intent, Intent::Restore { .. }) {
+    if builder.intent().one_off().is_none() && !matches!(builder.intent(), Intent::Restore { .. }) {
         let mounts = services.iter().flat_map(|service| &service.mounts);
         sources.extend(mounts.filter_map(|mount| DataSource::of_bind(project, mount)));
     }
@@ -85,10 +83,10 @@ fn changed_records(builder: &PlanBuilder<'_>, services: &[&Service]) -> Vec<Data
 }
 
 fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
-    let (project, observed, name) = (builder.project, builder.situation.observed, &service.name);
+    let (project, observed, name) = (builder.project(), builder.observed(), &service.name);
     let mut messages = Vec::new();
-    if let Some(hosts) = builder.pins.of_service(service) {
-        let (sources, own) = (builder.pins.ties.sources(name), hosts.join(", "));
+    if let Some(hosts) = builder.pins().of_service(service) {
+        let (sources, own) = (builder.pins().ties.sources(name), hosts.join(", "));
         let volumes = listed(sources.iter().map(|source| &source.key));
         messages.push(format!("service `{name}` runs only on {own}, because of its {volumes}"));
         if let [path, ..] = &super::of_service(project, service)[..]
@@ -102,12 +100,12 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
             ));
         }
         for source in sources.iter().filter(|source| source.is_path()) {
-            let holders = builder.pins.records[source].holders.iter();
+            let holders = builder.pins().records[source].holders.iter();
             let used = holders.filter(|(_, holder)| !holder.services.is_empty());
             let mut others: BTreeSet<&str> = used.map(|(host, _)| host.as_str()).collect();
             others.extend(Location::of(project, source, observed).hosts_with_files());
             others.retain(|other| !hosts.iter().any(|host| host == other));
-            if !others.is_empty() && !matches!(builder.intent, Intent::Move { .. }) {
+            if !others.is_empty() && !matches!(builder.intent(), Intent::Move { .. }) {
                 let (key, others) = (&source.key, Vec::from_iter(others).join(", "));
                 messages.push(format!(
                     "service `{name}` uses `{key}` of {own}, and not the separate copy on {others}"
@@ -118,7 +116,7 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
         for (source, mount) in super::binds(project, service) {
             let advice = if !mount.read_only {
                 "add `:ro` if it only reads, use a named volume for data, or set `x-shared: true` on the mount"
-            } else if builder.pins.record_of(&source).is_some() {
+            } else if builder.pins().record_of(&source).is_some() {
                 "what other services write there stays on their host"
             } else {
                 continue;
@@ -135,19 +133,19 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
 }
 
 fn note_given_up(builder: &mut PlanBuilder<'_>) {
-    let (project, observed) = (builder.project, builder.situation.observed);
-    for word in builder.intent.up().iter().flat_map(|options| &options.start_empty) {
-        if !builder.pins.given_up.keys().any(|source| source.is_called(word)) {
+    let (project, observed) = (builder.project(), builder.observed());
+    for word in builder.intent().up().iter().flat_map(|options| &options.start_empty) {
+        if !builder.pins().given_up.keys().any(|source| source.is_called(word)) {
             let message = format!("`--start-empty {word}` has no effect: no such volume is lost");
             builder.note(message, None);
         }
     }
-    let mut sources = Vec::from_iter(builder.pins.given_up.keys().cloned());
+    let mut sources = Vec::from_iter(builder.pins().given_up.keys().cloned());
     sources.retain(|source| !super::pins::is_in_memory(project, source));
     for source in &sources {
         let location = Location::of(project, source, observed);
         let (key, former) = (&source.key, location.used_holders());
-        let holders = builder.pins.records[source].holders.iter();
+        let holders = builder.pins().records[source].holders.iter();
         let new = holders.filter(|(host, holder)| !holder.services.is_empty() && former.get(*host) != Some(holder));
         let messages = new.map(|(host, _)| {
             if location.hosts_with_files().contains(&host.as_str()) {

@@ -78,7 +78,7 @@ impl Pins {
             Intent::Move { volumes, .. } => Pins::with(volumes),
             _ => Pins::default(),
         };
-        if observed.cluster.is_some() {
+        if observed.target().is_cluster() {
             pins.read(project, observed, Some(intent));
         }
         pins

@@ -12,14 +12,9 @@ use hoist_engine::labels;
 pub(crate) fn missing(builder: &mut PlanBuilder<'_>, claim: &Claim) {
     for (index, route) in claim.routes.iter().enumerate() {
         let Some(name) = &route.certificate else { continue };
-        let exists = builder
-            .situation
-            .observed
-            .secrets
-            .iter()
-            .any(|found| found.name == *name);
+        let exists = builder.observed().secrets.iter().any(|found| found.name == *name);
         let key = certificate_key(&claim.service, index);
-        let digest = builder.situation.secrets.get(&key).cloned().unwrap_or_default();
+        let digest = builder.situation().secrets.get(&key).cloned().unwrap_or_default();
         if exists {
             continue;
         }
@@ -33,7 +28,7 @@ pub(crate) fn missing(builder: &mut PlanBuilder<'_>, claim: &Claim) {
                 (labels::CONTENT_DIGEST.to_owned(), digest),
             ]),
         };
-        let index = builder.push(Action::CreateObject { object }, Vec::new(), "certificate");
-        builder.objects.push(index);
+        let step = builder.push(Action::CreateObject { object }, Vec::new(), "certificate");
+        builder.before_all_services(step);
     }
 }

@@ -49,9 +49,9 @@ pub enum IngressChange {
 /// Checks the routes of the project's services for conflicts with all others, before anything
 /// changes.
 pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), Vec<PlanError>> {
-    let observed = builder.situation.observed;
-    let mut own = builder.claims.values().flatten();
-    let valid = networks::check(builder.project).and_then(|()| own.try_for_each(validate::check));
+    let observed = builder.observed();
+    let mut own = builder.claims().values().flatten();
+    let valid = networks::check(builder.project()).and_then(|()| own.try_for_each(validate::check));
     let outcome = valid.map_err(|error| vec![error]).and_then(|()| {
         let mut claims = after(builder);
         claims.retain(|claim| !claim.leaves);
@@ -73,13 +73,14 @@ fn explain(error: IngressError, claims: &[Claim], builder: &PlanBuilder<'_>) -> 
     let IngressError::Clash { what, one, other } = &error else {
         return error;
     };
-    let own =
-        |claim: &&Claim| claim.project == builder.project.name && builder.project.services.contains_key(&claim.service);
+    let own = |claim: &&Claim| {
+        claim.project == builder.project().name && builder.project().services.contains_key(&claim.service)
+    };
     let both = claims
         .iter()
         .filter(own)
         .filter(|claim| [one, other].contains(&&clash::named(claim)));
-    let runs = |claim: &&Claim| RunningService::of(builder.situation.observed, &claim.service).replicas() > 0;
+    let runs = |claim: &&Claim| RunningService::of(builder.observed(), &claim.service).replicas() > 0;
     let (old, new): (Vec<&Claim>, Vec<&Claim>) = both.partition(runs);
     match (&old[..], &new[..]) {
         ([old], [new]) => IngressError::Successor {
@@ -94,7 +95,7 @@ fn explain(error: IngressError, claims: &[Claim], builder: &PlanBuilder<'_>) -> 
 /// Adds the step that updates the ingress to the planned services, if it differs. Called a second
 /// time after the plan has removed services with routes.
 pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
-    let ingress = &builder.situation.observed.ingress;
+    let ingress = &builder.observed().ingress;
     for error in valid_claims(&ingress.services, &ingress.secrets).1 {
         builder.note(error.skipped(), None);
     }
@@ -107,8 +108,8 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
     let requested =
         (refresh != ImageRefresh::None).then(|| (IngressChange::Change, "latest image requested".to_owned()));
     let changed_before = builder
-        .ingress
-        .map(|_| (IngressChange::Change, "routes changed".to_owned()));
+        .settles_ingress()
+        .then(|| (IngressChange::Change, "routes changed".to_owned()));
     let Some((change, reason)) = difference(wanted.as_ref(), ingress, cluster)
         .or(changed_before)
         .or(requested)
@@ -117,7 +118,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
     };
     let routes = claims
         .iter()
-        .filter(|claim| claim.project == builder.project.name)
+        .filter(|claim| claim.project == builder.project().name)
         .flat_map(|claim| claim.routes.iter().map(move |route| described(claim, route)))
         .collect();
     let ingress = IngressPlan {
@@ -133,16 +134,13 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
             .map(|claim| claim.name.clone())
             .collect(),
     };
-    let services = builder.services.values().chain(builder.orphans.values()).flatten();
-    let after: Vec<usize> = services.copied().chain(builder.ingress).collect();
-    let index = builder.push(Action::SettleIngress { ingress }, after, reason);
-    builder.ingress = Some(index);
+    builder.settle_ingress(ingress, reason);
 }
 
 /// Returns which services get the latest image: once in a plan, and only for a project with routes.
 fn refresh(builder: &PlanBuilder<'_>) -> ImageRefresh {
-    let applies = builder.ingress.is_none() && builder.claims.values().any(Option::is_some);
-    match builder.intent.up().filter(|options| applies && options.images.pull) {
+    let applies = !builder.settles_ingress() && builder.claims().values().any(Option::is_some);
+    match builder.intent().up().filter(|options| applies && options.images.pull) {
         Some(options) if options.force_recreate => ImageRefresh::All,
         Some(_) => ImageRefresh::Routers,
         None => ImageRefresh::None,
@@ -152,7 +150,7 @@ fn refresh(builder: &PlanBuilder<'_>) -> ImageRefresh {
 /// Adds a step that connects the routers to the project's network before its routed services move
 /// there. Earlier versions of Hoist put those of all projects on the network of the listeners.
 pub(crate) fn connect_routers_first(builder: &mut PlanBuilder<'_>) {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let Some(shared) = observed.networks.iter().find(|network| network.name == super::NAME) else {
         return;
     };
@@ -166,12 +164,12 @@ pub(crate) fn connect_routers_first(builder: &mut PlanBuilder<'_>) {
     let Some((ingress, _)) = settle_without(&BTreeSet::new(), observed) else {
         return;
     };
-    let network = network_of(&builder.project.name);
-    let after = builder.networks.get(&network).copied().into_iter().collect();
-    let index = builder.push(Action::SettleIngress { ingress }, after, "joins the project's network");
+    let network = network_of(&builder.project().name);
+    let after = Vec::from_iter(builder.network_step(&network));
+    let step = builder.push(Action::SettleIngress { ingress }, after, "joins the project's network");
     // All services wait for this step, because their changes can update nodes: see
     // `System::connector`.
-    builder.objects.push(index);
+    builder.before_all_services(step);
 }
 
 /// Returns the change of the ingress when services are removed. `gone`: their names in the cluster.
@@ -217,11 +215,11 @@ pub(crate) fn certificates(builder: &PlanBuilder<'_>) -> BTreeSet<String> {
 /// Returns the claims after the current steps of the plan. Marks the claims of orphans that are
 /// removed later.
 fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let (running, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
     let mut all: BTreeMap<String, Claim> = running.into_iter().map(|claim| (claim.name.clone(), claim)).collect();
-    for (service, claim) in &builder.claims {
-        let name = crate::swarm::service_spec::name(&builder.project.name, service);
+    for (service, claim) in builder.claims() {
+        let name = crate::swarm::service_spec::name(&builder.project().name, service);
         match claim {
             Some(claim) => drop(all.insert(name, claim.clone())),
             None => drop(all.remove(&name)),
@@ -229,19 +227,17 @@ fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
     }
     let gone = |service: &ObservedService| {
         builder
-            .plan
-            .steps
-            .iter()
+            .steps()
             .any(|step| matches!(&step.action, Action::RemoveService { id, .. } if *id == service.id))
     };
     for service in observed.services.iter().filter(|service| gone(service)) {
         all.remove(&service.name);
     }
-    if builder.intent.removes_orphans() {
+    if builder.intent().removes_orphans() {
         let orphans = observed
             .services
             .iter()
-            .filter(|service| is_orphan(builder.project, &service.labels));
+            .filter(|service| is_orphan(builder.project(), &service.labels));
         for orphan in orphans {
             if let Some(claim) = all.get_mut(&orphan.name) {
                 claim.leaves = true;
@@ -253,7 +249,7 @@ fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
 
 /// Returns an error for each claimed port that a service publishes itself.
 fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<'_>) -> Vec<IngressError> {
-    let project = builder.project;
+    let project = builder.project();
     let own = |service: &Service| crate::swarm::service_spec::name(&project.name, &service.name);
     let tcp = ingress.published.iter().filter(|port| port.protocol == "tcp");
     let mut taken: BTreeMap<u16, String> = tcp.map(|port| (port.published, port.service.clone())).collect();

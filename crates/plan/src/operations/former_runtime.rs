@@ -7,7 +7,7 @@ use super::orphans;
 use crate::Action;
 use crate::containers::container_changes;
 use crate::data;
-use crate::plan_builder::PlanBuilder;
+use crate::plan_builder::{PlanBuilder, StepId};
 use crate::swarm::runtime::Runtime;
 use hoist_compose::model::Service;
 use hoist_engine::labels;
@@ -21,7 +21,7 @@ pub(crate) struct PendingRemovals {
 /// Finds the replicas of a service on its previous runtime. Plans the removal first if the service
 /// needs a port or volume that the old replicas use.
 pub(crate) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &Runtime) -> PendingRemovals {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let own = |labels: &BTreeMap<String, String>| {
         labels.get(labels::SERVICE) == Some(&service.name) && !labels::is_one_off(labels)
     };
@@ -42,13 +42,9 @@ pub(crate) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &R
         },
     };
     let publishes = service.ports.iter().any(|port| port.published.is_some());
-    if publishes || !data::of_service(builder.project, service).is_empty() {
+    if publishes || !data::of_service(builder.project(), service).is_empty() {
         let steps = former.remove(builder, service, &[]);
-        builder
-            .freeing_steps
-            .entry(service.name.clone())
-            .or_default()
-            .extend(steps);
+        builder.before_service(&service.name, &steps);
     }
     former
 }
@@ -56,16 +52,11 @@ pub(crate) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &R
 impl PendingRemovals {
     /// Plans the remaining removals, after the steps that start the service.
     pub(crate) fn remove_last(mut self, builder: &mut PlanBuilder<'_>, service: &Service) {
-        let after = builder.services.get(&service.name).cloned().unwrap_or_default();
+        let after = builder.steps_of(&service.name).unwrap_or_default().to_vec();
         self.remove(builder, service, &after);
     }
 
-    fn remove(&mut self, builder: &mut PlanBuilder<'_>, service: &Service, after: &[usize]) -> Vec<usize> {
-        let actions = std::mem::take(&mut self.actions).into_iter();
-        let steps: Vec<usize> = actions
-            .map(|action| builder.push(action, after.to_vec(), self.reason))
-            .collect();
-        builder.orphans.entry(service.name.clone()).or_default().extend(&steps);
-        steps
+    fn remove(&mut self, builder: &mut PlanBuilder<'_>, service: &Service, after: &[StepId]) -> Vec<StepId> {
+        builder.push_removals(&service.name, self.actions.drain(..), after, self.reason)
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::rolling;
-use crate::plan_builder::PlanBuilder;
+use crate::plan_builder::{PlanBuilder, StepId};
 use crate::resources::recreated;
 use crate::running_service::RunningService;
 use crate::{Intent, order};
@@ -112,26 +112,18 @@ impl Handovers {
     pub(crate) fn stop_first(&self, builder: &mut PlanBuilder<'_>) {
         for stop in &self.stops {
             let steps = recreated::stop_service(builder, &stop.service, &stop.because);
-            builder
-                .freeing_steps
-                .entry(stop.taker.clone())
-                .or_default()
-                .extend(steps);
+            builder.before_service(&stop.taker, &steps);
         }
     }
 
     /// Makes a service wait for the services that release a resource for it.
     pub(crate) fn wait(&self, builder: &mut PlanBuilder<'_>, service: &Service) {
         let givers = self.before.get(&service.name).into_iter().flatten();
-        let steps: Vec<usize> = givers
-            .filter_map(|giver| builder.services.get(giver))
+        let steps: Vec<StepId> = givers
+            .filter_map(|giver| builder.steps_of(giver))
             .flatten()
             .copied()
             .collect();
-        builder
-            .freeing_steps
-            .entry(service.name.clone())
-            .or_default()
-            .extend(steps);
+        builder.before_service(&service.name, &steps);
     }
 }

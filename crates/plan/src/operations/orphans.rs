@@ -10,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::rolling::{self, SharedPort};
 use crate::containers::container_changes;
 use crate::data;
-use crate::plan_builder::PlanBuilder;
+use crate::plan_builder::{PlanBuilder, StepId};
 use crate::replacement::replaces;
 use crate::running_service::{RunningService, is_orphan};
 use crate::swarm::service_changes::is_global;
 use crate::{Action, ingress};
 use hoist_compose::model::{Project, Service};
-use hoist_engine::observation::{Cluster, ObservedContainer, ObservedService};
+use hoist_engine::observation::{ObservedContainer, ObservedService, Target};
 use hoist_engine::{Observation, labels, models};
 
 /// Orphans by service name.
@@ -49,10 +49,10 @@ fn orphans<'a>(project: &Project, observed: &'a Observation) -> Orphans<'a> {
 /// Plans the removal of orphans that block a service from starting, and makes that service wait for
 /// it.
 pub(crate) fn remove_blocking_orphans(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
-    if !builder.intent.removes_orphans() {
+    if !builder.intent().removes_orphans() {
         return;
     }
-    for (name, orphan) in orphans(builder.project, builder.situation.observed) {
+    for (name, orphan) in orphans(builder.project(), builder.observed()) {
         let blocked: Vec<(&Service, String)> = chosen
             .iter()
             .filter_map(|service| Some((*service, blocks(builder, name, &orphan, service)?)))
@@ -64,20 +64,16 @@ pub(crate) fn remove_blocking_orphans(builder: &mut PlanBuilder<'_>, chosen: &[&
         for (service, reason) in blocked {
             let message = format!("`{name}` stops before `{}` starts: {reason}", service.name);
             builder.note(message, Some(format!("services.{}", service.name)));
-            builder
-                .freeing_steps
-                .entry(service.name.clone())
-                .or_default()
-                .extend(&steps);
+            builder.before_service(&service.name, &steps);
         }
     }
 }
 
 /// Returns why a service cannot start while an orphan runs. `None` if it can.
 fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &Service) -> Option<String> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let found = RunningService::of(observed, name);
-    if let Some(SharedPort { port, hosts }) = rolling::shared_port(builder.project, service, observed, &found) {
+    if let Some(SharedPort { port, hosts }) = rolling::shared_port(builder.project(), service, observed, &found) {
         let replicas = builder.replicas(service, None).saturating_add(found.replicas());
         let on_every_host = is_global(service) || orphan.services.iter().any(|running| running.replicas.is_none());
         if on_every_host || hosts.is_none_or(|hosts| replicas > hosts as u64) {
@@ -94,8 +90,8 @@ fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &
         return None;
     }
     let mounted = orphan.volumes();
-    let mut sources = data::of_service(builder.project, service);
-    sources.retain(|source| !source.is_path() || builder.pins.of_service(service).is_some());
+    let mut sources = data::of_service(builder.project(), service);
+    sources.retain(|source| !source.is_path() || builder.pins().of_service(service).is_some());
     let shared = sources
         .into_iter()
         .find(|source| mounted.contains(source.name.as_str()))?
@@ -125,28 +121,27 @@ impl<'a> Orphan<'a> {
 
 /// Plans the removal of the remaining orphans, after all services of the file are up and their
 /// routes work. Without `--remove-orphans`, adds a note that lists them.
-pub(crate) fn remove_or_name(builder: &mut PlanBuilder<'_>, cluster: Option<&Cluster>) {
-    let mut orphans = orphans(builder.project, builder.situation.observed);
-    if !builder.intent.removes_orphans() {
+pub(crate) fn remove_or_name(builder: &mut PlanBuilder<'_>) {
+    let mut orphans = orphans(builder.project(), builder.observed());
+    if !builder.intent().removes_orphans() {
         name_all(builder, &orphans);
         return;
     }
-    for found in &builder.situation.observed.containers {
-        let has_ended = found.is_one_off() && found.state == "exited" && !is_orphan(builder.project, &found.labels);
-        if has_ended && builder.intent.up().is_some() && builder.removed_containers.insert(found.id.clone()) {
-            builder.push(container_changes::removal(found, None), Vec::new(), "left by `run`");
+    for found in &builder.observed().containers {
+        let has_ended = found.is_one_off() && found.state == "exited" && !is_orphan(builder.project(), &found.labels);
+        if has_ended && builder.intent().up().is_some() {
+            builder.remove_container(found, "left by `run`");
         }
     }
-    orphans.retain(|name, _| !builder.orphans.contains_key(*name));
+    orphans.retain(|name, _| !builder.has_removals(name));
     keep_needed(builder, &mut orphans);
-    if let Some(cluster) = cluster
+    if let Target::Cluster(cluster) = builder.target()
         && orphans.values().any(Orphan::has_route)
     {
         // Update the routers first, so that they route to the services of the file.
         ingress::settle(builder, cluster);
     }
-    let services = builder.services.values().flatten().copied();
-    let after: Vec<usize> = services.chain(builder.ingress).collect();
+    let after = builder.after_routes();
     for (name, orphan) in &orphans {
         remove(builder, name, orphan, &after);
     }
@@ -155,9 +150,9 @@ pub(crate) fn remove_or_name(builder: &mut PlanBuilder<'_>, cluster: Option<&Clu
 /// Keeps orphans that replaced a service which this run does not start. Otherwise nothing would
 /// serve its requests.
 fn keep_needed(builder: &mut PlanBuilder<'_>, orphans: &mut Orphans<'_>) {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     let stopped = |service: &&Service| {
-        !builder.intent.selects(project, service) && RunningService::of(observed, &service.name).replicas() == 0
+        !builder.intent().selects(project, service) && RunningService::of(observed, &service.name).replicas() == 0
     };
     let stopped: Vec<&Service> = project.services.values().filter(stopped).collect();
     orphans.retain(|name, _| {
@@ -194,24 +189,18 @@ pub(crate) fn volumes_of(service: &ObservedService) -> impl Iterator<Item = &str
         .filter_map(|mount| mount.source.as_deref())
 }
 
-/// Adds the steps that remove an orphan and returns their indices.
-fn remove(builder: &mut PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, after: &[usize]) -> Vec<usize> {
+/// Adds the steps that remove an orphan and returns them.
+fn remove(builder: &mut PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, after: &[StepId]) -> Vec<StepId> {
     let services = orphan.services.iter().copied().map(service_removal);
     let containers = orphan
         .containers
         .iter()
         .map(|found| container_changes::removal(found, None));
-    let actions: Vec<Action> = services.chain(containers).collect();
-    let steps = actions
-        .into_iter()
-        .map(|action| builder.push(action, after.to_vec(), "not in the file"));
-    let steps: Vec<usize> = steps.collect();
-    builder.orphans.insert(name.to_owned(), steps.clone());
-    steps
+    builder.push_removals(name, services.chain(containers), after, "not in the file")
 }
 
 fn name_all(builder: &mut PlanBuilder<'_>, orphans: &Orphans<'_>) {
-    if orphans.is_empty() || builder.intent.has(|options| options.ignore_orphans) {
+    if orphans.is_empty() || builder.intent().has(|options| options.ignore_orphans) {
         return;
     }
     let names: Vec<String> = orphans.keys().map(|name| format!("`{name}`")).collect();

@@ -82,7 +82,7 @@ pub(super) fn check(
     workloads: &[Workload<'_>],
     networks: &[ObservedNetwork],
 ) -> Vec<PreflightError> {
-    let (project, hosts) = (builder.project, nodes(builder).len());
+    let (project, hosts) = (builder.project(), nodes(builder).len());
     let users = users::all(builder, workloads, hosts);
     let uses_mesh = users.iter().any(|user| user.uses_mesh && !user.of_other_project);
     let routes = ingress::network_of(&project.name);
@@ -134,7 +134,7 @@ pub(super) fn check(
             builder.note(message, key.map(|key| format!("networks.{key}")));
         }
         if hosts > 0 {
-            builder.plan.addresses.push(AddressUse {
+            builder.details_mut().addresses.push(AddressUse {
                 network: found.name.clone(),
                 subnets: found.subnets().filter(|subnet| subnet.address.is_ipv4()).collect(),
                 used,
@@ -150,8 +150,8 @@ pub(super) fn check(
 
 /// Returns the prefix length of the subnets that the cluster assigns. The cluster may not exist yet.
 fn subnet_size(builder: &PlanBuilder<'_>) -> u8 {
-    let observed = builder.situation.observed.subnet_size;
-    observed.unwrap_or_else(|| builder.project.pool.networks.subnet_size())
+    let observed = builder.observed().subnet_size;
+    observed.unwrap_or_else(|| builder.project().pool.networks.subnet_size())
 }
 
 /// Returns 2 to the power of the bits between two prefix lengths.
@@ -221,7 +221,7 @@ fn demand(network: &ObservedNetwork, users: &[AddressUser<'_>], hosts: usize, ha
 /// Records the use of the cluster's address range. Returns an error if a new network would get no
 /// subnet. `routes`: the name of the project's network of the ingress.
 fn check_range(builder: &mut PlanBuilder<'_>, networks: &[ObservedNetwork], routes: &str) -> Option<PreflightError> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     observed.cluster.as_ref()?;
     let size = subnet_size(builder);
     let mut ranges: Vec<Cidr> = observed
@@ -232,7 +232,7 @@ fn check_range(builder: &mut PlanBuilder<'_>, networks: &[ObservedNetwork], rout
     // A cluster that does not exist yet gets the range of the file, and Swarm's own network.
     let is_planned = ranges.is_empty();
     if is_planned {
-        ranges.push(builder.project.pool.networks.range?);
+        ranges.push(builder.project().pool.networks.range?);
     }
     let overlays = || (networks.iter()).filter(|found| found.host.is_none() && pools(&found.definition).is_some());
     // Several small subnets can block the same one of the range.
@@ -257,7 +257,7 @@ fn check_range(builder: &mut PlanBuilder<'_>, networks: &[ObservedNetwork], rout
         free,
         needed,
     });
-    builder.plan.range = Some(RangeUse {
+    builder.details_mut().range = Some(RangeUse {
         ranges,
         size,
         used: total - left,

@@ -21,7 +21,7 @@ use hoist_engine::observation::{Cluster, ObservedNode};
 pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
     let mut errors = Vec::new();
     // `networks` refuses the attributes that no network of a cluster can have.
-    let in_cluster = builder.situation.observed.cluster.is_some();
+    let in_cluster = builder.target().is_cluster();
     let of_networks = NETWORK_ATTRIBUTES
         .iter()
         .filter(|attribute| !in_cluster || attribute.services.is_some());
@@ -30,7 +30,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
             true => attribute.containers,
             false => attribute.services,
         };
-        let uses = (attribute.uses)(builder.project, service);
+        let uses = (attribute.uses)(builder.project(), service);
         let (Some(since), false) = (since, uses.is_empty()) else {
             continue;
         };
@@ -38,7 +38,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
         if hosts.is_empty() {
             continue;
         }
-        let avoidable = match &builder.situation.observed.cluster {
+        let avoidable = match &builder.observed().cluster {
             Some(cluster) => as_containers || !hosts.iter().any(|(host, _)| is_manager(cluster, host)),
             None => false,
         };
@@ -73,7 +73,7 @@ pub(crate) fn ignored_attributes(builder: &PlanBuilder<'_>, service: &Service, a
         } else {
             attribute.services
         };
-        let is_used = || !(attribute.uses)(builder.project, service).is_empty();
+        let is_used = || !(attribute.uses)(builder.project(), service).is_empty();
         since.is_some_and(|since| is_used() && !older_hosts(builder, service, as_containers, &since).is_empty())
     };
     let names = tuning
@@ -105,7 +105,7 @@ fn older_hosts(
     as_containers: bool,
     since: &Since,
 ) -> Vec<(String, String)> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let Some(cluster) = &observed.cluster else {
         let version = observed.engine_version.iter();
         let older = version.filter(|version| !version.supports_api(since.api.0, since.api.1));
@@ -114,7 +114,7 @@ fn older_hosts(
     };
     let nodes: BTreeMap<&str, &ObservedNode> = match as_containers {
         true => {
-            let hosts = builder.container_hosts.get(&service.name).into_iter().flatten();
+            let hosts = builder.container_hosts(&service.name).into_iter().flatten();
             let nodes = hosts.filter_map(|host| ObservedNode::of_host(&cluster.nodes, host));
             nodes.map(|node| (node.host_name(), node)).collect()
         }
@@ -135,7 +135,7 @@ fn nodes_of_service<'a>(
     cluster: &'a Cluster,
     service: &Service,
 ) -> BTreeMap<&'a str, &'a ObservedNode> {
-    let pinned_to = builder.pins.of_service(service);
+    let pinned_to = builder.pins().of_service(service);
     let suits = |node: &ObservedNode| {
         placement::broken(&service.deploy.constraints, node).is_none()
             && pinned_to.is_none_or(|hosts| hosts.iter().any(|host| host == node.host_name()))

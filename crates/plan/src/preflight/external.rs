@@ -20,7 +20,7 @@ pub fn object_names(project: &Project, kind: ObjectKind) -> Vec<&str> {
 }
 
 pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PlanError> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     let mut errors = Vec::new();
     for (kind, word, existing) in [
         (ObjectKind::Config, "config", &observed.external_configs),
@@ -67,10 +67,10 @@ fn used<'a>(
 /// Returns the external volumes of a Swarm service that its hosts do not have. The planner of
 /// containers checks their volumes.
 fn missing_volumes(builder: &PlanBuilder<'_>, service: &Service) -> Vec<PreflightError> {
-    let (project, observed) = (builder.project, builder.situation.observed);
-    let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let (project, observed) = (builder.project(), builder.observed());
+    let nodes = observed.nodes();
     let is_global = matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob);
-    let hosts: Vec<&str> = match builder.pins.of_service(service) {
+    let hosts: Vec<&str> = match builder.pins().of_service(service) {
         Some(hosts) => hosts.iter().map(String::as_str).collect(),
         _ if is_global => {
             let fitting = placement::fitting(service, nodes).unwrap_or_default();

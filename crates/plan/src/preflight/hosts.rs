@@ -91,7 +91,7 @@ fn port_in_use(wanted: &RequiredPort, observed: &Observation, reports: &Reports)
             let may_be_own = own.any(|found| found.host == *host && found.networks.contains_key("host"));
             program_on_port(wanted, report).filter(|_| !may_be_own)
         })?;
-        Some(if observed.cluster.is_some() {
+        Some(if observed.target().is_cluster() {
             format!("{holder} on {host}")
         } else {
             holder

@@ -10,7 +10,7 @@ const LONGEST_HOSTNAME: usize = 64;
 
 pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
     let mut errors = Vec::new();
-    let name = service_spec::name(&builder.project.name, &service.name);
+    let name = service_spec::name(&builder.project().name, &service.name);
     if let (false, Some(reason)) = (as_containers, why_refused(&name)) {
         errors.push(PreflightError::ServiceName {
             service: service.name.clone(),

@@ -12,13 +12,13 @@ const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
 const LOCAL_DRIVERS: [&str; 5] = ["macvlan", "ipvlan", "host", "none", "null"];
 
 pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let Some(cluster) = &observed.cluster else {
         return Vec::new();
     };
     let mut errors = Vec::new();
     for (key, attachment) in &service.networks {
-        let Some(network) = builder.project.networks.get(key) else {
+        let Some(network) = builder.project().networks.get(key) else {
             continue;
         };
         let is_overlay = !network.external && matches!(network.driver.as_deref(), None | Some("overlay" | "bridge"));
@@ -43,7 +43,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
             }
             continue;
         }
-        let used_on = builder.container_hosts.get(&service.name).filter(|_| as_containers);
+        let used_on = builder.container_hosts(&service.name).filter(|_| as_containers);
         if !reaches(&network.name, &existing, used_on) {
             let hosts = existing.iter().filter_map(|found| found.host.clone());
             errors.push(PreflightError::LocalNetwork {

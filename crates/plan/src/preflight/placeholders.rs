@@ -96,7 +96,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
     if !as_containers {
         return Vec::new();
     }
-    let texts = hostname_and_mounts(builder.project, service).into_iter();
+    let texts = hostname_and_mounts(builder.project(), service).into_iter();
     let found = texts.filter_map(|(path, text)| {
         Some(PreflightError::Placeholder {
             service: service.name.clone(),

@@ -16,8 +16,8 @@ use hoist_engine::observation::{ObservedContainer, ObservedNode};
 const ANY: &str = "0.0.0.0";
 
 pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers: bool) -> Vec<PreflightError> {
-    let observed = builder.situation.observed;
-    let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let observed = builder.observed();
+    let nodes = observed.nodes();
     let ipvs = placement::every_kernel_has(nodes, labels::IPVS);
     let is_own = |name: &str| observed.services.iter().any(|own| own.name == name);
     let ports = service.ports.iter().enumerate().filter_map(|(index, port)| {
@@ -37,7 +37,7 @@ pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers:
         })
     });
     let of_orphans = service.ports.iter().enumerate().filter_map(|(index, port)| {
-        let on_every_host = observed.cluster.is_some()
+        let on_every_host = observed.target().is_cluster()
             && !as_containers
             && service_spec::port_mode(service, port, ipvs) == PortMode::Ingress;
         Some(PreflightError::PortOfOrphan {
@@ -52,12 +52,12 @@ pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers:
 
 /// Returns an orphan that stays, and leaves a service too few hosts with a free port.
 fn orphan_on(builder: &PlanBuilder<'_>, service: &Service, port: &Port, on_every_host: bool) -> Option<String> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     // An upgrade has rules of its own.
     let starts = |options: &UpOptions| !options.remove_orphans && !options.no_start && options.one_off.is_none();
     let number = port
         .published
-        .filter(|_| builder.intent.has(starts) && port.last_published.is_none())?;
+        .filter(|_| builder.intent().has(starts) && port.last_published.is_none())?;
     let protocol = port.protocol.as_str();
     let in_mesh = observed
         .services

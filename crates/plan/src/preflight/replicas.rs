@@ -22,9 +22,9 @@ pub(super) struct Workload<'a> {
 impl<'a> Workload<'a> {
     /// Returns `None` if the service has no replicas, or the planner found no hosts for them.
     pub(super) fn of(builder: &PlanBuilder<'_>, service: &'a Service, as_containers: bool) -> Option<Self> {
-        let observed = builder.situation.observed;
-        let mut hosts = match builder.pins.of_service(service) {
-            _ if as_containers => builder.container_hosts.get(&service.name)?.clone(),
+        let observed = builder.observed();
+        let mut hosts = match builder.pins().of_service(service) {
+            _ if as_containers => builder.container_hosts(&service.name)?.clone(),
             Some(hosts) => hosts.to_vec(),
             _ => {
                 let fitting = placement::fitting(service, &observed.cluster.as_ref()?.nodes).ok()?;
@@ -38,10 +38,7 @@ impl<'a> Workload<'a> {
         };
         hosts.sort();
         hosts.dedup();
-        let changes = builder
-            .services
-            .get(&service.name)
-            .is_some_and(|steps| !steps.is_empty());
+        let changes = builder.steps_of(&service.name).is_some_and(|steps| !steps.is_empty());
         (replicas > 0).then_some(Workload {
             service,
             as_containers,
@@ -60,7 +57,7 @@ impl<'a> Workload<'a> {
 pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Vec<PreflightError> {
     let changing = || workloads.iter().filter(|workload| workload.changes);
     let several = || changing().filter(|workload| workload.replicas > 1 && !is_global(workload.service));
-    for (key, volume) in &builder.project.volumes {
+    for (key, volume) in &builder.project().volumes {
         let per_replica = placeholders::first(&volume.name).is_some() && volume.name.contains(".Task.");
         if volume.shared || per_replica || !volume.is_local() {
             continue;
@@ -94,7 +91,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -
 /// Returns an error if a host of a service lacks the container that it shares something with.
 fn missing_partner(builder: &PlanBuilder<'_>, workload: &Workload<'_>) -> Option<PreflightError> {
     shared_host::partners(workload.service).find_map(|partner| {
-        let hosts = builder.container_hosts.get(partner)?;
+        let hosts = builder.container_hosts(partner)?;
         Some(PreflightError::PartnerElsewhere {
             service: workload.service.name.clone(),
             partner: partner.to_owned(),

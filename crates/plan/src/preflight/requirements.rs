@@ -76,12 +76,12 @@ pub struct RequiredImage {
 pub(super) fn of(builder: &PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Requirements {
     let mut required = Requirements::default();
     // A volume move plans only after it has stopped services, when it is too late to refuse.
-    if matches!(builder.intent, Intent::Move { .. }) {
+    if matches!(builder.intent(), Intent::Move { .. }) {
         return required;
     }
     for workload in workloads.iter().filter(|workload| workload.changes) {
         if workload.as_containers || !super::keeps_definition(builder, workload.service) {
-            required.ports.extend(ports(builder.situation.observed, workload));
+            required.ports.extend(ports(builder.observed(), workload));
             required.images.extend(image(builder, workload));
         }
     }
@@ -97,7 +97,7 @@ pub(super) fn of(builder: &PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Requi
 
 fn ports(observed: &Observation, workload: &Workload<'_>) -> Vec<RequiredPort> {
     let service = workload.service;
-    let nodes = observed.cluster.as_ref().map_or(&[][..], |cluster| &cluster.nodes);
+    let nodes = observed.nodes();
     let ipvs = placement::every_kernel_has(nodes, labels::IPVS);
     let active = nodes.iter().filter(|node| node.ready && node.active);
     let on_every_host = |attribute: &str, port, protocol| RequiredPort {
@@ -118,7 +118,7 @@ fn ports(observed: &Observation, workload: &Workload<'_>) -> Vec<RequiredPort> {
     for (index, port) in service.ports.iter().enumerate() {
         let Some(published) = port.published else { continue };
         // The engine skips the ports of a range that are in use.
-        if port.last_published.is_some() && observed.cluster.is_none() {
+        if port.last_published.is_some() && !observed.target().is_cluster() {
             continue;
         }
         let mut required = on_every_host(&format!("ports.{index}"), published, port.protocol.as_str());
@@ -154,15 +154,15 @@ fn is_own(observed: &Observation, port: u16, host: &str) -> bool {
 }
 
 fn image(builder: &PlanBuilder<'_>, workload: &Workload<'_>) -> Option<RequiredImage> {
-    let (service, observed) = (workload.service, builder.situation.observed);
+    let (service, observed) = (workload.service, builder.observed());
     let is_mixed = platforms::are_mixed(&observed.cluster.as_ref()?.nodes);
-    let image = images::name(builder.project, service);
-    let mut steps = builder.plan.steps.iter();
+    let image = images::name(builder.project(), service);
+    let mut steps = builder.steps();
     let unbuilt = steps.any(|step| matches!(&step.action, Action::BuildImage { image: built, .. } if *built == image));
-    if unbuilt || service.glance_image().is_some() || builder.intent.exact_image(&service.name).is_some() {
+    if unbuilt || service.glance_image().is_some() || builder.intent().exact_image(&service.name).is_some() {
         return None;
     }
-    let id = images::local_image_id(observed, builder.situation.builder, service, &image);
+    let id = images::local_image_id(observed, builder.situation().builder, service, &image);
     let running = RunningService::of(observed, &service.name).service;
     let lacks = |host: &String| observed.images.get(host).is_some_and(|own| !own.contains_key(&image));
     let hosts = workload.hosts.iter().cloned();

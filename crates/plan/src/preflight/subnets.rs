@@ -19,12 +19,12 @@ const RANGE_PATH: &str = "x-pool.networks";
 pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Vec<PreflightError> {
     let mut errors: Vec<PreflightError> = changed_range(builder).into_iter().collect();
     let is_removed = |found: &ObservedNetwork| {
-        let mut steps = builder.plan.steps.iter();
+        let mut steps = builder.steps();
         steps.any(|step| matches!(&step.action, Action::RemoveNetwork { id, .. } if *id == found.id))
     };
-    let existing = builder.situation.observed.networks.iter();
+    let existing = builder.observed().networks.iter();
     let mut networks: Vec<ObservedNetwork> = existing.filter(|found| !is_removed(found)).cloned().collect();
-    let created = builder.plan.steps.iter().enumerate().filter_map(|(index, step)| {
+    let created = builder.steps_with_ids().filter_map(|(id, step)| {
         let Action::CreateNetwork { network } = &step.action else {
             return None;
         };
@@ -34,11 +34,11 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -
             definition: Box::new(network.request.clone()),
             ..ObservedNetwork::default()
         };
-        Some((index, new))
+        Some((id, new))
     });
-    for (index, new) in created.collect::<Vec<_>>() {
-        let mut keys = builder.project.networks.keys();
-        if let Some(key) = keys.find(|key| builder.networks.get(*key) == Some(&index)) {
+    for (id, new) in created.collect::<Vec<_>>() {
+        let mut keys = builder.project().networks.keys();
+        if let Some(key) = keys.find(|key| builder.network_step(key) == Some(id)) {
             let users = workloads.iter().filter(|user| user.service.networks.contains_key(key));
             errors.extend(overlaps(builder, key, &new, &networks, &users.collect::<Vec<_>>()));
         }
@@ -49,14 +49,13 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -
 }
 
 pub(super) fn nodes<'a>(builder: &PlanBuilder<'a>) -> &'a [ObservedNode] {
-    let cluster = builder.situation.observed.cluster.as_ref();
-    cluster.map_or(&[], |cluster| &cluster.nodes)
+    builder.observed().nodes()
 }
 
 /// Returns an error if `x-pool.networks` differs from what the cluster was created with.
 fn changed_range(builder: &PlanBuilder<'_>) -> Option<PreflightError> {
-    builder.intent.up()?;
-    let (wanted, observed) = (builder.project.pool.networks, builder.situation.observed);
+    builder.intent().up()?;
+    let (wanted, observed) = (builder.project().pool.networks, builder.observed());
     let ranges = &observed.address_ranges;
     let range = wanted.range.map(|range| range.to_string());
     if let Some(wanted) = range.filter(|range| !ranges.is_empty() && !ranges.contains(range)) {
@@ -97,8 +96,8 @@ fn overlaps(
 ) -> Option<PreflightError> {
     let own = pools(&new.definition)?;
     let hosts: BTreeSet<String> = users.iter().flat_map(|user| user.hosts.clone()).collect();
-    let nodes = nodes(builder);
-    let required = &mut builder.plan.requirements.subnets;
+    let (nodes, range) = (nodes(builder), builder.project().pool.networks.range);
+    let required = &mut builder.details_mut().requirements.subnets;
     let mut require = |path: &str, subnet| {
         if !nodes.is_empty() && !required.iter().any(|known| known.path == path) {
             required.push(RequiredSubnet {
@@ -109,7 +108,7 @@ fn overlaps(
             });
         }
     };
-    if let Some(range) = builder.project.pool.networks.range.filter(|_| own.is_empty()) {
+    if let Some(range) = range.filter(|_| own.is_empty()) {
         require(RANGE_PATH, range);
     }
     own.iter().enumerate().find_map(|(index, pool)| {

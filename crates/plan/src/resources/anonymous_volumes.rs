@@ -21,7 +21,7 @@ pub(crate) fn carried<'a>(
     planned: &ContainerPlan,
     current: &'a ObservedContainer,
 ) -> Option<&'a str> {
-    let carries = planned.host == current.host && !builder.intent.renews_volumes();
+    let carries = planned.host == current.host && !builder.intent().renews_volumes();
     let otherwise = |path: &str| {
         service.mounts.iter().any(|mount| {
             Path::new(&mount.target) == Path::new(path)
@@ -38,7 +38,7 @@ pub(crate) fn note_data_left_behind(
     planned: &ContainerPlan,
     current: &ObservedContainer,
 ) {
-    if planned.host == current.host || builder.intent.renews_volumes() {
+    if planned.host == current.host || builder.intent().renews_volumes() {
         return;
     }
     let Some(paths) = list(&paths([current])) else { return };
@@ -55,7 +55,7 @@ pub(crate) fn note_data_left_behind(
 /// The cluster creates a new container with new anonymous volumes for each replica. It removes the
 /// old container together with its anonymous volumes.
 pub(crate) fn note_deleted_data(builder: &mut PlanBuilder<'_>, service: &Service) {
-    let cluster = &builder.situation.observed.replicas;
+    let cluster = &builder.observed().replicas;
     let running = cluster.iter().filter(|found| runs(found, &service.name));
     let Some(paths) = list(&paths(running)) else { return };
     let message = format!(

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::PlanError;
-use crate::plan_builder::PlanBuilder;
+use crate::plan_builder::{PlanBuilder, StepId};
 use hoist_compose::Project;
 use hoist_engine::labels;
 use hoist_engine::models::NetworkCreateRequest;
@@ -43,8 +43,8 @@ pub(super) fn is_encrypted(network: &NetworkCreateRequest) -> bool {
 /// # Errors
 ///
 /// [`PlanError::NoEsp`] if a host cannot use an encrypted network.
-pub(crate) fn check(builder: &mut PlanBuilder<'_>, removed: &BTreeMap<String, usize>) -> Result<(), PlanError> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+pub(crate) fn check(builder: &mut PlanBuilder<'_>, removed: &BTreeMap<String, StepId>) -> Result<(), PlanError> {
+    let (project, observed) = (builder.project(), builder.observed());
     let Some(cluster) = &observed.cluster else {
         return Ok(());
     };

@@ -26,9 +26,9 @@ pub struct HostPath {
 /// Adds the bind sources of a service to the plan. `concerns` selects them by the value of
 /// `create_host_path`.
 pub(crate) fn add(builder: &mut PlanBuilder<'_>, service: &Service, hosts: &[String], concerns: impl Fn(bool) -> bool) {
-    let all = of_service(builder.project, service, hosts).into_iter();
+    let all = of_service(builder.project(), service, hosts).into_iter();
     builder
-        .plan
+        .details_mut()
         .host_paths
         .extend(all.filter(|path| !hosts.is_empty() && concerns(path.create)));
 }
@@ -68,7 +68,7 @@ fn of_service(project: &Project, service: &Service, hosts: &[String]) -> Vec<Hos
 
 /// Adds the steps that copy files of the project to the hosts that may run these services.
 pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     let Some(cluster) = &observed.cluster else { return };
     let mut wanted: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
     for service in services {
@@ -78,8 +78,8 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
                 continue;
             };
             // A rollback reads no files, so the hosts keep what they have.
-            let is_unread = found.digest.is_none() && matches!(builder.intent, Intent::Restore { .. });
-            let done = if builder.intent.keeps_definitions() || is_unread {
+            let is_unread = found.digest.is_none() && matches!(builder.intent(), Intent::Restore { .. });
+            let done = if builder.intent().keeps_definitions() || is_unread {
                 &found.present
             } else {
                 &found.current
@@ -89,8 +89,8 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
             let mut hosts: Vec<String> = hosts.filter(|host| !done.contains(host)).collect();
             // Other sources must be wherever a move may take the service.
             let path = project_files::on_host(&project.name, source);
-            if (builder.pins.ties.sources(&service.name).iter()).any(|own| data::contains(&own.name, &path)) {
-                let pinned = builder.pins.hosts_with_data(project, service, observed);
+            if (builder.pins().ties.sources(&service.name).iter()).any(|own| data::contains(&own.name, &path)) {
+                let pinned = builder.pins().hosts_with_data(project, service, observed);
                 hosts.retain(|host| pinned.is_empty() || pinned.contains(host));
             }
             if hosts.is_empty() {
@@ -105,7 +105,7 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
                 },
             ) = (&found.digest, &mount.kind)
             {
-                builder.plan.host_paths.push(HostPath {
+                builder.details_mut().host_paths.push(HostPath {
                     service: service.name.clone(),
                     path: source.clone(),
                     hosts: hosts.clone(),
@@ -132,5 +132,7 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
         };
         previous = Some(builder.push(action, previous.into_iter().collect(), reason));
     }
-    builder.objects.extend(previous);
+    if let Some(last) = previous {
+        builder.before_all_services(last);
+    }
 }

@@ -48,8 +48,8 @@ pub(crate) fn apply(request: &mut NetworkCreateRequest, mtu: u32) {
 /// Adds notes about the networks that the project uses after the plan, if their packets are too
 /// large. `uses_mesh`: whether a service publishes a port through the routing mesh.
 pub(crate) fn note_oversized(builder: &mut PlanBuilder<'_>, networks: &[ObservedNetwork], uses_mesh: bool) {
-    let (project, observed) = (builder.project, builder.situation.observed);
-    let Some(cluster) = observed.cluster.as_ref().filter(|_| builder.intent.up().is_some()) else {
+    let (project, observed) = (builder.project(), builder.observed());
+    let Some(cluster) = observed.cluster.as_ref().filter(|_| builder.intent().up().is_some()) else {
         return;
     };
     note_gateway_bridges(builder, &cluster.nodes);
@@ -102,7 +102,7 @@ pub(crate) fn note_oversized(builder: &mut PlanBuilder<'_>, networks: &[Observed
 }
 
 fn note_gateway_bridges(builder: &mut PlanBuilder<'_>, nodes: &[ObservedNode]) {
-    let networks = builder.situation.observed.networks.iter();
+    let networks = builder.observed().networks.iter();
     let oversized = networks
         .filter(|found| found.name == GATEWAY_BRIDGE)
         .filter_map(|found| {

@@ -24,7 +24,7 @@ pub(crate) struct Objects {
 /// Swarm cannot change their content. So the name contains a digest of the content, and changed
 /// content becomes a new object.
 pub(crate) fn missing(builder: &mut PlanBuilder<'_>) -> Objects {
-    let (project, situation) = (builder.project, builder.situation);
+    let (project, situation) = (builder.project(), builder.situation());
     let configs = objects_of(
         builder,
         ObjectKind::Config,
@@ -51,7 +51,7 @@ fn objects_of(
 ) -> HashMap<String, String> {
     let mut names = HashMap::new();
     for (key, object) in wanted {
-        if !is_used(builder.project, kind, key) {
+        if !is_used(builder.project(), kind, key) {
             continue;
         }
         let (false, Some(digest)) = (object.external, digests.get(key)) else {
@@ -61,14 +61,14 @@ fn objects_of(
         let (stem, name) = name_of(object, digest);
         let existing = observed.iter().find(|found| found.name == name);
         let differences = match existing {
-            Some(found) if !builder.intent.keeps_definitions() => comparison::object::differences(found, object),
+            Some(found) if !builder.intent().keeps_definitions() => comparison::object::differences(found, object),
             _ => Vec::new(),
         };
         if existing.is_none() || !differences.is_empty() {
             let mut all: BTreeMap<String, String> = object.labels.clone().into_iter().collect();
             all.extend([
-                (labels::PROJECT.to_owned(), builder.project.name.clone()),
-                (labels::STACK_NAMESPACE.to_owned(), builder.project.name.clone()),
+                (labels::PROJECT.to_owned(), builder.project().name.clone()),
+                (labels::STACK_NAMESPACE.to_owned(), builder.project().name.clone()),
                 (labels::CONTENT_DIGEST.to_owned(), digest.clone()),
             ]);
             let object = ObjectPlan {
@@ -88,7 +88,7 @@ fn objects_of(
                     builder.push(Action::CreateObject { object }, Vec::new(), reason)
                 }
             };
-            builder.objects.push(index);
+            builder.before_all_services(index);
         }
         names.insert(key.clone(), name);
     }
@@ -150,17 +150,17 @@ pub(crate) fn of_revisions(observed: &Observation) -> BTreeSet<&str> {
 /// If only some services are selected, removes only objects that were kept to roll back those
 /// services. This run confirms their upgrades.
 pub(crate) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Objects) {
-    let intent = builder.intent;
+    let intent = builder.intent();
     // A rollback may need any of them.
     let keeps = intent.in_service().is_some() || intent.keeps_definitions() || intent.has(|options| options.no_start);
-    if builder.situation.observed.cluster.is_none() || keeps {
+    if !builder.target().is_cluster() || keeps {
         return;
     }
     let in_reach = |found: &ObservedObject| {
         let kept_for = found.labels.get(labels::KEPT);
-        intent.named().is_empty() || kept_for.is_some_and(|service| builder.services.contains_key(service))
+        intent.named().is_empty() || kept_for.is_some_and(|service| builder.steps_of(service).is_some())
     };
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let configs = observed
         .configs
         .iter()
@@ -175,8 +175,8 @@ pub(crate) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Objects) {
     let left = LeftRunning::of(observed, |own| {
         let of_file = own
             .get(labels::SERVICE)
-            .is_some_and(|name| builder.project.services.contains_key(name));
-        !(of_file || intent.removes_orphans() && is_orphan(builder.project, own))
+            .is_some_and(|name| builder.project().services.contains_key(name));
+        !(of_file || intent.removes_orphans() && is_orphan(builder.project(), own))
     });
     let stays = |found: &ObservedObject| {
         let is_needed = certificates.contains(&found.name) || kept.contains(found.name.as_str()) || left.needs(found);
@@ -184,7 +184,7 @@ pub(crate) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Objects) {
     };
     let stale: Vec<_> = configs
         .chain(secrets)
-        .filter(|(_, found, _)| found.labels.get(labels::PROJECT) == Some(&builder.project.name))
+        .filter(|(_, found, _)| found.labels.get(labels::PROJECT) == Some(&builder.project().name))
         .filter(|(_, found, _)| in_reach(found) && !stays(found))
         .filter(|(_, found, wanted)| !wanted.values().any(|name| *name == found.name))
         .map(|(kind, found, _)| Action::RemoveObject {
@@ -193,13 +193,7 @@ pub(crate) fn remove_stale(builder: &mut PlanBuilder<'_>, objects: &Objects) {
             id: found.id.clone(),
         })
         .collect();
-    let services = builder
-        .services
-        .values()
-        .chain(builder.orphans.values())
-        .flatten()
-        .copied();
-    let after: Vec<usize> = services.chain(builder.ingress).collect();
+    let after = builder.after_removals();
     for action in stale {
         builder.push(action, after.clone(), "no longer used");
     }

@@ -6,12 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use super::networks::{self, NetworkScope};
+use super::networks::{self, Overlay};
 use super::{encryption, mtu, volumes};
 use crate::comparison;
-use crate::containers::container_changes;
 use crate::operations::orphans;
-use crate::plan_builder::{PlanBuilder, StoppedService};
+use crate::plan_builder::{PlanBuilder, StepId};
 use crate::preflight::placeholders;
 use crate::running_service::RunningService;
 use crate::{Action, VolumePlan, engine_types};
@@ -23,20 +22,16 @@ use hoist_engine::observation::{ObservedContainer, ObservedNetwork, ObservedVolu
 /// network key.
 ///
 /// A network stays as it is if a service uses it that this run does not change.
-pub(crate) fn remove_networks(
-    builder: &mut PlanBuilder<'_>,
-    chosen: &[&Service],
-    scope: NetworkScope<'_>,
-) -> BTreeMap<String, usize> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+pub(crate) fn remove_networks(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) -> BTreeMap<String, StepId> {
+    let (project, observed) = (builder.project(), builder.observed());
     let mut removed = BTreeMap::new();
-    if builder.intent.keeps_definitions() {
+    if builder.intent().keeps_definitions() {
         return removed;
     }
     for (key, network) in project.networks.iter().filter(|(_, network)| !network.external) {
         let is_own = |found: &&ObservedNetwork| {
             found.name == network.name
-                && found.host.as_deref() == scope.host()
+                && found.host.as_deref() == observed.target().engine()
                 && found.labels.get(labels::PROJECT) == Some(&project.name)
         };
         let Some(found) = observed.networks.iter().find(is_own) else {
@@ -44,17 +39,14 @@ pub(crate) fn remove_networks(
         };
         // Never recreate a network only for the default encryption or MTU, because that would stop
         // its services.
-        let scope = match scope {
-            NetworkScope::Cluster { encrypt, mtu } => NetworkScope::Cluster {
-                encrypt: match project.pool.encrypt {
-                    Some(_) => encrypt,
-                    None => encryption::is_encrypted(&found.definition),
-                },
-                mtu: mtu::to_keep(project, found, mtu),
+        let overlay = Overlay::of(builder).map(|Overlay { encrypt, mtu }| Overlay {
+            encrypt: match project.pool.encrypt {
+                Some(_) => encrypt,
+                None => encryption::is_encrypted(&found.definition),
             },
-            other => other,
-        };
-        let wanted = networks::request(project, key, network, scope);
+            mtu: mtu::to_keep(project, found, mtu),
+        });
+        let wanted = networks::request(project, key, network, overlay);
         let differences = comparison::network::differences(&found.definition, &wanted);
         if differences.is_empty() {
             continue;
@@ -73,11 +65,7 @@ pub(crate) fn remove_networks(
         let mut after = Vec::new();
         let mut disconnect = Vec::new();
         for user in &users {
-            after.extend(stop(
-                builder,
-                user,
-                &format!("uses network `{key}`, which is recreated"),
-            ));
+            after.extend(builder.stop_swarm_service(user, &format!("uses network `{key}`, which is recreated")));
             let running = RunningService::of(observed, user);
             let is_connected = |container: &&&ObservedContainer| container.networks.contains_key(&found.name);
             let connected = running.containers.iter().filter(is_connected);
@@ -96,15 +84,16 @@ pub(crate) fn remove_networks(
 
 /// Plans the removal of networks that have another name in the file now, after all services use the
 /// new ones.
-pub(crate) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>, scope: NetworkScope<'_>) {
-    let (project, observed) = (builder.project, builder.situation.observed);
-    if builder.intent.keeps_definitions() || !builder.intent.named().is_empty() {
+pub(crate) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>) {
+    let (project, observed) = (builder.project(), builder.observed());
+    if builder.intent().keeps_definitions() || !builder.intent().named().is_empty() {
         return;
     }
-    let after: Vec<usize> = builder.services.values().flatten().copied().collect();
+    let after = builder.after_services();
     for found in &observed.networks {
         let key = found.labels.get(labels::NETWORK);
-        let is_own = found.host.as_deref() == scope.host() && found.labels.get(labels::PROJECT) == Some(&project.name);
+        let is_own = found.host.as_deref() == observed.target().engine()
+            && found.labels.get(labels::PROJECT) == Some(&project.name);
         let renamed = key.filter(|_| is_own).and_then(|key| project.networks.get(key));
         let Some(network) = renamed.filter(|network| network.name != found.name) else {
             continue;
@@ -122,7 +111,7 @@ pub(crate) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>, scope: Netw
 /// Adds a note for each volume that has another name in the file now, because its data stays in the
 /// former one.
 pub(crate) fn note_renamed_volumes(builder: &mut PlanBuilder<'_>) {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     for found in &observed.volumes {
         let is_own = found.labels.get(labels::PROJECT) == Some(&project.name);
         let key = found.labels.get(labels::VOLUME).filter(|_| is_own);
@@ -150,7 +139,7 @@ fn connects(running: &RunningService<'_>, network: &ObservedNetwork) -> bool {
 /// Returns the running services of the project that match, including those that are not in the
 /// file.
 fn users(builder: &PlanBuilder<'_>, uses: impl Fn(&RunningService<'_>) -> bool) -> Vec<String> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let services = observed.services.iter().map(|found| &found.labels);
     let containers = observed.containers.iter().map(|found| &found.labels);
     let names = services.chain(containers).filter_map(|own| own.get(labels::SERVICE));
@@ -164,8 +153,8 @@ fn users(builder: &PlanBuilder<'_>, uses: impl Fn(&RunningService<'_>) -> bool) 
 /// Plans the recreation of volumes that differ from the file, if the operator asked for it.
 /// Otherwise adds a note for each.
 pub(crate) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
-    let (project, observed) = (builder.project, builder.situation.observed);
-    if builder.intent.keeps_definitions() {
+    let (project, observed) = (builder.project(), builder.observed());
+    if builder.intent().keeps_definitions() {
         return;
     }
     let is_used = |key: &String| {
@@ -187,7 +176,7 @@ pub(crate) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service
                 continue;
             }
             let path = format!("volumes.{key}");
-            if !builder.intent.recreates_volumes() {
+            if !builder.intent().recreates_volumes() {
                 let message = format!(
                     "volume `{key}` on {} differs from the file and stays as it is, because it has data; \
                      `hoist up --recreate-volumes` deletes the volume with its data and creates it again",
@@ -205,17 +194,17 @@ pub(crate) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service
             if has_placeholders(volume) {
                 // Only Swarm can expand the placeholders. It creates the volume when the replica
                 // starts.
-                builder.objects.push(removed);
+                builder.before_all_services(removed);
                 continue;
             }
-            let request = engine_types::volume_request(project, key, volume, observed.cluster.is_some());
+            let request = engine_types::volume_request(project, key, volume, observed.target().is_cluster());
             let volume = Box::new(VolumePlan {
                 name: found.name.clone(),
                 host: found.host.clone(),
                 request,
             });
             let created = builder.push(Action::CreateVolume { volume }, vec![removed], "recreated");
-            builder.objects.push(created);
+            builder.before_all_services(created);
         }
     }
 }
@@ -244,7 +233,7 @@ fn as_expanded(volume: &Volume, found: &ObservedVolume) -> Volume {
 }
 
 /// Plans the removal of everything that mounts a volume, and returns the steps.
-fn stop_users(builder: &mut PlanBuilder<'_>, key: &str, volume: &str) -> Vec<usize> {
+fn stop_users(builder: &mut PlanBuilder<'_>, key: &str, volume: &str) -> Vec<StepId> {
     let users = users(builder, |running| {
         let mut containers = running.containers.iter().flat_map(|container| &container.volumes);
         running
@@ -259,31 +248,10 @@ fn stop_users(builder: &mut PlanBuilder<'_>, key: &str, volume: &str) -> Vec<usi
 
 /// Plans the removal of all replicas of a service, once, and returns the steps. Later steps start
 /// it again.
-pub(crate) fn stop_service(builder: &mut PlanBuilder<'_>, service: &str, because: &str) -> Vec<usize> {
-    let mut steps = stop(builder, service, because);
-    for container in RunningService::of(builder.situation.observed, service).containers {
-        if builder.removed_containers.insert(container.id.clone()) {
-            steps.push(builder.push(container_changes::removal(container, None), Vec::new(), because));
-        }
+pub(crate) fn stop_service(builder: &mut PlanBuilder<'_>, service: &str, because: &str) -> Vec<StepId> {
+    let mut steps = builder.stop_swarm_service(service, because);
+    for container in RunningService::of(builder.observed(), service).containers {
+        steps.extend(builder.remove_container(container, because));
     }
-    steps
-}
-
-/// Plans the removal of a Swarm service, once, and returns the step. Containers can be disconnected
-/// from a network, so they stay until they are replaced.
-fn stop(builder: &mut PlanBuilder<'_>, service: &str, because: &str) -> Vec<usize> {
-    if let Some(stopped) = builder.stopped.get(service) {
-        return stopped.steps.clone();
-    }
-    let running = RunningService::of(builder.situation.observed, service);
-    let removal = running.service.map(orphans::service_removal);
-    let steps: Vec<usize> = (removal.into_iter())
-        .map(|removal| builder.push(removal, Vec::new(), because))
-        .collect();
-    let stopped = StoppedService {
-        because: because.to_owned(),
-        steps: steps.clone(),
-    };
-    builder.stopped.insert(service.to_owned(), stopped);
     steps
 }

@@ -78,7 +78,7 @@ pub(super) fn select(
     }
     // An interrupted run may have removed the services already.
     let existing = revision::running(observed);
-    let is_gone = |service: &String| observed.cluster.is_some() && !existing.contains_key(service);
+    let is_gone = |service: &String| observed.target().is_cluster() && !existing.contains_key(service);
     for (_, applied) in last.iter().filter(|(service, _)| is_gone(service)) {
         let is_selected = |exact: &&String| exact.split_once('@').is_some_and(|(name, _)| names.contains(name));
         let exact = applied.image.as_ref().filter(is_selected);

@@ -1,7 +1,7 @@
 //! Plans the dependencies of a service's containers on other services.
 
 use crate::containers::shared_host;
-use crate::plan_builder::PlanBuilder;
+use crate::plan_builder::{PlanBuilder, StepId};
 use crate::running_service::RunningService;
 use crate::{Action, PlanError};
 use hoist_compose::model::{DependencyCondition, Service};
@@ -12,10 +12,10 @@ use hoist_engine::observation::Health;
 pub(super) fn check_partners(builder: &PlanBuilder<'_>, service: &Service) -> Result<(), PlanError> {
     let is_missing = |partner: &&str| {
         builder
-            .intent
+            .intent()
             .has(|options| options.no_deps && !options.services.is_empty())
-            && !builder.intent.named().contains(partner)
-            && RunningService::of(builder.situation.observed, partner)
+            && !builder.intent().named().contains(partner)
+            && RunningService::of(builder.observed(), partner)
                 .first_container()
                 .is_none()
     };
@@ -39,16 +39,18 @@ pub(super) fn check_partners(builder: &PlanBuilder<'_>, service: &Service) -> Re
 
 /// Adds the steps that wait for the conditions of `depends_on` on one engine, unless the steps of
 /// the dependencies already do. `changes`: the service has steps of its own.
-pub(super) fn await_conditions(builder: &mut PlanBuilder<'_>, service: &Service, changes: bool) -> Vec<usize> {
-    let observed = builder.situation.observed;
+pub(super) fn await_conditions(builder: &mut PlanBuilder<'_>, service: &Service, changes: bool) -> Vec<StepId> {
+    let observed = builder.observed();
     let mut steps = Vec::new();
-    if observed.cluster.is_some() || !builder.intent.has(|options| !options.no_start) {
+    if observed.target().is_cluster() || !builder.intent().has(|options| !options.no_start) {
         return steps;
     }
     for (name, dependency) in &service.depends_on {
         // Only selected services have an entry.
-        let (Some(after), Some(other)) = (builder.services.get(name).cloned(), builder.project.services.get(name))
-        else {
+        let (Some(after), Some(other)) = (
+            builder.steps_of(name).map(<[_]>::to_vec),
+            builder.project().services.get(name),
+        ) else {
             continue;
         };
         let containers = RunningService::of(observed, name).containers;

@@ -17,7 +17,7 @@ pub(super) fn created(found: &ObservedContainer) -> bool {
 
 /// Returns why such a container no longer matches the file. Does not compare images.
 pub(super) fn why_replace(builder: &PlanBuilder<'_>, found: &ObservedContainer) -> Option<String> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     let service = project.services.get(found.service())?;
     let container_of = |partner: &str| Some(RunningService::of(observed, partner).first_container()?.id.clone());
     let hash = service_hash::of_container(project, &service.name, container_of);

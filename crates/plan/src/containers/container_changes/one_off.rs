@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{dependencies, only_engine, provisions};
+use super::{dependencies, provisions};
 use crate::containers::{container_spec, shared_host};
 use crate::operations::revision::Digests;
 use crate::placement::{ClaimedPort, PlacementFailure, PlacementRequest, ReplicaCount, Reservation};
@@ -11,7 +11,7 @@ use crate::resources::{images, volumes};
 use crate::{ContainerPlan, OneOff, PlanError, Readiness, affinity};
 use hoist_compose::model::Service;
 use hoist_engine::labels;
-use hoist_engine::observation::{Cluster, ObservedNode};
+use hoist_engine::observation::{Cluster, ObservedNode, Target};
 
 /// Sets [`Plan::one_off`](crate::Plan::one_off), and adds the steps that it needs.
 ///
@@ -20,18 +20,18 @@ use hoist_engine::observation::{Cluster, ObservedNode};
 /// No host fits, or an external volume is missing.
 pub(crate) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, one_off: &OneOff) -> Result<(), PlanError> {
     dependencies::check_partners(builder, service)?;
-    let situation = builder.situation;
-    let host = match &situation.observed.cluster {
-        Some(cluster) => host(builder, cluster, service, one_off)?,
-        None => only_engine(situation.observed).to_owned(),
+    let situation = builder.situation();
+    let host = match builder.target() {
+        Target::Cluster(cluster) => host(builder, cluster, service, one_off)?,
+        Target::Engine(engine) => engine.to_owned(),
     };
-    builder.container_hosts.insert(service.name.clone(), vec![host.clone()]);
+    builder.set_container_hosts(service, vec![host.clone()]);
     let digests = Digests {
         configs: situation.configs,
         secrets: situation.secrets,
     };
     let mut planned = container_spec::container(
-        builder.project,
+        builder.project(),
         service,
         1,
         &host,
@@ -42,7 +42,7 @@ pub(crate) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, one_off: &O
     mark(&mut planned, one_off);
     provisions::provide(builder, service, std::slice::from_ref(&planned), &BTreeMap::new())?;
     dependencies::await_conditions(builder, service, true);
-    builder.plan.one_off = Some(Box::new(planned));
+    builder.details_mut().one_off = Some(Box::new(planned));
     Ok(())
 }
 
@@ -79,7 +79,7 @@ fn host(
     service: &Service,
     one_off: &OneOff,
 ) -> Result<String, PlanError> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     let is_named = |host: &str| one_off.hosts.is_empty() || one_off.hosts.iter().any(|named| named == host);
     let shared = shared_host::partners(service)
         .next()
@@ -139,8 +139,8 @@ fn host(
         present: &BTreeMap::new(),
         affinity: affinity.only_on(&allowed, &cluster.nodes),
     };
-    match builder.placer.as_mut().map(|placer| placer.place(&demand)).transpose() {
-        Ok(chosen) => Ok(chosen.into_iter().flatten().next().unwrap_or_default()),
+    match builder.place(&demand) {
+        Ok(chosen) => Ok(chosen.into_iter().next().unwrap_or_default()),
         Err(PlacementFailure::Unreadable(error)) => Err(error),
         Err(PlacementFailure::Full { reasons, .. }) => Err(PlanError::NoHostToRun {
             service: service.name.clone(),

@@ -17,7 +17,7 @@ pub(super) fn provide(
     wanted: &[ContainerPlan],
     existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
 ) -> Result<(), PlanError> {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let mut hosts: Vec<String> = Vec::new();
     for planned in wanted {
         let found = existing.get(&planned.number).map_or(&[][..], Vec::as_slice);
@@ -39,15 +39,15 @@ pub(super) fn provide(
             provide_volume(builder, key, host)?;
         }
     }
-    if let Some(exact) = builder.intent.exact_image(&service.name).cloned() {
+    if let Some(exact) = builder.intent().exact_image(&service.name).cloned() {
         provide_exact(builder, service, exact, hosts);
         return Ok(());
     }
-    let image = images::name(builder.project, service);
-    let options = builder.intent.images();
+    let image = images::name(builder.project(), service);
+    let options = builder.intent().images();
     let anew =
         (options.pull || options.policy_of(service) == PullPolicy::Always) && !observed.pulled.contains_key(&image);
-    let built_here = observed.cluster.is_none() && builder.images.contains_key(&image);
+    let built_here = !observed.target().is_cluster() && builder.has_image_step(&image);
     let hosts_without_image: Vec<String> = match replica::id_of_local_image(builder, service) {
         Some(id) => images::hosts_without_image(observed, &image, &id, hosts.into_iter()),
         None if anew => hosts,
@@ -69,15 +69,15 @@ pub(super) fn provide(
 
 /// Adds a step that creates a volume on a host, unless it exists or has a step.
 pub(crate) fn provide_volume(builder: &mut PlanBuilder<'_>, key: &str, host: &str) -> Result<(), PlanError> {
-    let observed = builder.situation.observed;
-    let Some(volume) = builder.project.volumes.get(key) else {
+    let observed = builder.observed();
+    let Some(volume) = builder.project().volumes.get(key) else {
         return Ok(());
     };
     let exists = observed
         .volumes
         .iter()
         .any(|found| found.name == volume.name && found.host == host);
-    let planned = builder.plan.steps.iter().any(|step| {
+    let planned = builder.steps().any(|step| {
                 matches!(&step.action, Action::CreateVolume { volume: planned } if planned.name == volume.name && planned.host == host)
             });
     if volume.external && !exists {
@@ -90,20 +90,20 @@ pub(crate) fn provide_volume(builder: &mut PlanBuilder<'_>, key: &str, host: &st
     if exists || planned {
         return Ok(());
     }
-    let request = engine_types::volume_request(builder.project, key, volume, observed.cluster.is_some());
+    let request = engine_types::volume_request(builder.project(), key, volume, observed.target().is_cluster());
     let plan = VolumePlan {
         name: volume.name.clone(),
         host: host.to_owned(),
         request,
     };
-    let index = builder.push(Action::CreateVolume { volume: Box::new(plan) }, Vec::new(), "new");
-    builder.objects.push(index);
+    let step = builder.push(Action::CreateVolume { volume: Box::new(plan) }, Vec::new(), "new");
+    builder.before_all_services(step);
     Ok(())
 }
 
 /// Adds a step that provides an exact image on hosts that do not have it.
 fn provide_exact(builder: &mut PlanBuilder<'_>, service: &Service, exact: ImageName, hosts: Vec<String>) {
-    let observed = builder.situation.observed;
+    let observed = builder.observed();
     let hosts_without_image: Vec<String> = hosts
         .into_iter()
         .filter(|host| !has_image(observed, host, &exact))

@@ -2,7 +2,7 @@
 
 use super::{from_compose, is_paced, removal, set_aside};
 use crate::containers::secret_folder;
-use crate::plan_builder::{PlanBuilder, readiness};
+use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::preflight::engine_versions;
 use crate::resources::{anonymous_volumes, images};
 use crate::swarm::replicas::serves;
@@ -34,13 +34,14 @@ pub(super) fn change(
     service: &Service,
     mut planned: ContainerPlan,
     found: &[&ObservedContainer],
-    before: &mut Vec<usize>,
+    before: &mut Vec<StepId>,
 ) -> Option<ReplicaChange> {
     let good = found
         .iter()
         .find(|found| why_replace(builder, &planned, found).is_none() && found.name == planned.name);
     // An upgrade in place must set the old container aside, not its unfinished successor.
-    let is_previous = |found: &&&ObservedContainer| found.name == planned.name && builder.intent.in_service().is_some();
+    let is_previous =
+        |found: &&&ObservedContainer| found.name == planned.name && builder.intent().in_service().is_some();
     let keep = good.or(found.iter().find(is_previous)).or(found.first());
     for leftover in found.iter().filter(|found| keep.is_none_or(|keep| keep.id != found.id)) {
         let action = removal(leftover, service.stop_grace_period);
@@ -67,7 +68,7 @@ pub(super) fn change(
     };
     let replaced = why_replace(builder, &planned, current);
     if replaced.is_some() {
-        builder.replaced.insert(service.name.clone());
+        builder.mark_replaced(service);
     }
     let misnamed = (current.name != planned.name).then(|| {
         // A replacement has a temporary name until the old container is gone.
@@ -85,14 +86,14 @@ pub(super) fn change(
             }
         }
     });
-    let misnamed = misnamed.filter(|_| !builder.intent.has(|options| options.no_recreate));
+    let misnamed = misnamed.filter(|_| !builder.intent().has(|options| options.no_recreate));
     // A mere start would not restore the previous container if the new one fails.
     let is_up = current.state == "running" && current.health.is_none_or(|health| health == Health::Healthy);
     let has_previous = kept.iter().any(|(_, aside)| !aside.is_placeholder);
     let unchecked = (has_previous && !is_up).then(|| "left by an interrupted run".into());
     if let Some(reason) = replaced.or(misnamed).or(unchecked) {
         if planned.must_be == Readiness::Started && is_paced(builder, service) {
-            planned.must_be = readiness(builder.project, service);
+            planned.must_be = readiness(builder.project(), service);
         }
         planned.starts_first = starts_first(builder, service, &planned, current);
         anonymous_volumes::note_data_left_behind(builder, service, &planned, current);
@@ -101,7 +102,7 @@ pub(super) fn change(
             old: current.id.clone(),
             old_host: current.host.clone(),
             reason,
-            renew_volumes: builder.intent.renews_volumes(),
+            renew_volumes: builder.intent().renews_volumes(),
             grace: service.stop_grace_period,
         }));
     }
@@ -119,9 +120,12 @@ pub(super) fn change(
         .why_restart(service, current)
         .filter(|_| planned.must_be != Readiness::Created);
     if restart.is_some() {
-        builder.replaced.insert(service.name.clone());
+        builder.mark_replaced(service);
     } else if current.state == "running" {
-        builder.plan.running.push((current.name.clone(), current.host.clone()));
+        builder
+            .details_mut()
+            .running
+            .push((current.name.clone(), current.host.clone()));
     }
     (!is_done || restart.is_some()).then(|| ReplicaChange::Start {
         action: Action::StartContainer {
@@ -156,13 +160,13 @@ fn kept_for_rollback<'a>(
     service: &Service,
     planned: &ContainerPlan,
 ) -> Vec<(&'a ObservedContainer, SetAside)> {
-    let intent = builder.intent;
+    let intent = builder.intent();
     let may_replace = !intent.keeps_definitions() && !intent.has(|options| options.no_recreate || options.no_start);
     let rolls_back = UpdatePace::of_update(&service.deploy, intent.in_service()).on_failure == OnFailure::RollBack;
-    if !may_replace || !rolls_back || readiness(builder.project, service) != Readiness::Running {
+    if !may_replace || !rolls_back || readiness(builder.project(), service) != Readiness::Running {
         return Vec::new();
     }
-    let all = set_aside(builder.situation.observed, &service.name).into_iter();
+    let all = set_aside(builder.observed(), &service.name).into_iter();
     let all = all.filter_map(|found| Some((found, SetAside::read(&found.name)?)));
     all.filter(|(_, aside)| aside.name == planned.name).collect()
 }
@@ -194,7 +198,7 @@ pub(super) fn why_replace(
     if found.host != planned.host && moves(builder, planned) {
         return Some(format!("moves from {}", found.host).into());
     }
-    if builder.intent.keeps_definitions() {
+    if builder.intent().keeps_definitions() {
         return None;
     }
     let differences = differences(builder, planned, found);
@@ -213,7 +217,7 @@ pub(super) fn why_replace(
     let all_known = found.labels.contains_key(labels::DEFINITION);
     // Earlier versions of Hoist copied secrets into the container's layer.
     let has_secrets = (planned.body.labels.as_ref()).is_some_and(|own| own.contains_key(labels::SECRETS));
-    let in_memory = builder.project.pool.secrets_in_memory;
+    let in_memory = builder.project().pool.secrets_in_memory;
     let mut mounts = found
         .definition
         .iter()
@@ -242,9 +246,9 @@ fn differences(
     found: &ObservedContainer,
 ) -> Option<Vec<Difference>> {
     let image = image_difference(builder, planned, found);
-    let observed = builder.situation.observed;
-    let read_back = builder.intent.up().is_some_and(|options| options.read_back);
-    let compared = comparison::container::differences(builder.project, observed, found, planned, read_back);
+    let observed = builder.observed();
+    let read_back = builder.intent().up().is_some_and(|options| options.read_back);
+    let compared = comparison::container::differences(builder.project(), observed, found, planned, read_back);
     let Some(mut differences) = compared.filter(|_| !from_compose::created(found)) else {
         return image.map(|image| vec![image]);
     };
@@ -252,7 +256,7 @@ fn differences(
     if !differences.iter().any(|difference| difference.path == "image") {
         differences.extend(image);
     }
-    if let Some(service) = builder.project.services.get(&planned.service) {
+    if let Some(service) = builder.project().services.get(&planned.service) {
         let ignored = engine_versions::ignored_attributes(builder, service, true);
         comparison::without_ignored(&mut differences, &ignored);
     }
@@ -265,13 +269,13 @@ fn image_difference(
     planned: &ContainerPlan,
     found: &ObservedContainer,
 ) -> Option<Difference> {
-    let images = builder.situation.observed.images.get(&found.host);
+    let images = builder.observed().images.get(&found.host);
     let id_of = |name: &ImageName| Some(images?.get(name)?.id.clone());
-    let wanted = match builder.intent.exact_image(&planned.service) {
+    let wanted = match builder.intent().exact_image(&planned.service) {
         // An engine without the image gets it in an earlier step.
         Some(exact) => Some(id_of(exact).unwrap_or_else(|| exact.to_string())),
         None => {
-            let service = builder.project.services.get(&planned.service);
+            let service = builder.project().services.get(&planned.service);
             let local = service.and_then(|service| id_of_local_image(builder, service));
             // The name of builds for several platforms has another id on each platform.
             let local = local.map(|exact| id_of(&ImageName::parse(&exact)).unwrap_or(exact));
@@ -297,9 +301,9 @@ fn starts_first(
         return false;
     }
     let same_host = current.host == planned.host;
-    let cluster = builder.situation.observed.cluster.is_some();
+    let cluster = builder.target().is_cluster();
     let carried = anonymous_volumes::carried(builder, service, planned, current);
-    let blocker = update_order::blocker_of_container(builder.project, service, same_host, cluster)
+    let blocker = update_order::blocker_of_container(builder.project(), service, same_host, cluster)
         .or_else(|| carried.map(update_order::one_at_a_time));
     let Some(blocker) = blocker else {
         return true;
@@ -313,13 +317,13 @@ fn starts_first(
 
 /// Returns whether the operator asked to move this container to another host.
 fn moves(builder: &PlanBuilder<'_>, planned: &ContainerPlan) -> bool {
-    builder.intent.new_host(&planned.service, planned.number).is_some()
+    builder.intent().new_host(&planned.service, planned.number).is_some()
 }
 
 /// Returns the id of the service's image if it comes from the operator's engine and must be sent to
 /// the cluster's hosts.
 pub(super) fn id_of_local_image(builder: &PlanBuilder<'_>, service: &Service) -> Option<String> {
-    builder.situation.observed.cluster.as_ref()?;
-    let image = images::name(builder.project, service);
-    images::local_image_id(builder.situation.observed, builder.situation.builder, service, &image)
+    builder.observed().cluster.as_ref()?;
+    let image = images::name(builder.project(), service);
+    images::local_image_id(builder.observed(), builder.situation().builder, service, &image)
 }

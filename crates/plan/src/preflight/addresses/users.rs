@@ -80,14 +80,14 @@ pub(super) fn all<'a>(
     workloads: &'a [Workload<'_>],
     hosts: usize,
 ) -> Vec<AddressUser<'a>> {
-    let (project, observed) = (builder.project, builder.situation.observed);
+    let (project, observed) = (builder.project(), builder.observed());
     let named = |found: &'a ObservedService| Some((found.labels.get(labels::SERVICE)?.as_str(), found));
     let running: BTreeMap<&str, &ObservedService> = observed.services.iter().filter_map(named).collect();
     let planned: BTreeSet<&str> = workloads.iter().map(|user| user.service.name.as_str()).collect();
     let removes_orphans =
-        matches!(builder.intent, Intent::Restore { .. }) || builder.intent.has(|options| options.remove_orphans);
+        matches!(builder.intent(), Intent::Restore { .. }) || builder.intent().has(|options| options.remove_orphans);
     // A selected service without a workload has no replicas.
-    let keeps_replicas = |name: &str| match (builder.intent, project.services.get(name)) {
+    let keeps_replicas = |name: &str| match (builder.intent(), project.services.get(name)) {
         (Intent::Replace { replacement, .. }, _) if replacement.old == name => false,
         (intent, Some(service)) => !intent.selects(project, service),
         (_, None) => !removes_orphans,
@@ -141,7 +141,7 @@ fn of_workload<'a>(
     workload: &'a Workload<'_>,
     running: Option<&'a ServiceSpec>,
 ) -> Option<AddressUser<'a>> {
-    let (project, service) = (builder.project, workload.service);
+    let (project, service) = (builder.project(), workload.service);
     // Completed replicas release their addresses.
     let replicas = match readiness(project, service) {
         Readiness::Running => workload.replicas,
@@ -156,8 +156,8 @@ fn of_workload<'a>(
             ..AddressUser::default()
         }
     } else {
-        let mut steps = builder.services.get(&service.name).into_iter().flatten();
-        let planned = steps.find_map(|index| match &builder.plan.steps[*index].action {
+        let mut steps = builder.steps_of(&service.name).into_iter().flatten();
+        let planned = steps.find_map(|step| match builder.action(*step) {
             Action::CreateService { service } | Action::UpdateService { service, .. } => Some(&service.spec),
             _ => None,
         });
@@ -166,13 +166,13 @@ fn of_workload<'a>(
     Some(AddressUser {
         hosts: Some(&workload.hosts),
         changes: workload.changes,
-        is_replaced: builder.replaced.contains(&service.name) && !builder.stopped.contains_key(&service.name),
+        is_replaced: builder.is_replaced(&service.name) && builder.why_stopped(&service.name).is_none(),
         ..user
     })
 }
 
 fn fixed<'a>(builder: &'a PlanBuilder<'_>, service: &Service) -> Vec<&'a str> {
     let keys = service.networks.iter().filter(|(_, own)| own.ipv4_address.is_some());
-    let networks = keys.filter_map(|(key, _)| builder.project.networks.get(key));
+    let networks = keys.filter_map(|(key, _)| builder.project().networks.get(key));
     networks.map(|network| network.name.as_str()).collect()
 }

@@ -1,0 +1,144 @@
+//! Plans a Swarm service as the Compose file defines it.
+
+use super::draft::Draft;
+use crate::plan_builder::{PlanBuilder, readiness};
+use crate::preflight::engine_versions;
+use crate::resources::images;
+use crate::resources::objects::Objects;
+use crate::swarm::replicas::{self};
+use crate::swarm::service_spec::{self, ServiceInputs, Specification};
+use crate::{Action, Difference, Readiness, Reason, ServicePlan, Step, comparison, ingress, replacement};
+use hoist_compose::model::Service;
+use hoist_engine::observation::{ObservedNode, ObservedService};
+use hoist_engine::{ImageName, labels};
+
+pub(super) fn apply(builder: &mut PlanBuilder<'_>, draft: &Draft<'_>, objects: &Objects) {
+    let (project, situation, service) = (builder.project(), builder.situation(), draft.service);
+    let digest = |key: &str| situation.secrets.get(key).cloned();
+    let claim = draft.claim(builder, ingress::of_service(project, service, draft.count(), digest));
+    let inputs = ServiceInputs {
+        ingress: claim.as_ref().map(ingress::Claim::label),
+        ipvs: draft.ipvs,
+        has_data: draft.has_data,
+        one_shot: readiness(project, service) == Readiness::Completed,
+        ended: draft.has_ended,
+        apart: draft.overlap_blocker.clone(),
+        replicas: draft.replicas,
+        configs: objects.configs.clone(),
+        secrets: objects.secrets.clone(),
+        answers_for: replacement::answers_for(&draft.kept_labels),
+    };
+    let mut definition = service_spec::specification(project, service, &inputs);
+    draft.pin(builder, &mut definition.spec);
+
+    let image = images::name(project, service);
+    let exact = (builder.intent().exact_image(&service.name)).or(situation.observed.pulled.get(&image));
+    let image_id = (exact.map(ImageName::to_string))
+        .or_else(|| images::local_image_id(situation.observed, situation.builder, service, &image));
+    let reference =
+        (image_id.as_deref().map(ImageName::parse)).or_else(|| images::running_reference(draft.running, &image));
+
+    let again = why_run_again(builder, draft);
+    let planned = draft.service_plan(builder, definition.spec, reference, again.is_some());
+    definition.spec = planned.spec.clone();
+    let differences = draft.running.map_or_else(Vec::new, |running| {
+        differences(builder, running, &planned, &definition, image_id.as_deref())
+    });
+    if !draft.accept(builder, &planned, claim, &differences) {
+        return;
+    }
+    let change = draft.change(&planned, differences);
+    let change = change.or_else(|| unfinished_update(builder, draft.running?)).or(again);
+    match exact {
+        Some(exact) => draft.provide_exact(builder, exact),
+        None => provide_image(builder, service, image_id.as_deref(), &draft.fitting, change.is_some()),
+    }
+    draft.provide_paths(builder, change.is_some());
+    draft.push(builder, planned, change);
+}
+
+fn why_run_again(builder: &PlanBuilder<'_>, draft: &Draft<'_>) -> Option<Reason> {
+    if builder.intent().has(|options| options.no_start) {
+        return None;
+    }
+    let wanted = draft.count().unwrap_or(draft.fitting.len() as u64);
+    replicas::why_run_again(draft.running?, &builder.observed().tasks, draft.service, wanted).map(Reason::from)
+}
+
+/// Returns why a service that matches the file needs an update.
+fn unfinished_update(builder: &PlanBuilder<'_>, running: &ObservedService) -> Option<Reason> {
+    // An `up` without `--upgrade` confirms an earlier upgrade in place.
+    if builder.intent().in_service().is_none() && running.labels.contains_key(labels::UPGRADED) {
+        return Some("upgrade confirmed".into());
+    }
+    // Swarm resumes the update with any change of the service.
+    let is_paused = replicas::is_stopped(running, &builder.observed().tasks);
+    is_paused.then(|| "last update was paused".into())
+}
+
+/// Returns the differences between a running service and the planned one, except for its number of
+/// replicas.
+fn differences(
+    builder: &PlanBuilder<'_>,
+    running: &ObservedService,
+    planned: &ServicePlan,
+    definition: &Specification,
+    local_image_id: Option<&str>,
+) -> Vec<Difference> {
+    let mut found: Vec<Difference> = images::difference(running, planned, local_image_id)
+        .into_iter()
+        .collect();
+    let wanted = comparison::service::DesiredService {
+        project: builder.project(),
+        service: &planned.service,
+        definition,
+    };
+    let networks = &builder.observed().networks;
+    found.extend(comparison::service::differences(running, networks, &wanted));
+    if let Some(service) = builder.project().services.get(&planned.service) {
+        let ignored = engine_versions::ignored_attributes(builder, service, false);
+        comparison::without_ignored(&mut found, &ignored);
+    }
+    let planned = planned.spec.labels.as_ref();
+    found.extend(comparison::routes::differences(
+        |label| running.labels.get(label),
+        |label| planned?.get(label),
+    ));
+    found
+}
+
+/// Provides the service's image.
+///
+/// An image built on the operator's engine must be on every host that fits, because a replica may
+/// move there. For an image from a registry, the step only resolves the digest when the service
+/// changes: each host pulls it itself.
+fn provide_image(
+    builder: &mut PlanBuilder<'_>,
+    service: &Service,
+    local_image_id: Option<&str>,
+    fitting: &[&ObservedNode],
+    changing: bool,
+) {
+    let image = images::name(builder.project(), service);
+    let builds = |step: &Step| matches!(&step.action, Action::BuildImage { image: built, .. } if *built == image);
+    let built_by_this_plan = builder.steps().any(builds);
+    let hosts = fitting.iter().map(|node| node.host_name().to_owned());
+    let hosts: Vec<String> = match local_image_id {
+        Some(id) if !built_by_this_plan => images::hosts_without_image(builder.observed(), &image, id, hosts),
+        _ if built_by_this_plan => hosts.collect(),
+        _ => Vec::new(),
+    };
+    if hosts.is_empty() && (!changing || local_image_id.is_some()) {
+        return;
+    }
+    let reason = if builder.observed().builds.contains_key(&image) {
+        "from its builder"
+    } else if local_image_id.is_some() || built_by_this_plan {
+        "from this machine"
+    } else if service.glance_image().is_some() {
+        "from Glance"
+    } else {
+        "from its registry"
+    };
+    builder.provide_image(service, image, hosts, reason);
+}

@@ -1,0 +1,51 @@
+//! Plans the replicas of a running Swarm service that keeps its definition and its image.
+
+use super::draft::Draft;
+use crate::operations::rebalance;
+use crate::plan_builder::PlanBuilder;
+use crate::resources::images;
+use crate::swarm::stopped;
+use crate::{PlanError, ingress};
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{labels, models};
+
+/// Plans another number of replicas, or other hosts for a service whose data has moved.
+pub(super) fn scale(
+    builder: &mut PlanBuilder<'_>,
+    draft: &Draft<'_>,
+    running: &ObservedService,
+) -> Result<(), PlanError> {
+    let claim = ingress::claims(std::slice::from_ref(running))?.pop();
+    let replicas = running.replicas.map(|_| draft.replicas);
+    let claim = draft.claim(builder, claim.map(|claim| ingress::Claim { replicas, ..claim }));
+    let mut spec = scaled(running, draft.replicas);
+    let changes_hosts = draft.pin(builder, &mut spec);
+    let planned = draft.service_plan(builder, spec, images::image_of(running), false);
+    if !draft.accept(builder, &planned, claim, &[]) {
+        return Ok(());
+    }
+    let change = draft.change(&planned, Vec::new());
+    if changes_hosts {
+        if let Some(exact) = &planned.exact_image {
+            draft.provide_exact(builder, exact);
+        }
+        draft.provide_paths(builder, change.is_some());
+    }
+    draft.push(builder, planned, change);
+    Ok(())
+}
+
+/// Returns the running specification with another number of replicas. Does not use the Compose
+/// file, which may have changed since.
+fn scaled(running: &ObservedService, replicas: u64) -> models::ServiceSpec {
+    let spec = rebalance::without_exclusion(&running.spec).unwrap_or_else(|| running.spec.clone());
+    let mut spec = stopped::resume(spec);
+    if let Some(own) = spec.labels.as_mut() {
+        own.remove(labels::REPLICAS_BEFORE);
+        own.remove(labels::REPLICAS_MOVING);
+    }
+    if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
+        replicated.replicas = i64::try_from(replicas).ok();
+    }
+    spec
+}
