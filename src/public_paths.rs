@@ -3,7 +3,12 @@
 
 /// Executes plans, and runs commands without printing.
 pub mod deploy {
+    pub use self::deployment::Deployment;
     pub use hoist_deploy::*;
+
+    pub mod deployment {
+        pub use hoist_deploy::StepContext as Deployment;
+    }
 
     pub mod commands {
         pub use crate::commands::backup::{restoring as restore, saving as save};

@@ -7,7 +7,6 @@
 mod builders;
 pub mod commands;
 pub mod data;
-pub mod deployment;
 pub mod error;
 pub mod event;
 pub mod hosts;
@@ -15,11 +14,12 @@ pub mod operator;
 pub mod pipeline;
 pub mod session;
 pub mod state;
+pub mod step_context;
 pub mod steps;
 mod timing;
 pub mod wait;
 
-pub use deployment::Deployment;
 pub use error::{DeployError, StepError};
 pub use hosts::make_ready::HostOptions;
 pub use operator::Operator;
+pub use step_context::StepContext;

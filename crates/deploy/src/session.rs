@@ -13,7 +13,6 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::builders::Builders;
-use super::deployment::Deployment;
 use super::error::{DeployError, LocatedError};
 use super::event::Event;
 use super::hosts::pool::Pool;
@@ -21,6 +20,7 @@ use super::hosts::preflight::Preflight;
 use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::digest_key;
+use super::step_context::StepContext;
 use super::steps::execute;
 use super::steps::images::{aliases, origin};
 use super::steps::mirror;
@@ -190,8 +190,8 @@ impl Session {
     }
 
     /// Returns the context that steps need to run.
-    pub fn deployment(&self) -> Deployment {
-        let mut deployment = Deployment::new(
+    pub fn step_context(&self) -> StepContext {
+        let mut context = StepContext::new(
             Arc::clone(&self.project),
             &self.operator,
             self.pool.engines.clone(),
@@ -199,8 +199,8 @@ impl Session {
             Arc::clone(&self.contents),
         )
         .with_hosts(&self.pool.hosts);
-        deployment.builders = Arc::clone(&self.builders);
-        deployment
+        context.builders = Arc::clone(&self.builders);
+        context
     }
 
     /// Plans the changes from the observed state to the requested one.
@@ -233,7 +233,7 @@ impl Session {
     /// Plans and executes one step of a sequence on the present state. Returns the number of changes.
     pub async fn apply(&self, intent: &Intent) -> Result<usize, DeployError> {
         let plan = self.plan(&self.observe().await?, intent)?;
-        execute::execute(&plan, &self.deployment()).await
+        execute::execute(&plan, &self.step_context()).await
     }
 
     pub(super) fn note(&self, message: String) {

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::access::HostAccess;
 use super::one_off::{self, OneOffContainer};
 use crate::commands::selection::Replica;
-use crate::deployment::Deployment;
 use crate::error::DeployError;
 use crate::operator::Operator;
+use crate::step_context::StepContext;
 use crate::steps::images;
 use hoist_engine::{ImageName, labels, models};
 
@@ -26,10 +26,10 @@ pub async fn create(
     let Replica { container, engine } = replica;
     let (project, service) = (&access.selection.project, container.service());
     let (engines, builder) = (access.pool.engines.clone(), operator.builder().await);
-    let deployment = Deployment::new(Arc::clone(project), operator, engines, builder, Arc::default());
+    let context = StepContext::new(Arc::clone(project), operator, engines, builder, Arc::default());
     let image = ImageName::parse(tools.image.as_deref().unwrap_or_default());
     if engine.image(image.as_str()).await?.is_none() {
-        let provided = images::provide(&deployment, &image, service, std::slice::from_ref(&container.host)).await;
+        let provided = images::provide(&context, &image, service, std::slice::from_ref(&container.host)).await;
         provided.map_err(|error| error.of_service(service))?;
     }
     let slug = one_off::slug();
@@ -60,7 +60,7 @@ pub async fn create(
     let created = engine.create_container(&name, None, body).await?;
     Ok(OneOffContainer {
         details: engine.inspect_container(&created.id).await?,
-        deployment,
+        context,
         engine: engine.clone(),
         service: service.to_owned(),
         has_hooks: false,

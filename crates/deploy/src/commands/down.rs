@@ -10,7 +10,6 @@ pub use images::RemovedImages;
 
 use super::history;
 use crate::data;
-use crate::deployment::Deployment;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::{pool, ports, remove_hosts, resources};
@@ -20,6 +19,7 @@ use crate::state::command_text;
 use crate::state::contents::Contents;
 use crate::state::lock::{self, Lock};
 use crate::state::revisions::Revisions;
+use crate::step_context::StepContext;
 use crate::steps::execute;
 use crate::steps::{hooks, mirror, stop_timeout};
 use futures_util::future::BoxFuture;
@@ -93,24 +93,24 @@ async fn remove(
             }
             all_goes = removal.is_complete;
             ports = ports::usage(&removal.observed, ports::Ports::new());
-            let deployment = Deployment::new(
+            let context = StepContext::new(
                 Arc::clone(project),
                 operator,
                 pool.engines.clone(),
                 None,
                 Arc::new(Contents::default()),
             );
-            let steps = execute::execute(&removal.plan, &deployment);
+            let steps = execute::execute(&removal.plan, &context);
             let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
             replicas.retain(|replica| options.what.is_chosen(replica.service()));
-            let changes = stop_timeout::during(&deployment, replicas, options.what.timeout, steps).await?;
-            hooks_outcome = hooks::check_pre_stop(&deployment);
+            let changes = stop_timeout::during(&context, replicas, options.what.timeout, steps).await?;
+            hooks_outcome = hooks::check_pre_stop(&context);
             if all_goes {
                 let is_deleted = |host: &&Host| {
                     options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
                 };
                 let deleted: Vec<&str> = pool.hosts.iter().filter(is_deleted).map(|host| &*host.name).collect();
-                mirror::remove(&deployment, &removal.observed, &deleted).await?;
+                mirror::remove(&context, &removal.observed, &deleted).await?;
             }
             Box::pin(data::forget_removed(
                 project,

@@ -8,11 +8,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 pub use crate::steps::images::pruning::Pruned;
 
 use super::selection::{Selection, unless_failed};
-use crate::deployment::{Deployment, engine_of};
 use crate::error::{DeployError, StepFailure};
 use crate::hosts::pool::Pool;
 use crate::operator::Operator;
 use crate::state::{audit, brought_images, command_text, lock};
+use crate::step_context::{StepContext, engine_of};
 use crate::steps::images;
 use crate::steps::images::pruning::{self, NeededImages};
 use hoist_compose::model::ImagePruning;
@@ -122,11 +122,11 @@ pub fn push<'a>(
             if dry_run {
                 return Ok(hosts);
             }
-            let deployment = Deployment::new(Arc::clone(&selection.project), operator, engines, None, Arc::default());
+            let context = StepContext::new(Arc::clone(&selection.project), operator, engines, None, Arc::default());
             let mut failed = Vec::new();
             for (image, id) in sendable {
                 let subject = format!("image `{image}`");
-                let error = images::send(&deployment, &source, &image, &id, &hosts).await.err();
+                let error = images::send(&context, &source, &image, &id, &hosts).await.err();
                 if operator.interrupt.is_cancelled() {
                     let unfinished = vec![subject];
                     return Err(DeployError::Interrupted { unfinished });

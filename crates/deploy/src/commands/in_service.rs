@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::history;
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::hosts::pool::{self, Pool};
 use crate::hosts::ports;
@@ -20,6 +19,7 @@ use crate::session::{Session, until_hosts_answer};
 use crate::state::contents::Contents;
 use crate::state::lock;
 use crate::state::revisions::Revisions;
+use crate::step_context::StepContext;
 use crate::steps::{ingress, previous_containers, previous_version};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::{Project, Service};
@@ -156,7 +156,7 @@ impl Planner for Deciding<'_> {
             let aside = observed.set_aside.iter().filter(|found| own(&found.labels));
             let mut before: ports::Ports = aside.flat_map(ports::of_container).collect();
             for found in observed.services.iter().filter(|found| own(&found.labels)) {
-                let previous = previous_version::of_service(session.deployment().manager()?, service, found).await;
+                let previous = previous_version::of_service(session.step_context().manager()?, service, found).await;
                 match previous {
                     Ok(previous) => before.extend(ports::of_spec(&previous.spec)),
                     // The rollback of this service reports it, and the others go ahead.
@@ -183,7 +183,7 @@ impl Planner for Deciding<'_> {
         chosen: &Vec<String>,
     ) -> Result<usize, DeployError> {
         let (project, pool, decision) = (&session.project, &session.pool, self.decision);
-        let deployment = session.deployment();
+        let context = session.step_context();
         let mut failed = match decision {
             Decision::Confirm | Decision::RollBack if has_containers(project, observed, self.services) => {
                 hosts_left_out(pool, observed)
@@ -192,7 +192,7 @@ impl Planner for Deciding<'_> {
             _ => Vec::new(),
         };
         for service in chosen {
-            match one(&deployment, observed, decision, service).await {
+            match one(&context, observed, decision, service).await {
                 Ok(()) => {}
                 Err(StepError::Interrupted) => {
                     let unfinished = vec![format!("the {} of `{service}`", decision.as_str())];
@@ -207,7 +207,7 @@ impl Planner for Deciding<'_> {
         // The previous version may have had other routes. An interrupted run may have restored it.
         if decision == Decision::RollBack
             && (any_has_ingress_route(observed, chosen) || plan::ingress::is_outdated(&session.observe().await?))
-            && let Err(error) = ingress::settle(&deployment).await
+            && let Err(error) = ingress::settle(&context).await
         {
             let subject = "the ingress".to_owned();
             failed.push(StepFailure { subject, error });
@@ -304,7 +304,7 @@ fn any_has_ingress_route(observed: &Observation, services: &[String]) -> bool {
 }
 
 async fn one(
-    deployment: &Deployment,
+    context: &StepContext,
     observed: &Observation,
     decision: Decision,
     service: &str,
@@ -312,15 +312,15 @@ async fn one(
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
     for found in (observed.services.iter()).filter(|found| own(found.labels.get(labels::SERVICE))) {
         match decision {
-            Decision::Confirm => cluster::confirm(deployment, service, &found.id).await?,
-            Decision::RollBack => cluster::roll_back(deployment, service, &found.id).await?,
-            Decision::Cancel => cluster::cancel(deployment, service, &found.id).await?,
-            Decision::Resume => cluster::resume(deployment, service, &found.id).await?,
+            Decision::Confirm => cluster::confirm(context, service, &found.id).await?,
+            Decision::RollBack => cluster::roll_back(context, service, &found.id).await?,
+            Decision::Cancel => cluster::cancel(context, service, &found.id).await?,
+            Decision::Resume => cluster::resume(context, service, &found.id).await?,
         }
     }
     match decision {
-        Decision::Confirm => previous_containers::confirm(deployment, observed, service).await,
-        Decision::RollBack => previous_containers::roll_back(deployment, observed, service).await,
+        Decision::Confirm => previous_containers::confirm(context, observed, service).await,
+        Decision::RollBack => previous_containers::roll_back(context, observed, service).await,
         // Hoist itself replaces containers. To stop that, interrupt the command that does it.
         Decision::Cancel | Decision::Resume => Ok(()),
     }

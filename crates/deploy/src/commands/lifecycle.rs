@@ -152,7 +152,7 @@ async fn await_dependencies(
         }
         match swarm::await_up(targets, name).await {
             Err(error) if !entry.required && !matches!(error, StepError::Interrupted) => {
-                dependencies::warn_of_optional(&targets.deployment, name, &error.reason())
+                dependencies::warn_of_optional(&targets.context, name, &error.reason())
             }
             other => other?,
         }
@@ -161,7 +161,7 @@ async fn await_dependencies(
             .filter(|found| found.service() == name && !found.is_task())
             .cloned()
             .collect();
-        dependencies::wait_for_containers(&targets.deployment, name, entry, own).await?;
+        dependencies::wait_for_containers(&targets.context, name, entry, own).await?;
     }
     Ok(())
 }

@@ -18,9 +18,9 @@ mod starting;
 use std::sync::Arc;
 
 use crate::data::paths;
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::step_context::StepContext;
 
 use crate::operator::Operator;
 use crate::pipeline::{self, Command, Planned, Planner};
@@ -109,15 +109,15 @@ impl Planner for Moving<'_> {
     }
 
     async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeMove>, DeployError> {
-        let deployment = session.deployment();
-        let marks = deployment.manager()?.configs(&[labels::MOVED_VOLUME]).await?;
+        let context = session.step_context();
+        let marks = context.manager()?.configs(&[labels::MOVED_VOLUME]).await?;
         let moving = volume_move::volume_move(&session.project, observed, &marks, self.volume, self.to);
         let mut planned = Planned::new(Plan::default(), moving.map_err(DeployError::VolumeMove)?);
         let moving = &planned.sequence;
-        checks::check_hosts(&deployment, moving).await?;
+        checks::check_hosts(&context, moving).await?;
         let running = RunningMove {
             session,
-            deployment: &deployment,
+            context: &context,
             planned: moving,
         };
         if !running.is_done(observed) {
@@ -149,13 +149,13 @@ impl Planner for Moving<'_> {
 }
 
 async fn change(session: &Session, observed: &Observation, planned: &VolumeMove) -> Result<usize, DeployError> {
-    let deployment = session.deployment();
+    let context = session.step_context();
     for mark in &planned.stale_marks {
-        unless_missing(deployment.manager()?.remove_config(mark).await)?;
+        unless_missing(context.manager()?.remove_config(mark).await)?;
     }
     let running = RunningMove {
         session,
-        deployment: &deployment,
+        context: &context,
         planned,
     };
     if running.is_done(observed) {
@@ -203,7 +203,7 @@ fn mark(volume: &str) -> String {
 /// A volume move in progress.
 struct RunningMove<'a> {
     session: &'a Session,
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     planned: &'a VolumeMove,
 }
 
@@ -242,7 +242,7 @@ impl RunningMove<'_> {
         if self.copies() {
             // A credential helper may take long, so ask it while the services still run.
             for service in self.services(observed) {
-                let _asked_only_once = self.deployment.credentials.for_service(&service.spec).await;
+                let _asked_only_once = self.context.credentials.for_service(&service.spec).await;
             }
             self.stop(observed).await?;
         }
@@ -268,16 +268,16 @@ impl RunningMove<'_> {
 
     /// Stops the services that mount the volumes, dependents first.
     async fn stop(&self, observed: &Observation) -> Result<(), DeployError> {
-        let manager = self.deployment.manager()?;
+        let manager = self.context.manager()?;
         for service in self.services(observed).rev() {
             let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
             if has_ended(service, observed) || service.spec.mode.as_ref().is_some_and(|mode| mode.replicated.is_none())
             {
                 continue;
             }
-            self.deployment.report_progress(name, ServiceProgress::Updating);
+            self.context.report_progress(name, ServiceProgress::Updating);
             manager.modify_service(&service.id, volume_move::stopped).await?;
-            let stopped = self.deployment.wait_for_tasks(name, at_most(&service.id, 0)).await;
+            let stopped = self.context.wait_for_tasks(name, at_most(&service.id, 0)).await;
             stopped.map_err(|error| self.failure(name, error))?;
         }
         for name in self.planned.services.iter().rev() {
@@ -286,8 +286,8 @@ impl RunningMove<'_> {
                 .iter()
                 .filter(|found| found.labels.get(labels::SERVICE) == Some(name));
             for found in own.filter(|found| found.state != "exited" && found.state != "created") {
-                let engine = self.deployment.engine(&found.host)?;
-                let before = hooks::pre_stop(self.deployment, engine, &found.id).await;
+                let engine = self.context.engine(&found.host)?;
+                let before = hooks::pre_stop(self.context, engine, &found.id).await;
                 before.map_err(|error| self.failure(name, error))?;
                 unless_missing(engine.stop_container(&found.id, None).await)?;
             }
@@ -303,7 +303,7 @@ impl RunningMove<'_> {
         ];
         let all = all.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
         let created = self
-            .deployment
+            .context
             .manager()?
             .create_config(&mark(&moving_volume.name), &all, b"complete")
             .await;
@@ -314,7 +314,7 @@ impl RunningMove<'_> {
     }
 
     async fn discard(&self, moving_volume: &MovingVolume, host: &str) -> Result<(), DeployError> {
-        self.remove(self.deployment.engine(host)?, moving_volume).await
+        self.remove(self.context.engine(host)?, moving_volume).await
     }
 
     /// Removes each old copy and then its marker, which has no meaning without both copies.
@@ -324,13 +324,8 @@ impl RunningMove<'_> {
                 continue;
             };
             self.report_progress(moving_volume, ResourceProgress::Removing);
-            self.remove(self.deployment.engine(from)?, moving_volume).await?;
-            unless_missing(
-                self.deployment
-                    .manager()?
-                    .remove_config(&mark(&moving_volume.name))
-                    .await,
-            )?;
+            self.remove(self.context.engine(from)?, moving_volume).await?;
+            unless_missing(self.context.manager()?.remove_config(&mark(&moving_volume.name)).await)?;
             self.report_progress(moving_volume, ResourceProgress::Removed);
         }
         Ok(())
@@ -340,7 +335,7 @@ impl RunningMove<'_> {
     async fn remove(&self, engine: &Engine, moving_volume: &MovingVolume) -> Result<(), DeployError> {
         for found in checks::users(engine, &moving_volume.name).await? {
             if found.state != "running" {
-                unless_missing(container_files::remove_with_secrets(self.deployment, engine, &found.id).await)?;
+                unless_missing(container_files::remove_with_secrets(self.context, engine, &found.id).await)?;
             }
         }
         if data::is_path(&moving_volume.name) {
@@ -349,13 +344,13 @@ impl RunningMove<'_> {
         }
         engine.release_volume(&moving_volume.name).await?;
         let removed =
-            remove_resource::remove_when_unused(self.deployment, || engine.remove_volume(&moving_volume.name, false))
+            remove_resource::remove_when_unused(self.context, || engine.remove_volume(&moving_volume.name, false))
                 .await;
         removed.map_err(|error| self.failure(&moving_volume.name, error))
     }
 
     fn report_progress(&self, moving_volume: &MovingVolume, progress: ResourceProgress) {
-        self.deployment.events.emit(Event::Resource {
+        self.context.events.emit(Event::Resource {
             kind: ResourceKind::Volume,
             name: moving_volume.name.clone(),
             progress,

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::attach::{AttachedProcess, is_removed_at_exit};
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
+use crate::step_context::StepContext;
 use crate::steps::{container_files, hooks, networks};
 use hoist_bootstrap::Tunnel;
 use hoist_engine::{Engine, models};
@@ -13,7 +13,7 @@ use hoist_plan::digest;
 
 /// A created container that is not a replica.
 pub struct OneOffContainer {
-    pub(super) deployment: Deployment,
+    pub(super) context: StepContext,
     pub(super) engine: Engine,
     pub(super) details: models::ContainerInspectResponse,
     pub(super) service: String,
@@ -60,7 +60,7 @@ impl OneOffContainer {
         if let Some(mounts) = mounts.filter(|_| is_removed_at_exit(&self.details))
             && let Err(error) = container_files::delete_unused_secrets(&self.engine, mounts, Some(self.id())).await
         {
-            self.deployment.events.emit(Event::Warning {
+            self.context.events.emit(Event::Warning {
                 message: format!("the secrets of the container stay on its host: {error}"),
                 hint: None,
             });
@@ -68,12 +68,12 @@ impl OneOffContainer {
     }
 
     async fn start(&self) -> Result<(), StepError> {
-        self.deployment.check_interrupt()?;
-        networks::start_container(&self.deployment, &self.engine, self.id()).await?;
+        self.context.check_interrupt()?;
+        networks::start_container(&self.context, &self.engine, self.id()).await?;
         if self.has_hooks {
-            hooks::post_start_one_off(&self.deployment, &self.engine, &self.service, self.id()).await?;
+            hooks::post_start_one_off(&self.context, &self.engine, &self.service, self.id()).await?;
         }
-        self.deployment.check_interrupt()
+        self.context.check_interrupt()
     }
 
     async fn undo_if_failed<T>(&self, outcome: Result<T, StepError>) -> Result<T, DeployError> {

@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 use super::up;
 use crate::data::paths;
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::ServiceProgress;
 use crate::hosts::drain_host;
+use crate::step_context::StepContext;
 
 use crate::operator::Operator;
 use crate::pipeline::{self, Command, Planned, Planner};
@@ -80,7 +80,7 @@ impl Planner for Spreading<'_> {
     /// Where replicas run counts only after an interrupted move has been undone.
     async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
         let mut observed = session.observe().await?;
-        if !session.is_dry_run && repair(&session.deployment(), &observed).await? {
+        if !session.is_dry_run && repair(&session.step_context(), &observed).await? {
             observed = session.observe().await?;
         }
         paths::examine(
@@ -96,7 +96,7 @@ impl Planner for Spreading<'_> {
         let (running, moves) = plan_moves(
             &session.project,
             observed,
-            session.deployment().manager()?,
+            session.step_context().manager()?,
             self.services,
         )
         .await?;
@@ -121,7 +121,7 @@ impl Planner for Spreading<'_> {
         observed: &Observation,
         planned: &Rebalancing,
     ) -> Result<usize, DeployError> {
-        let (deployment, mut placed) = (session.deployment(), BTreeMap::new());
+        let (context, mut placed) = (session.step_context(), BTreeMap::new());
         for one in &planned.moves {
             let ReplicaMove {
                 service,
@@ -139,7 +139,7 @@ impl Planner for Spreading<'_> {
                 cluster: observed.cluster.as_ref(),
                 engines: &session.pool.engines,
             };
-            let left = leave(&deployment, &at, one).await;
+            let left = leave(&context, &at, one).await;
             left.map_err(|error| error.of_service(service))?;
         }
         if !placed.is_empty() {
@@ -194,8 +194,8 @@ fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {
 
 /// Restores services that an interrupted run left with a temporary constraint, and waits until all
 /// their replicas run. Returns whether there were any.
-async fn repair(deployment: &Deployment, observed: &Observation) -> Result<bool, DeployError> {
-    let manager = deployment.manager()?;
+async fn repair(context: &StepContext, observed: &Observation) -> Result<bool, DeployError> {
+    let manager = context.manager()?;
     let excluding = |service: &&ObservedService| rebalance::excludes_node(&service.spec);
     let found: Vec<&ObservedService> = observed.services.iter().filter(excluding).collect();
     let any = !found.is_empty();
@@ -203,7 +203,7 @@ async fn repair(deployment: &Deployment, observed: &Observation) -> Result<bool,
         restore_previous(manager, &service.id).await?;
         let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
         let whole = all_run_once(&service.id, service.replicas.unwrap_or_default());
-        let waited = deployment.wait_for_tasks(name, whole).await;
+        let waited = context.wait_for_tasks(name, whole).await;
         waited.map_err(|error| error.of_service(name))?;
     }
     Ok(any)
@@ -247,19 +247,19 @@ impl ClusterService<'_> {
 
 /// Moves one replica of a Swarm service off its host. Waits until it is up elsewhere and stopped
 /// here.
-async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMove) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
+async fn leave(context: &StepContext, at: &ClusterService<'_>, one: &ReplicaMove) -> Result<(), StepError> {
+    let manager = context.manager()?;
     let (Some(node), Some(found)) = (at.node(&one.from), manager.service(at.id).await?) else {
         return Ok(());
     };
-    deployment.report_progress(&one.service, ServiceProgress::Updating);
+    context.report_progress(&one.service, ServiceProgress::Updating);
     copy_image_to_target(at.engines, one, &found).await?;
     // When a node reports to a new leader, Swarm stops all its replicas that break a constraint.
     drain_host::reported_nodes(&one.from, at.engines, manager).await?;
     let before = manager.tasks_of(&[at.id]).await?;
     let off = |found: &ObservedService| Some(rebalance::off(&found.spec, ExcludedNode(node)));
     manager.modify_service(at.id, off).await?;
-    let left = until_left(deployment, at.id, node, one, &before).await;
+    let left = until_left(context, at.id, node, one, &before).await;
     // Remove the temporary constraint in any case.
     restore_previous(manager, at.id).await?;
     left?;
@@ -270,15 +270,15 @@ async fn leave(deployment: &Deployment, at: &ClusterService<'_>, one: &ReplicaMo
     if ran.count() as u64 == replicas {
         // A new leader ignores the pause, and may have begun to move a second replica.
         let whole = all_run_once(at.id, replicas);
-        deployment.wait_for_tasks(&one.service, whole).await?;
+        context.wait_for_tasks(&one.service, whole).await?;
     }
     let healthy = before.iter().any(|task| task.health_checked);
-    deployment.report_progress(&one.service, ServiceProgress::Running { replicas, healthy });
+    context.report_progress(&one.service, ServiceProgress::Running { replicas, healthy });
     let delay = found.spec.update_config.and_then(|update| update.delay);
     let delay = delay
         .and_then(|delay| u64::try_from(delay).ok())
         .map(Duration::from_nanos);
-    deployment.pause(delay.unwrap_or_default()).await
+    context.pause(delay.unwrap_or_default()).await
 }
 
 /// Copies the image from the old host to the new one. A new host lacks images that were sent from
@@ -301,7 +301,7 @@ async fn copy_image_to_target(engines: &Engines, one: &ReplicaMove, found: &Obse
 }
 
 async fn until_left(
-    deployment: &Deployment,
+    context: &StepContext,
     id: &str,
     node: &str,
     one: &ReplicaMove,
@@ -314,9 +314,9 @@ async fn until_left(
         .filter(|task| task.state == TaskState::Running && is_alive(task))
         .count();
     let started = Instant::now();
-    deployment
+    context
         .wait_for(&one.service, || async {
-            let all = deployment.tasks.since(Instant::now()).await?;
+            let all = context.tasks.since(Instant::now()).await?;
             let tasks: Vec<&ObservedTask> = all.iter().filter(|task| task.service_id == id).collect();
             let alive = || tasks.iter().copied().filter(|task| is_alive(task));
             let up = alive().filter(|task| task.state == TaskState::Running).count();

@@ -265,7 +265,7 @@ impl Upgrade<'_> {
             format!("{}={new}", labels::SERVICE),
         ];
         for found in manager.services(&[&own[0], &own[1]]).await? {
-            let passed = routes::until_all_pass(&self.session.deployment(), new, &found.id, &found.spec).await;
+            let passed = routes::until_all_pass(&self.session.step_context(), new, &found.id, &found.spec).await;
             passed.map_err(|error| self.failure(new, error))?;
         }
         Ok(())
@@ -285,8 +285,8 @@ impl Upgrade<'_> {
         let observed = self.session.observe().await?;
         // Only the labels of the new service say how many replicas the old one had at first.
         let still_replaces = service == self.request.upgrade.new && replicas > 0;
-        let deployment = self.session.deployment();
-        let done = scale_running::down(&deployment, &observed, service, replicas, still_replaces).await;
+        let context = self.session.step_context();
+        let done = scale_running::down(&context, &observed, service, replicas, still_replaces).await;
         done.map_err(|error| self.failure(service, error))
     }
 
@@ -331,7 +331,7 @@ impl Upgrade<'_> {
         let upgrade = &self.request.upgrade;
         let first = begun.replacement.first;
         let observed = self.session.observe().await?;
-        let done = scale_running::up(&self.session.deployment(), &observed, &upgrade.old, first).await;
+        let done = scale_running::up(&self.session.step_context(), &observed, &upgrade.old, first).await;
         done.map_err(|error| self.failure(&upgrade.old, error))?;
         if !observed.target().is_cluster() && self.session.project.services.contains_key(&upgrade.old) {
             let old = Intent::Apply(UpOptions {
@@ -348,15 +348,15 @@ impl Upgrade<'_> {
     async fn clean_up(&self, old_exists: bool) -> Result<usize, DeployError> {
         let old = &self.request.upgrade.old;
         let observed = self.session.observe().await?;
-        let deployment = self.session.deployment();
-        scale_running::remove(&deployment, &observed, old)
+        let context = self.session.step_context();
+        scale_running::remove(&context, &observed, old)
             .await
             .map_err(|error| self.failure(old, error))?;
         let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(old);
         let has_own_route = |labels: &BTreeMap<String, String>| own(labels) && labels.contains_key(labels::INGRESS);
         if observed.services.iter().any(|found| has_own_route(&found.labels)) || plan::ingress::is_outdated(&observed) {
             // Remove the routes to the old service, also if an interrupted run has removed that.
-            let settled = ingress::settle(&deployment).await;
+            let settled = ingress::settle(&context).await;
             settled.map_err(|error| self.failure(old, error))?;
         }
         if self.session.project.services.contains_key(old) {

@@ -75,13 +75,13 @@ pub fn create<'a>(
             let Done { session, planned } = command.change_with(&planner, lock).await?;
             let planned = *planned.plan.one_off.ok_or_else(|| selection.not_running())?;
             audit::begin(operator).await;
-            let deployment = session.deployment();
-            let engine = deployment.engine(&planned.host)?.clone();
-            let created = containers::create_unstarted(&deployment, &engine, &planned, &planned.name, None).await;
+            let context = session.step_context();
+            let engine = context.engine(&planned.host)?.clone();
+            let created = containers::create_unstarted(&context, &engine, &planned, &planned.name, None).await;
             let id = created.map_err(|error| error.of_service(&planned.service))?;
             Ok(OneOffContainer {
                 details: engine.inspect_container(&id).await?,
-                deployment,
+                context,
                 engine,
                 service: planned.service,
                 has_hooks: true,

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use crate::deployment::engine_of;
 use crate::error::DeployError;
 use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::step_context::engine_of;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, Engines, labels, observe};

@@ -9,13 +9,13 @@ use futures_util::{StreamExt, stream};
 use super::up::check_named;
 use crate::builders::Builders;
 use crate::commands::selection::Selection;
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{Event, ImageProgress};
 use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
 use crate::state::brought_images::ImagesBefore;
 use crate::state::{audit, command_text};
+use crate::step_context::StepContext;
 use crate::steps;
 use crate::steps::builds::{self, inputs, per_platform};
 use hoist_compose::model::{Project, PullPolicy, Service};
@@ -225,7 +225,7 @@ pub fn pull<'a>(
         let work = async {
             let pool = selection.connect(operator).await?;
             let builder = operator.builder().await;
-            let deployment = &Deployment::new(
+            let context = &StepContext::new(
                 Arc::clone(project),
                 operator,
                 pool.engines.clone(),
@@ -236,7 +236,7 @@ pub fn pull<'a>(
             let mut wanted = BTreeMap::new();
             for service in services {
                 let is_buildable = images::source(project, service).build.is_some();
-                let mut engines = deployment.engines_for(service).await?;
+                let mut engines = context.engines_for(service).await?;
                 engines.retain(|engine| selection.has_host(&engine.name));
                 // `up` takes such an image from the operator's engine.
                 engines.extend(builder.as_ref().filter(|_| is_buildable && selection.hosts.is_empty()));
@@ -254,11 +254,11 @@ pub fn pull<'a>(
                         return None;
                     }
                     let pulled = match service.glance_image() {
-                        Some(_) => steps::images::glance::provide(deployment, service, &[engine], true)
+                        Some(_) => steps::images::glance::provide(context, service, &[engine], true)
                             .await
                             .map(drop),
                         None => {
-                            let pulled = steps::images::pull(deployment, &image, service.platform.as_deref(), engine);
+                            let pulled = steps::images::pull(context, &image, service.platform.as_deref(), engine);
                             pulled.await.map_err(StepError::from)
                         }
                     };

@@ -21,12 +21,12 @@ use self::tree::Tree;
 use super::lifecycle::{self, RestartOptions};
 use super::up;
 use crate::commands::selection::Selection;
-use crate::deployment::Deployment;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
 use crate::state::{audit, command_text, lock};
+use crate::step_context::StepContext;
 use crate::steps::images::remove_if_unnamed;
 use hoist_compose::model::{Hook, Project, Service, WatchAction};
 use hoist_engine::error::cause_chain;
@@ -313,14 +313,14 @@ impl WatchedService {
                 async |lock, operator| {
                     let pool = lock.reach(project, operator).await?;
                     let Some(running) = running().await? else { return Ok(()) };
-                    let deployment = Deployment::new(
+                    let steps = StepContext::new(
                         Arc::clone(project),
                         operator,
                         pool.engines.clone(),
                         None,
                         Arc::default(),
                     );
-                    swarm_restart::restart(&deployment, service, running, rules, base)
+                    swarm_restart::restart(&steps, service, running, rules, base)
                         .await
                         .map_err(|error| error.of_service(name))
                 },

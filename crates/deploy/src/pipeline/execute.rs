@@ -22,7 +22,7 @@ impl Run<'_> {
         self.waits = super::verify::waits(planner.intent(), &observed);
         let work = async {
             let opened = planned.port_rules.open(session).await?;
-            let steps = execute(plan, &session.deployment()).await?;
+            let steps = execute(plan, &session.step_context()).await?;
             Ok::<_, DeployError>(opened + steps + planner.carry_out(session, &observed, &planned.sequence).await?)
         };
         let counted = plan.images();

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use futures_util::future::join_all;
 
 use super::{Planned, Planner, Run};
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::ServiceProgress;
 use crate::session::Session;
+use crate::step_context::StepContext;
 use crate::wait::address_probe::ProbeOutcome;
 use crate::wait::{failure_log, routes, running};
 use hoist_engine::observation::ObservedService;
@@ -37,13 +37,13 @@ impl Run<'_> {
         planned: &Planned<P::Sequence>,
         observed: Observation,
     ) -> Result<Verified, DeployError> {
-        let (events, deployment) = (&self.operator.events, session.deployment());
+        let (events, context) = (&self.operator.events, session.step_context());
         let mut services = planned.touched();
         let mut addresses = Vec::new();
         if self.waits {
             // An earlier command may have deployed these and failed here.
             services.extend(&session.unrecorded(&observed).await & &planned.covered);
-            let verifying = all_serve(&deployment, &observed, &services, &planned.routes);
+            let verifying = all_serve(&context, &observed, &services, &planned.routes);
             events.phase("verify", verifying).await?;
         }
         if self.waits && planner.reports_addresses() {
@@ -53,7 +53,7 @@ impl Run<'_> {
             let unserved = addresses.iter().filter(|(_, outcome)| outcome.lacks_replicas());
             let unserved: BTreeSet<String> = unserved.map(|(service, _)| service.clone()).collect();
             let unserved = &(&unserved & &planned.covered) - &services;
-            all_serve(&deployment, &observed, &unserved, &BTreeSet::new()).await?;
+            all_serve(&context, &observed, &unserved, &BTreeSet::new()).await?;
         }
         services.extend(planned.covered.iter().cloned());
         Ok(Verified {
@@ -67,7 +67,7 @@ impl Run<'_> {
 /// Waits until these services of the project run and their routes answer, and also the routes of
 /// the Swarm services with the ids in `others`.
 async fn all_serve(
-    deployment: &Deployment,
+    context: &StepContext,
     observed: &Observation,
     services: &BTreeSet<String>,
     others: &BTreeSet<String>,
@@ -77,14 +77,14 @@ async fn all_serve(
         let serves = async {
             match observed.services.iter().find(is_named) {
                 Some(found) => {
-                    running::replicas(deployment, name, found, observed).await?;
-                    routes::until_served(deployment, name, found).await
+                    running::replicas(context, name, found, observed).await?;
+                    routes::until_served(context, name, found).await
                 }
                 None => match running::failed_container(name, observed) {
                     Some((found, reason)) => Err(StepError::ServiceFailed {
                         service: name.clone(),
                         reason,
-                        log: failure_log::of_observed(deployment, found).await,
+                        log: failure_log::of_observed(context, found).await,
                     }),
                     None => Ok(()),
                 },
@@ -99,7 +99,7 @@ async fn all_serve(
         .filter(|found| others.contains(&found.id));
     let others = others.map(async |found| {
         let name = found.labels.get(labels::SERVICE).unwrap_or(&found.name);
-        (name.as_str(), routes::until_served(deployment, name, found).await)
+        (name.as_str(), routes::until_served(context, name, found).await)
     });
     let (own, others) = tokio::join!(join_all(own), join_all(others));
     let mut failed = Vec::new();
@@ -109,7 +109,7 @@ async fn all_serve(
             Err(error @ StepError::Interrupted) => return Err(error.of_service(service)),
             Err(error) => {
                 let (reason, log) = (error.reason(), error.log().to_vec());
-                deployment.report_progress(service, ServiceProgress::Failed { reason, log });
+                context.report_progress(service, ServiceProgress::Failed { reason, log });
                 let subject = format!("service `{service}`");
                 failed.push(StepFailure { subject, error });
             }

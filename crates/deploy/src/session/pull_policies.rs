@@ -63,18 +63,18 @@ impl Session {
     }
 
     async fn pull(&self, service: &Service, image: &ImageName) -> Result<ImageName, EngineError> {
-        let deployment = self.deployment();
-        let engines = deployment.engines_for(service).await?;
+        let context = self.step_context();
+        let engines = context.engines_for(service).await?;
         try_join_all(
             engines
                 .iter()
-                .map(|engine| pull(&deployment, image, service.platform.as_deref(), engine)),
+                .map(|engine| pull(&context, image, service.platform.as_deref(), engine)),
         )
         .await?;
         let Some(manager) = &self.pool.engines.manager else {
             return Ok(image.clone());
         };
-        let credentials = deployment.credentials.for_image(image).await;
+        let credentials = context.credentials.for_image(image).await;
         Ok(image.with_digest(&manager.registry_digest(image, &credentials).await?))
     }
 
@@ -87,8 +87,8 @@ impl Session {
         image: &ImageName,
         interval: Duration,
     ) -> Result<ImageName, EngineError> {
-        let deployment = self.deployment();
-        let engines = deployment.engines_for(service).await?;
+        let context = self.step_context();
+        let engines = context.engines_for(service).await?;
         let records = || try_join_all(engines.iter().map(|engine| engine.pull_record(image)));
         let mut found = records().await?;
         let now = Timestamp::now();
@@ -98,7 +98,7 @@ impl Session {
         let differ = manager.is_some() && shared_digests(&found).is_empty();
         if differ || !found.iter().all(|record| record.as_ref().is_some_and(is_current)) {
             let platform = service.platform.as_deref();
-            try_join_all(engines.iter().map(|engine| pull(&deployment, image, platform, engine))).await?;
+            try_join_all(engines.iter().map(|engine| pull(&context, image, platform, engine))).await?;
             found = records().await?;
         }
         let Some(manager) = manager.filter(|_| !image.has_digest()) else {
@@ -121,15 +121,15 @@ impl Session {
         match same.pop() {
             Some(exact) => Ok(exact),
             None => {
-                let credentials = deployment.credentials.for_image(image).await;
+                let credentials = context.credentials.for_image(image).await;
                 Ok(image.with_digest(&manager.registry_digest(image, &credentials).await?))
             }
         }
     }
 
     async fn load_from_glance(&self, service: &Service, newest: bool) -> Result<ImageName, StepError> {
-        let deployment = self.deployment();
-        glance::provide(&deployment, service, &deployment.engines_for(service).await?, newest).await
+        let context = self.step_context();
+        glance::provide(&context, service, &context.engines_for(service).await?, newest).await
     }
 
     async fn require(&self, service: &Service, image: &ImageName) -> Result<(), StepError> {
@@ -140,8 +140,8 @@ impl Session {
             // The hosts get it from this machine.
             return Ok(());
         }
-        let deployment = self.deployment();
-        for engine in deployment.engines_for(service).await? {
+        let context = self.step_context();
+        for engine in context.engines_for(service).await? {
             if engine.image(image.as_str()).await?.is_none() {
                 return Err(StepError::ImageMissing {
                     image: image.to_string(),

@@ -10,9 +10,9 @@ use futures_util::future::{BoxFuture, join_all};
 use tokio::time::Instant;
 
 use super::containers::{self, StartedContainer};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::Event;
+use crate::step_context::StepContext;
 use hoist_plan::UpdatePace;
 use hoist_plan::swarm::update_pace::OnFailure;
 
@@ -30,13 +30,13 @@ pub(crate) type PendingChange<'a> = BoxFuture<'a, Result<StartedContainer, StepE
 /// The first failure if more replicas failed than `max_failure_ratio` allows;
 /// [`StepError::Interrupted`].
 pub(crate) async fn carry_out(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     pace: &UpdatePace,
     changes: Vec<PendingChange<'_>>,
 ) -> Result<(), StepError> {
     let mut update = BatchUpdate {
-        deployment,
+        context,
         service,
         pace,
         replicas: changes.len(),
@@ -70,7 +70,7 @@ pub(crate) async fn carry_out(
 }
 
 struct BatchUpdate<'a> {
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     service: &'a str,
     pace: &'a UpdatePace,
     replicas: usize,
@@ -94,7 +94,7 @@ impl BatchUpdate<'_> {
         loop {
             let mut still = Vec::new();
             for (up, watched_until) in std::mem::take(&mut self.watched) {
-                let engine = self.deployment.engine(&up.host)?;
+                let engine = self.context.engine(&up.host)?;
                 match containers::later_failure(engine, self.service, &up.id).await? {
                     Some(failure) => self.failures.push(failure),
                     None if watched_until > Instant::now() => still.push((up, watched_until)),
@@ -106,7 +106,7 @@ impl BatchUpdate<'_> {
             if left.is_zero() || self.is_over() {
                 return Ok(());
             }
-            self.deployment.pause(left.min(POLL_INTERVAL)).await?;
+            self.context.pause(left.min(POLL_INTERVAL)).await?;
         }
     }
 
@@ -115,7 +115,7 @@ impl BatchUpdate<'_> {
             return Err(self.failures.remove(0));
         }
         for failure in &self.failures {
-            self.deployment.events.emit(Event::Warning {
+            self.context.events.emit(Event::Warning {
                 message: format!("{failure}; ignored, because `max_failure_ratio` is not exceeded"),
                 hint: failure.hint(),
             });

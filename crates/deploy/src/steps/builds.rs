@@ -8,10 +8,10 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 
 use super::execute;
-use crate::deployment::Deployment;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::state::contents::Contents;
+use crate::step_context::StepContext;
 use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, EngineError, Engines, ImageName};
 use hoist_plan::resources::images;
@@ -84,11 +84,11 @@ pub(crate) async fn in_order(
         hosts: IndexMap::new(),
     };
     let contents = Arc::new(Contents::default());
-    let deployment = Deployment::new(Arc::clone(project), operator, engines, Some(builder.clone()), contents);
+    let context = StepContext::new(Arc::clone(project), operator, engines, Some(builder.clone()), contents);
     let plan = Plan {
         steps,
         ..Plan::default()
     };
-    execute::execute(&plan, &deployment).await?;
+    execute::execute(&plan, &context).await?;
     Ok(plan.images().into_iter().cloned().collect())
 }

@@ -6,9 +6,9 @@
 
 use std::path::Path;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::Event;
+use crate::step_context::StepContext;
 use hoist_engine::containers::mounted_volume;
 use hoist_engine::observation::MountedVolume;
 use hoist_engine::{Engine, EngineError, models};
@@ -62,9 +62,9 @@ struct Paths {
 
 /// Reports the volumes that the new container does not mount. They keep their data, because nothing
 /// removes them.
-pub(crate) fn report_left_volumes(deployment: &Deployment, planned: &ContainerPlan, left: &[MountedVolume]) {
+pub(crate) fn report_left_volumes(context: &StepContext, planned: &ContainerPlan, left: &[MountedVolume]) {
     for volume in left {
-        deployment.events.emit(Event::Note {
+        context.events.emit(Event::Note {
             message: format!(
                 "container `{}` no longer has an anonymous volume at `{}`; the data stays in volume `{}`",
                 planned.name, volume.target, volume.name

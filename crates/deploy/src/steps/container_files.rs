@@ -4,8 +4,8 @@
 //! from there, so they are in no layer. If that folder is in memory, the engine refuses to start the
 //! container after a reboot until Hoist has written them again.
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use hoist_compose::model::FileReference;
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -17,14 +17,14 @@ const SYSTEMD: &str = "/run/systemd/system";
 
 /// Copies the configs into a new container.
 pub(super) async fn copy_configs(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     planned: &ContainerPlan,
     id: &str,
 ) -> Result<(), EngineError> {
     let files: Vec<UploadedFile> = references(planned, ObjectKind::Config)
         .filter(|_| !is_read_only(planned))
-        .filter_map(|reference| file(deployment, ObjectKind::Config, reference, reference.target.clone()))
+        .filter_map(|reference| file(context, ObjectKind::Config, reference, reference.target.clone()))
         .collect();
     match files.is_empty() {
         true => Ok(()),
@@ -34,14 +34,14 @@ pub(super) async fn copy_configs(
 
 /// Writes the secrets of a new container to its host, and returns their mounts.
 pub(super) async fn provide_secrets(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     planned: &ContainerPlan,
 ) -> Result<Vec<models::Mount>, EngineError> {
     let Some(name) = planned.body.labels.as_ref().and_then(|own| own.get(labels::SECRETS)) else {
         return Ok(Vec::new());
     };
-    let parent = if !deployment.project.pool.secrets_in_memory {
+    let parent = if !context.project.pool.secrets_in_memory {
         secret_folder::ON_DISK
     } else if engine.has_path(SYSTEMD).await? {
         secret_folder::WITH_SYSTEMD
@@ -52,7 +52,7 @@ pub(super) async fn provide_secrets(
     let mut secrets = planned.files.clone();
     secrets.retain(|(kind, _)| *kind == ObjectKind::Secret || is_read_only(planned));
     secrets.sort_by_key(|(kind, _)| *kind == ObjectKind::Config);
-    write_secrets(deployment, engine, parent, name, &secrets).await
+    write_secrets(context, engine, parent, name, &secrets).await
 }
 
 /// Writes the secrets of a stopped container again, because its host may have rebooted.
@@ -61,7 +61,7 @@ pub(super) async fn provide_secrets(
 ///
 /// The secrets are lost, and this command does not have the same ones.
 pub(super) async fn restore_secrets(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     service: &str,
     id: &str,
@@ -73,16 +73,16 @@ pub(super) async fn restore_secrets(
         return Ok(());
     };
     let own = found.config.and_then(|config| config.labels).unwrap_or_default();
-    let project = &deployment.project;
+    let project = &context.project;
     let digests = Digests {
-        configs: &deployment.contents.config_digests,
-        secrets: &deployment.contents.secret_digests,
+        configs: &context.contents.config_digests,
+        secrets: &context.contents.secret_digests,
     };
     if let Some(number) = own.get(labels::CONTAINER_NUMBER).and_then(|number| number.parse().ok())
         && let Some(defined) = project.services.get(service)
         && secret_folder::name(&project.name, defined, number, digests).as_deref() == Some(name)
     {
-        write_secrets(deployment, engine, parent, name, &secret_folder::files(defined)).await?;
+        write_secrets(context, engine, parent, name, &secret_folder::files(defined)).await?;
     } else if !engine.has_path(&format!("{parent}/{name}")).await? {
         return Err(StepError::ServiceFailed {
             service: service.to_owned(),
@@ -96,7 +96,7 @@ pub(super) async fn restore_secrets(
 
 /// Removes a container, and its secrets unless another version of the replica uses them.
 pub(crate) async fn remove_with_secrets(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     container: &str,
 ) -> Result<(), EngineError> {
@@ -105,7 +105,7 @@ pub(crate) async fn remove_with_secrets(
     // Lock the folder. If two versions of a replica were removed at the same time, each would leave
     // the secrets for the other.
     let _lock = match mounts.iter().find_map(secret_folder::of_mount) {
-        Some((_, name)) => Some(deployment.locks.lock(name).await),
+        Some((_, name)) => Some(context.locks.lock(name).await),
         None => None,
     };
     // The container is removed last, so that the next run finds the secrets after an interruption.
@@ -133,7 +133,7 @@ pub(crate) async fn delete_unused_secrets(
 }
 
 async fn write_secrets(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     parent: &str,
     name: &str,
@@ -143,7 +143,7 @@ async fn write_secrets(
     let mut files = vec![empty(format!("{name}/"), 0o700)];
     let mut mounts = Vec::new();
     for (index, (kind, reference)) in secrets.iter().enumerate() {
-        let Some(file) = file(deployment, *kind, reference, format!("{name}/{index}")) else {
+        let Some(file) = file(context, *kind, reference, format!("{name}/{index}")) else {
             continue;
         };
         mounts.push(models::Mount {
@@ -173,10 +173,10 @@ fn references(planned: &ContainerPlan, kind: ObjectKind) -> impl Iterator<Item =
 }
 
 /// Returns a config or secret as a file. `None` for an external one.
-fn file(deployment: &Deployment, kind: ObjectKind, reference: &FileReference, path: String) -> Option<UploadedFile> {
+fn file(context: &StepContext, kind: ObjectKind, reference: &FileReference, path: String) -> Option<UploadedFile> {
     Some(UploadedFile {
         path,
-        content: deployment.contents.get(kind, &reference.source)?.to_vec(),
+        content: context.contents.get(kind, &reference.source)?.to_vec(),
         mode: reference.mode.unwrap_or(0o444),
         user: reference.uid.as_deref().and_then(|uid| uid.parse().ok()).unwrap_or(0),
         group: reference.gid.as_deref().and_then(|gid| gid.parse().ok()).unwrap_or(0),

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use hoist_compose::service_hash;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -12,15 +12,13 @@ use hoist_plan::{ContainerPlan, compose_labels};
 
 /// Returns the request, and the networks after the first.
 pub(super) async fn complete(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     planned: &ContainerPlan,
 ) -> Result<(models::ContainerCreateBody, Vec<(String, models::EndpointSettings)>), StepError> {
     let (mut body, mut networks) = (planned.body.clone(), planned.networks.clone());
-    let partners = resolve_partners(deployment, engine, body.host_config.get_or_insert_default()).await?;
-    let hash = service_hash::of_container(&deployment.project, &planned.service, |name| {
-        partners.get(name).cloned()
-    });
+    let partners = resolve_partners(context, engine, body.host_config.get_or_insert_default()).await?;
+    let hash = service_hash::of_container(&context.project, &planned.service, |name| partners.get(name).cloned());
     let own = body.labels.get_or_insert_default();
     own.extend(compose_labels(hash));
     if let Some(name) = &body.image
@@ -58,7 +56,7 @@ pub(super) fn as_replacement(project: &str, planned: &ContainerPlan) -> Containe
 
 /// Replaces `service:NAME` with the first container of that service. Returns their ids by service.
 async fn resolve_partners(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     host: &mut models::HostConfig,
 ) -> Result<BTreeMap<String, String>, StepError> {
@@ -71,7 +69,7 @@ async fn resolve_partners(
             continue;
         };
         let (service, access) = rest.split_at(rest.find(':').unwrap_or(rest.len()));
-        let first = replicas(deployment, engine, service).await?.into_iter().next();
+        let first = replicas(context, engine, service).await?.into_iter().next();
         let first = first.ok_or_else(|| StepError::ServiceFailed {
             service: service.to_owned(),
             reason: "another service uses its namespaces or volumes, but it has no container on this host".to_owned(),
@@ -85,11 +83,11 @@ async fn resolve_partners(
 
 /// Returns the containers that Hoist placed on an engine as replicas of a service, sorted by name.
 pub(super) async fn replicas(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     service: &str,
 ) -> Result<Vec<ObservedContainer>, EngineError> {
-    let project = format!("{}={}", labels::PROJECT, deployment.project.name);
+    let project = format!("{}={}", labels::PROJECT, context.project.name);
     let service = format!("{}={service}", labels::SERVICE);
     let mut found = engine.containers(&[&project, &service]).await?;
     // A replica of the former Swarm service may still be stopping.

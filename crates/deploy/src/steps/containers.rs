@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{carried_volumes, container_files, container_request, endpoints, hooks, networks};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{ContainerProgress, Event, ServiceProgress};
+use crate::step_context::StepContext;
 use crate::wait::container_watch::POLL_INTERVAL;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -47,14 +47,14 @@ pub(crate) struct ExistingContainer {
 }
 
 /// Creates a container, starts it and waits until it is up.
-pub(crate) async fn create(deployment: &Deployment, planned: &ContainerPlan) -> Result<(), StepError> {
-    deployment.report_progress(&planned.service, ServiceProgress::Creating);
-    let engine = deployment.engine(&planned.host)?;
-    let report_progress = |progress| deployment.events.container(&planned.name, &planned.host, progress);
+pub(crate) async fn create(context: &StepContext, planned: &ContainerPlan) -> Result<(), StepError> {
+    context.report_progress(&planned.service, ServiceProgress::Creating);
+    let engine = context.engine(&planned.host)?;
+    let report_progress = |progress| context.events.container(&planned.name, &planned.host, progress);
     report_progress(ContainerProgress::Creating);
-    let id = create_unstarted(deployment, engine, planned, &planned.name, None).await?;
+    let id = create_unstarted(context, engine, planned, &planned.name, None).await?;
     report_progress(ContainerProgress::Created);
-    start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await
+    start_and_wait(context, engine, &planned.service, &id, planned.must_be).await
 }
 
 /// Replaces a container with a new one, which is created before the old one stops.
@@ -64,7 +64,7 @@ pub(crate) async fn create(deployment: &Deployment, planned: &ContainerPlan) -> 
 /// removed. After an interruption, the next run finds both by their replica number and keeps the
 /// right one.
 pub(crate) async fn replace(
-    deployment: &Deployment,
+    context: &StepContext,
     replacement: &ContainerReplacement,
     keep: bool,
 ) -> Result<StartedContainer, StepError> {
@@ -76,11 +76,11 @@ pub(crate) async fn replace(
         grace,
         ..
     } = replacement;
-    let planned = &container_request::as_replacement(&deployment.project.name, planned);
-    let report_progress = |progress| deployment.events.container(&planned.name, &planned.host, progress);
+    let planned = &container_request::as_replacement(&context.project.name, planned);
+    let report_progress = |progress| context.events.container(&planned.name, &planned.host, progress);
     report_progress(ContainerProgress::Recreate);
-    let engine = deployment.engine(&planned.host)?;
-    let old_engine = deployment.engine(old_host)?;
+    let engine = context.engine(&planned.host)?;
+    let old_engine = context.engine(old_host)?;
     // Names are unique per engine only. An engine cannot rename a running container that is
     // attached to a Swarm network.
     let keeps_name = planned.starts_first && planned.host != *old_host;
@@ -89,28 +89,28 @@ pub(crate) async fn replace(
         false => format!("{}_{}", &old[..old.len().min(INTERIM_ID)], planned.name),
     };
     if !keeps_name {
-        stop_and_remove(deployment, engine, &interim, None, |_| {}).await?;
+        stop_and_remove(context, engine, &interim, None, |_| {}).await?;
     }
     let takes_over = planned.host == *old_host && !renew_volumes;
-    let id = create_unstarted(deployment, engine, planned, &interim, takes_over.then_some(old)).await?;
+    let id = create_unstarted(context, engine, planned, &interim, takes_over.then_some(old)).await?;
     if planned.starts_first {
-        let up = start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await;
+        let up = start_and_wait(context, engine, &planned.service, &id, planned.must_be).await;
         if let Err(error) = up {
             if !matches!(error, StepError::Interrupted) {
-                remove(deployment, engine, &id, *grace).await?;
+                remove(context, engine, &id, *grace).await?;
             }
             return Err(error);
         }
     }
     match keep {
-        true => set_aside(deployment, old_engine, old, &planned.name, *grace).await?,
-        false => stop_and_remove(deployment, old_engine, old, *grace, |_| {}).await?,
+        true => set_aside(context, old_engine, old, &planned.name, *grace).await?,
+        false => stop_and_remove(context, old_engine, old, *grace, |_| {}).await?,
     }
     if !keeps_name {
         engine.rename_container(&id, &planned.name).await?;
     }
     report_progress(ContainerProgress::Recreated);
-    start_and_wait(deployment, engine, &planned.service, &id, planned.must_be).await?;
+    start_and_wait(context, engine, &planned.service, &id, planned.must_be).await?;
     Ok(StartedContainer {
         host: planned.host.clone(),
         id,
@@ -118,24 +118,24 @@ pub(crate) async fn replace(
 }
 
 /// Starts an existing container and waits until it is up.
-pub(crate) async fn start(deployment: &Deployment, target: &ExistingContainer) -> Result<(), StepError> {
-    let engine = deployment.engine(&target.host)?;
-    container_files::restore_secrets(deployment, engine, &target.service, &target.id).await?;
-    start_and_wait(deployment, engine, &target.service, &target.id, target.must_be).await
+pub(crate) async fn start(context: &StepContext, target: &ExistingContainer) -> Result<(), StepError> {
+    let engine = context.engine(&target.host)?;
+    container_files::restore_secrets(context, engine, &target.service, &target.id).await?;
+    start_and_wait(context, engine, &target.service, &target.id, target.must_be).await
 }
 
 /// Runs the `pre_stop` hooks, stops a container and keeps it under another name for a rollback.
 ///
 /// Removes the container instead if an earlier unconfirmed upgrade has already set one aside.
 pub(crate) async fn set_aside(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     id: &str,
     name: &str,
     grace: Option<Duration>,
 ) -> Result<(), StepError> {
-    if !is_first_kept(deployment, engine, id, name).await? {
-        return remove(deployment, engine, id, grace).await;
+    if !is_first_kept(context, engine, id, name).await? {
+        return remove(context, engine, id, grace).await;
     }
     let found = engine.inspect_container(id).await?;
     let policy = found.host_config.and_then(|host| host.restart_policy);
@@ -145,7 +145,7 @@ pub(crate) async fn set_aside(
         always,
         is_placeholder: false,
     };
-    hooks::pre_stop(deployment, engine, id).await?;
+    hooks::pre_stop(context, engine, id).await?;
     engine.stop_container(id, grace).await?;
     // Rename the container first: after an interruption, the name marks it as set aside, whatever
     // its restart policy is.
@@ -160,26 +160,26 @@ pub(crate) async fn set_aside(
 
 /// Restores a container that was kept for a rollback.
 pub(crate) async fn restore(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     kept: &ObservedContainer,
     aside: &SetAside,
 ) -> Result<(), StepError> {
-    let engine = deployment.engine(&kept.host)?;
+    let engine = context.engine(&kept.host)?;
     if aside.always {
         engine
             .set_restart_policy(&kept.id, models::RestartPolicyNameEnum::ALWAYS)
             .await?;
     }
     engine.rename_container(&kept.id, &aside.name).await?;
-    container_files::restore_secrets(deployment, engine, service, &kept.id).await?;
-    start_and_wait(deployment, engine, service, &kept.id, Readiness::Running).await
+    container_files::restore_secrets(context, engine, service, &kept.id).await?;
+    start_and_wait(context, engine, service, &kept.id, Readiness::Running).await
 }
 
 /// Returns whether to keep this container for a rollback: it has the replica's name, and no earlier
 /// unconfirmed upgrade has kept one. A rollback restores the oldest version.
-async fn is_first_kept(deployment: &Deployment, engine: &Engine, id: &str, name: &str) -> Result<bool, StepError> {
-    let project = format!("{}={}", labels::PROJECT, deployment.project.name);
+async fn is_first_kept(context: &StepContext, engine: &Engine, id: &str, name: &str) -> Result<bool, StepError> {
+    let project = format!("{}={}", labels::PROJECT, context.project.name);
     let found = engine.containers(&[&project]).await?;
     let in_use = found.iter().any(|found| found.id == id && found.name == name);
     let mut kept = found.iter().filter_map(|found| SetAside::read(&found.name));
@@ -188,7 +188,7 @@ async fn is_first_kept(deployment: &Deployment, engine: &Engine, id: &str, name:
 
 /// Runs the `pre_stop` hooks, then stops and removes a container. Succeeds if it no longer exists.
 pub(crate) async fn remove(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     id: &str,
     grace: Option<Duration>,
@@ -198,23 +198,23 @@ pub(crate) async fn remove(
         other => other?.name.unwrap_or_default(),
     };
     let report_progress = |progress| {
-        deployment
+        context
             .events
             .container(name.trim_start_matches('/'), &engine.name, progress)
     };
-    stop_and_remove(deployment, engine, id, grace, report_progress).await
+    stop_and_remove(context, engine, id, grace, report_progress).await
 }
 
 /// Runs the `pre_stop` hooks and stops a container, if it still exists.
 pub(crate) async fn stop(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     id: &str,
     grace: Option<Duration>,
     report_progress: impl Fn(ContainerProgress),
 ) -> Result<(), StepError> {
     report_progress(ContainerProgress::Stopping);
-    hooks::pre_stop(deployment, engine, id).await?;
+    hooks::pre_stop(context, engine, id).await?;
     match engine.stop_container(id, grace).await {
         Err(error) if error.is_not_found() => {}
         other => other?,
@@ -224,15 +224,15 @@ pub(crate) async fn stop(
 }
 
 async fn stop_and_remove(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     id: &str,
     grace: Option<Duration>,
     report_progress: impl Fn(ContainerProgress),
 ) -> Result<(), StepError> {
-    stop(deployment, engine, id, grace, &report_progress).await?;
+    stop(context, engine, id, grace, &report_progress).await?;
     report_progress(ContainerProgress::Removing);
-    match container_files::remove_with_secrets(deployment, engine, id).await {
+    match container_files::remove_with_secrets(context, engine, id).await {
         Err(error) if error.is_not_found() || error.is_conflict() => {}
         other => other?,
     }
@@ -243,19 +243,19 @@ async fn stop_and_remove(
 /// Creates a container and returns its id. `old` is a container on the same engine whose anonymous
 /// volumes the new one takes over.
 pub(crate) async fn create_unstarted(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     planned: &ContainerPlan,
     name: &str,
     old: Option<&String>,
 ) -> Result<String, StepError> {
-    let (mut body, networks) = container_request::complete(deployment, engine, planned).await?;
+    let (mut body, networks) = container_request::complete(context, engine, planned).await?;
     if let Some(old) = old {
         let left = carried_volumes::take_over(engine, &mut body, old).await?;
-        carried_volumes::report_left_volumes(deployment, planned, &left);
+        carried_volumes::report_left_volumes(context, planned, &left);
     }
     let networks = endpoints::join_at_creation(&mut body, &networks);
-    let secrets = container_files::provide_secrets(deployment, engine, planned).await?;
+    let secrets = container_files::provide_secrets(context, engine, planned).await?;
     let mounts = &mut body.host_config.get_or_insert_default().mounts;
     mounts.get_or_insert_default().extend(secrets.clone());
     let created = engine.create_container(name, planned.platform.as_deref(), body).await;
@@ -277,7 +277,7 @@ pub(crate) async fn create_unstarted(
     // The engine ignores limits for which the kernel has no cgroup controller, and returns a
     // warning.
     for warning in &created.warnings {
-        deployment.events.emit(Event::Warning {
+        context.events.emit(Event::Warning {
             message: format!("container `{}`: {warning}", planned.name),
             hint: None,
         });
@@ -285,18 +285,18 @@ pub(crate) async fn create_unstarted(
     for (network, settings) in networks {
         engine.connect_network(&network, &created.id, settings).await?;
     }
-    container_files::copy_configs(deployment, engine, planned, &created.id).await?;
+    container_files::copy_configs(context, engine, planned, &created.id).await?;
     Ok(created.id)
 }
 
 /// Classifies an engine's refusal to start a container.
-fn start_failure(deployment: &Deployment, engine: &Engine, service: &str, error: EngineError) -> StepError {
+fn start_failure(context: &StepContext, engine: &Engine, service: &str, error: EngineError) -> StepError {
     let EngineError::Call { message, .. } = &error else {
         return StepError::Engine(error);
     };
     let service = service.to_owned();
     if let Some(reason) = crate::wait::published::port_conflict(message) {
-        let in_pool = deployment.engines.manager.is_some();
+        let in_pool = context.engines.manager.is_some();
         return StepError::PortTaken {
             service,
             host: in_pool.then(|| engine.name.clone()),
@@ -360,34 +360,34 @@ async fn failure(
 }
 
 async fn start_and_wait(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     service: &str,
     id: &str,
     must_be: Readiness,
 ) -> Result<(), StepError> {
     if must_be == Readiness::Created {
-        deployment.report_progress(service, ServiceProgress::Created);
+        context.report_progress(service, ServiceProgress::Created);
         return Ok(());
     }
     let before = engine.inspect_container(id).await?;
     let name = final_name(before.name.as_deref().unwrap_or(id).trim_start_matches('/'));
-    let report_progress = |progress| deployment.events.container(name, &engine.name, progress);
+    let report_progress = |progress| context.events.container(name, &engine.name, progress);
     let was_stopped = before.state.as_ref().and_then(|state| state.running) != Some(true);
     if was_stopped {
         report_progress(ContainerProgress::Starting);
     }
-    networks::start_container(deployment, engine, id)
+    networks::start_container(context, engine, id)
         .await
         .inspect_err(|_| report_progress(ContainerProgress::Error))
-        .map_err(|error| start_failure(deployment, engine, service, error))?;
+        .map_err(|error| start_failure(context, engine, service, error))?;
     if was_stopped {
-        let hooks = hooks::post_start(deployment, engine, service, &before).await;
+        let hooks = hooks::post_start(context, engine, service, &before).await;
         hooks.inspect_err(|_| report_progress(ContainerProgress::Error))?;
         report_progress(ContainerProgress::Started);
     }
     if must_be == Readiness::Started {
-        deployment.report_progress(service, ServiceProgress::Started);
+        context.report_progress(service, ServiceProgress::Started);
         return Ok(());
     }
     report_progress(ContainerProgress::Waiting);
@@ -412,7 +412,7 @@ async fn start_and_wait(
             .map(|status| status.to_string());
         let health = health.filter(|status| !status.is_empty() && status != "none");
         if has_ended(&state) && state.exit_code.unwrap_or(0) == 0 {
-            deployment.report_progress(service, ServiceProgress::Completed);
+            context.report_progress(service, ServiceProgress::Completed);
             report_progress(ContainerProgress::Exited);
             return Ok(());
         }
@@ -429,12 +429,12 @@ async fn start_and_wait(
         let healthy = health.as_deref() == Some("healthy");
         let settled = health.is_none() && started.elapsed() >= SETTLE && restarts == 0;
         if must_be == Readiness::Running && running && (healthy || settled) {
-            deployment.report_progress(service, ServiceProgress::Running { replicas: 1, healthy });
+            context.report_progress(service, ServiceProgress::Running { replicas: 1, healthy });
             report_progress(ContainerProgress::Healthy);
             return Ok(());
         }
         let message = health.as_ref().map(|status| format!("health: {status}"));
-        if started.elapsed() > deployment.timeout {
+        if started.elapsed() > context.timeout {
             let last = message.unwrap_or_else(|| "its container does not run".to_owned());
             let log = crate::wait::failure_log::of_container(engine, id).await;
             return Err(StepError::TimedOut {
@@ -446,7 +446,7 @@ async fn start_and_wait(
         }
         if told.as_ref() != Some(&message) {
             let running = u64::from(running);
-            deployment.report_progress(
+            context.report_progress(
                 service,
                 ServiceProgress::Converging {
                     running,
@@ -457,16 +457,16 @@ async fn start_and_wait(
             told = Some(message);
         }
         if health.is_none() && must_be == Readiness::Running {
-            deployment.pause(POLL_INTERVAL).await?;
+            context.pause(POLL_INTERVAL).await?;
             continue;
         }
         match &mut changes {
             // Check once more, because events before this moment are not reported.
             None => {
-                deployment.only_waits();
-                changes = Some(deployment.containers.follow(engine, id));
+                context.only_waits();
+                changes = Some(context.containers.follow(engine, id));
             }
-            Some(changes) => deployment.unless_interrupted(changes.next()).await?,
+            Some(changes) => context.unless_interrupted(changes.next()).await?,
         }
     }
 }

@@ -4,9 +4,9 @@ use tokio::time::Instant;
 
 use super::container_request;
 use super::containers::has_ended;
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{ContainerProgress, Event};
+use crate::step_context::StepContext;
 use crate::wait::container_watch::POLL_INTERVAL;
 use crate::wait::failure_log;
 use hoist_compose::model::{Dependency, DependencyCondition};
@@ -15,24 +15,24 @@ use hoist_engine::{Engine, models};
 
 /// Waits until all containers of a service meet a condition. The failure of an optional dependency
 /// is only a warning.
-pub(crate) async fn wait(deployment: &Deployment, service: &str, dependency: Dependency) -> Result<(), StepError> {
-    let containers = container_request::replicas(deployment, deployment.manager()?, service).await?;
-    deployment.only_waits();
-    wait_for_containers(deployment, service, &dependency, containers).await
+pub(crate) async fn wait(context: &StepContext, service: &str, dependency: Dependency) -> Result<(), StepError> {
+    let containers = container_request::replicas(context, context.manager()?, service).await?;
+    context.only_waits();
+    wait_for_containers(context, service, &dependency, containers).await
 }
 
 /// Does the same as [`wait`] for these containers, on any host.
 pub(crate) async fn wait_for_containers(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     dependency: &Dependency,
     containers: Vec<ObservedContainer>,
 ) -> Result<(), StepError> {
     for found in containers {
-        let engine = deployment.engine(&found.host)?;
-        let report_progress = |progress| deployment.events.container(&found.name, &found.host, progress);
+        let engine = context.engine(&found.host)?;
+        let report_progress = |progress| context.events.container(&found.name, &found.host, progress);
         report_progress(ContainerProgress::Waiting);
-        let problem = match outcome(deployment, engine, &found, dependency.condition).await? {
+        let problem = match outcome(context, engine, &found, dependency.condition).await? {
             Ok(progress) => {
                 report_progress(progress);
                 continue;
@@ -46,14 +46,14 @@ pub(crate) async fn wait_for_containers(
             let service = service.to_owned();
             return Err(StepError::DependencyFailed { service, reason, log });
         }
-        warn_of_optional(deployment, service, &reason);
+        warn_of_optional(context, service, &reason);
     }
     Ok(())
 }
 
 /// Reports that services start without a dependency that has `required: false`.
-pub(crate) fn warn_of_optional(deployment: &Deployment, service: &str, reason: &str) {
-    deployment.events.emit(Event::Warning {
+pub(crate) fn warn_of_optional(context: &StepContext, service: &str, reason: &str) {
+    context.events.emit(Event::Warning {
         message: format!("optional dependency \"{service}\" failed to start: {reason}"),
         hint: None,
     });
@@ -61,16 +61,16 @@ pub(crate) fn warn_of_optional(deployment: &Deployment, service: &str, reason: &
 
 /// Returns the state in which a container meets the condition, or why it does not.
 async fn outcome(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     found: &ObservedContainer,
     condition: DependencyCondition,
 ) -> Result<Result<ContainerProgress, String>, StepError> {
     use models::HealthStatusEnum as Health;
     let started = Instant::now();
-    let mut changes = deployment.containers.follow(engine, &found.id);
-    deployment.pause(POLL_INTERVAL).await?;
-    while started.elapsed() <= deployment.timeout {
+    let mut changes = context.containers.follow(engine, &found.id);
+    context.pause(POLL_INTERVAL).await?;
+    while started.elapsed() <= context.timeout {
         let state = engine.inspect_container(&found.id).await?.state.unwrap_or_default();
         let code = state.exit_code.unwrap_or(0);
         let health = state.health.as_ref().and_then(|health| health.status);
@@ -82,14 +82,14 @@ async fn outcome(
             _ if has_ended(&state) => Err(format!("exited ({code})")),
             _ if state.running != Some(true) => Err("does not run".to_owned()),
             (DependencyCondition::CompletedSuccessfully, _) | (_, Some(Health::STARTING)) => {
-                deployment.unless_interrupted(changes.next()).await?;
+                context.unless_interrupted(changes.next()).await?;
                 continue;
             }
             (_, Some(Health::HEALTHY)) => Ok(ContainerProgress::Healthy),
             (_, Some(Health::UNHEALTHY)) => Err("is unhealthy".to_owned()),
             // If the container is about to fail, its exit code is more informative.
             _ if started.elapsed() < POLL_INTERVAL * 5 => {
-                deployment.pause(POLL_INTERVAL).await?;
+                context.pause(POLL_INTERVAL).await?;
                 continue;
             }
             _ => Err("has no healthcheck configured".to_owned()),

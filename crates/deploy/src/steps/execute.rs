@@ -15,9 +15,9 @@ use tracing::Instrument;
 use super::mirror;
 use super::remove_resource::{self, remove_when_unused};
 use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services, trial};
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::step_context::StepContext;
 use hoist_plan::resources::project_files;
 use hoist_plan::{Action, ObjectKind, Plan, Step};
 
@@ -28,32 +28,32 @@ use hoist_plan::{Action, ObjectKind, Plan, Step};
 /// - [`DeployError::Plan`] if a path is missing on a host. Nothing is changed then.
 /// - [`DeployError::Steps`] with each failure and the steps that were skipped because of it.
 /// - [`DeployError::Interrupted`] if the operator interrupts.
-pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, Result<usize, DeployError>> {
+pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Result<usize, DeployError>> {
     Box::pin(async move {
         for note in &plan.notes {
-            deployment.events.emit(Event::Note {
+            context.events.emit(Event::Note {
                 message: note.message.clone(),
                 place: note.place.clone(),
             });
         }
         for step in plan.steps.iter().filter(|step| !step.reason.differences.is_empty()) {
-            deployment.events.emit(Event::Differences {
+            context.events.emit(Event::Differences {
                 subject: subject(&step.action),
                 differences: step.reason.differences.clone(),
             });
         }
-        host_paths::prepare(plan, deployment).await?;
+        host_paths::prepare(plan, context).await?;
         for record in &plan.data_records {
-            deployment.manager()?.store_data_record(record).await?;
+            context.manager()?.store_data_record(record).await?;
         }
         for service in &plan.unchanged {
-            deployment.report_progress(service, ServiceProgress::UpToDate);
+            context.report_progress(service, ServiceProgress::UpToDate);
         }
         for (name, host) in &plan.running {
-            deployment.events.container(name, host, ContainerProgress::Running);
+            context.events.container(name, host, ContainerProgress::Running);
         }
         let is_optional = |index: usize, before: usize| {
-            optional_dependency(deployment, &plan.steps[index].action, &plan.steps[before].action).is_some()
+            optional_dependency(context, &plan.steps[index].action, &plan.steps[before].action).is_some()
         };
         let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
         let mut done: BTreeSet<usize> = BTreeSet::new();
@@ -66,7 +66,7 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
         let mut running = FuturesUnordered::new();
         // One entry for each step that counts towards the limit.
         let mut working = FuturesUnordered::new();
-        report_waiting_services(plan, deployment);
+        report_waiting_services(plan, context);
         loop {
             let unreachable: Vec<usize> = waiting
                 .iter()
@@ -86,7 +86,7 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
                 if let Some(service) = action.service()
                     && !begun.contains(service)
                 {
-                    deployment.report_progress(service, ServiceProgress::Skipped);
+                    context.report_progress(service, ServiceProgress::Skipped);
                 }
             }
             if !unreachable.is_empty() {
@@ -101,23 +101,18 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
                         .iter()
                         .all(|before| done.contains(before) || lost.contains(before))
                 })
-                .take(deployment.parallel.saturating_sub(working.len()))
+                .take(context.parallel.saturating_sub(working.len()))
                 .collect();
-            if !deployment.interrupt.is_cancelled() {
+            if !context.interrupt.is_cancelled() {
                 for index in ready {
                     waiting.remove(&index);
                     begun.extend(plan.steps[index].action.service().map(str::to_owned));
-                    let (step, mut deployment) = (plan.steps[index].clone(), deployment.clone());
-                    deployment.working = CancellationToken::new();
-                    working.push(deployment.working.clone().cancelled_owned());
-                    let until_the_end = deployment.working.clone().drop_guard();
+                    let (step, mut context) = (plan.steps[index].clone(), context.clone());
+                    context.working = CancellationToken::new();
+                    working.push(context.working.clone().cancelled_owned());
+                    let until_the_end = context.working.clone().drop_guard();
                     let name = subject(&step.action);
-                    let step = async move {
-                        deployment
-                            .events
-                            .step(&name, Box::pin(carry_out(step, &deployment)))
-                            .await
-                    };
+                    let step = async move { context.events.step(&name, Box::pin(carry_out(step, &context))).await };
                     let step = tokio::spawn(step.in_current_span());
                     running.push(async move {
                         let _until_the_end = until_the_end;
@@ -142,11 +137,10 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
                 Ok(Err(error)) => {
                     let error = error.explained_by(&plan.waiting);
                     lost.insert(index);
-                    report_failure(action, &error, deployment);
+                    report_failure(action, &error, context);
                     let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
-                    if let Some(service) = later.find_map(|step| optional_dependency(deployment, &step.action, action))
-                    {
-                        dependencies::warn_of_optional(deployment, service, &error.reason());
+                    if let Some(service) = later.find_map(|step| optional_dependency(context, &step.action, action)) {
+                        dependencies::warn_of_optional(context, service, &error.reason());
                     }
                     failed.push(StepFailure {
                         subject: subject(action),
@@ -159,7 +153,7 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
         if !failed.is_empty() {
             return Err(DeployError::Steps { failed, skipped });
         }
-        if deployment.interrupt.is_cancelled() && !waiting.is_empty() {
+        if context.interrupt.is_cancelled() && !waiting.is_empty() {
             let mut unfinished: Vec<String> = waiting
                 .iter()
                 .map(|index| subject(&plan.steps[*index].action))
@@ -173,11 +167,11 @@ pub fn execute<'a>(plan: &'a Plan, deployment: &'a Deployment) -> BoxFuture<'a, 
 
 /// Returns the service of the step `before` if it is an optional dependency (`required: false`) of
 /// the service of `action`.
-fn optional_dependency<'a>(deployment: &Deployment, action: &Action, before: &'a Action) -> Option<&'a str> {
+fn optional_dependency<'a>(context: &StepContext, action: &Action, before: &'a Action) -> Option<&'a str> {
     if is_removal(action) || is_removal(before) {
         return None;
     }
-    let (service, other) = (deployment.project.services.get(action.service()?)?, before.service()?);
+    let (service, other) = (context.project.services.get(action.service()?)?, before.service()?);
     (!service.depends_on.get(other)?.required).then_some(other)
 }
 
@@ -189,9 +183,9 @@ fn is_removal(action: &Action) -> bool {
 }
 
 /// Executes one step.
-async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -> Result<(), StepError> {
+async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> Result<(), StepError> {
     let resource = |kind, name: &str, progress| {
-        deployment.events.emit(Event::Resource {
+        context.events.emit(Event::Resource {
             kind,
             name: name.to_owned(),
             progress,
@@ -206,19 +200,19 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
         | Action::ReplaceHost { .. }
         | Action::ChangeManagers { .. }
         | Action::ChangeResource { .. } => Ok(()),
-        Action::BuildImage { image, service } => images::build(deployment, &image, &service).await,
+        Action::BuildImage { image, service } => images::build(context, &image, &service).await,
         Action::ProvideImage { image, service, hosts } => {
-            super::images::from_hosts::provide(deployment, &image, &service, &hosts).await
+            super::images::from_hosts::provide(context, &image, &service, &hosts).await
         }
         Action::CreateNetwork { network } => {
             resource(ResourceKind::Network, &network.name, ResourceProgress::Creating);
-            networks::create(deployment, &network).await?;
+            networks::create(context, &network).await?;
             resource(ResourceKind::Network, &network.name, ResourceProgress::Created);
             Ok(())
         }
         Action::CreateVolume { volume } => {
             resource(ResourceKind::Volume, &volume.name, ResourceProgress::Creating);
-            deployment
+            context
                 .engine(&volume.host)?
                 .create_volume(volume.request.clone())
                 .await?;
@@ -230,7 +224,7 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
             if is_new {
                 resource(ResourceKind::Path, &name, ResourceProgress::Creating);
             }
-            mirror::update(deployment, &source, &hosts).await?;
+            mirror::update(context, &source, &hosts).await?;
             resource(
                 ResourceKind::Path,
                 &name,
@@ -245,8 +239,8 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
         Action::CreateObject { object } => {
             let kind = resource_kind(object.kind);
             resource(kind, &object.name, ResourceProgress::Creating);
-            let content = deployment.contents.get(object.kind, &object.key).unwrap_or_default();
-            let manager = deployment.manager()?;
+            let content = context.contents.get(object.kind, &object.key).unwrap_or_default();
+            let manager = context.manager()?;
             let created = match object.kind {
                 ObjectKind::Config => manager.create_config(&object.name, &object.labels, content).await,
                 ObjectKind::Secret => manager.create_secret(&object.name, &object.labels, content).await,
@@ -261,7 +255,7 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
         }
         Action::RelabelObject { object, id } => {
             let kind = resource_kind(object.kind);
-            let manager = deployment.manager()?;
+            let manager = context.manager()?;
             match object.kind {
                 ObjectKind::Config => {
                     if let Some(found) = manager.versioned_config(&id).await? {
@@ -273,17 +267,17 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
             resource(kind, &object.name, ResourceProgress::Changed);
             Ok(())
         }
-        Action::CreateService { service } => services::create(deployment, &service).await,
-        Action::UpdateService { service, id, .. } => trial::update(deployment, &service, &id, &reason).await,
-        Action::AwaitService { service, id } => services::wait_for(deployment, &service, &id).await,
-        Action::AwaitDependency { name, dependency, .. } => dependencies::wait(deployment, &name, dependency).await,
-        Action::CreateContainer { container } => containers::create(deployment, &container).await,
+        Action::CreateService { service } => services::create(context, &service).await,
+        Action::UpdateService { service, id, .. } => trial::update(context, &service, &id, &reason).await,
+        Action::AwaitService { service, id } => services::wait_for(context, &service, &id).await,
+        Action::AwaitDependency { name, dependency, .. } => dependencies::wait(context, &name, dependency).await,
+        Action::CreateContainer { container } => containers::create(context, &container).await,
         Action::ReplaceContainers {
             service,
             pace,
             in_place,
             replacements,
-        } => replace_containers::replace_containers(deployment, &service, &pace, in_place, &replacements).await,
+        } => replace_containers::replace_containers(context, &service, &pace, in_place, &replacements).await,
         Action::StartContainer {
             service,
             host,
@@ -293,11 +287,11 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
             restart,
         } => {
             if restart {
-                let report_progress = |progress| deployment.events.container(&name, &host, progress);
-                containers::stop(deployment, deployment.engine(&host)?, &id, None, report_progress).await?;
+                let report_progress = |progress| context.events.container(&name, &host, progress);
+                containers::stop(context, context.engine(&host)?, &id, None, report_progress).await?;
             }
             containers::start(
-                deployment,
+                context,
                 &containers::ExistingContainer {
                     service,
                     host,
@@ -314,9 +308,9 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
             grace,
             ..
         } => {
-            deployment.report_progress(&service, ServiceProgress::Removing);
-            containers::remove(deployment, deployment.engine(&host)?, &id, grace).await?;
-            deployment.report_progress(&service, ServiceProgress::Removed);
+            context.report_progress(&service, ServiceProgress::Removing);
+            containers::remove(context, context.engine(&host)?, &id, grace).await?;
+            context.report_progress(&service, ServiceProgress::Removed);
             Ok(())
         }
         Action::SetAsideContainer {
@@ -326,15 +320,15 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
             id,
             grace,
         } => {
-            deployment.report_progress(&service, ServiceProgress::Removing);
-            containers::set_aside(deployment, deployment.engine(&host)?, &id, &name, grace).await?;
-            deployment.report_progress(&service, ServiceProgress::Removed);
+            context.report_progress(&service, ServiceProgress::Removing);
+            containers::set_aside(context, context.engine(&host)?, &id, &name, grace).await?;
+            context.report_progress(&service, ServiceProgress::Removed);
             Ok(())
         }
-        Action::RemoveService { service, id, .. } => services::remove(deployment, &service, &id).await,
-        Action::SettleRegistryMirror { upstream, .. } => super::registry_mirror::settle(deployment, &upstream).await,
+        Action::RemoveService { service, id, .. } => services::remove(context, &service, &id).await,
+        Action::SettleRegistryMirror { upstream, .. } => super::registry_mirror::settle(context, &upstream).await,
         Action::SettleIngress { ingress } => {
-            ingress::settle_as_planned(deployment, &ingress.leaving, ingress.refresh).await
+            ingress::settle_as_planned(context, &ingress.leaving, ingress.refresh).await
         }
         Action::RemoveNetwork {
             name,
@@ -343,20 +337,20 @@ async fn carry_out(Step { action, reason, .. }: Step, deployment: &Deployment) -
             disconnect,
         } => {
             for (host, container) in &disconnect {
-                networks::disconnect(deployment.engine(host)?, &id, container).await?;
+                networks::disconnect(context.engine(host)?, &id, container).await?;
             }
-            remove_resource::network(deployment, host.as_deref(), &name, &id).await
+            remove_resource::network(context, host.as_deref(), &name, &id).await
         }
-        Action::RemoveVolume { name, host } => remove_resource::volume(deployment, &host, &name).await,
+        Action::RemoveVolume { name, host } => remove_resource::volume(context, &host, &name).await,
         Action::RemoveAnonymousVolume { mount, name, host } => {
-            remove_resource::anonymous_volume(deployment, &host, &name, &mount).await
+            remove_resource::anonymous_volume(context, &host, &name, &mount).await
         }
         Action::RemoveObject { kind, name, id } => {
             resource(resource_kind(kind), &name, ResourceProgress::Removing);
-            let manager = deployment.manager()?;
+            let manager = context.manager()?;
             match kind {
-                ObjectKind::Config => remove_when_unused(deployment, || manager.remove_config(&id)).await?,
-                ObjectKind::Secret => remove_when_unused(deployment, || manager.remove_secret(&id)).await?,
+                ObjectKind::Config => remove_when_unused(context, || manager.remove_config(&id)).await?,
+                ObjectKind::Secret => remove_when_unused(context, || manager.remove_secret(&id)).await?,
             }
             resource(resource_kind(kind), &name, ResourceProgress::Removed);
             Ok(())
@@ -372,7 +366,7 @@ fn resource_kind(kind: ObjectKind) -> ResourceKind {
 }
 
 /// Reports which services wait for others, before any step starts.
-fn report_waiting_services(plan: &Plan, deployment: &Deployment) {
+fn report_waiting_services(plan: &Plan, context: &StepContext) {
     for step in &plan.steps {
         let Some(service) = step.action.service() else {
             continue;
@@ -387,15 +381,15 @@ fn report_waiting_services(plan: &Plan, deployment: &Deployment) {
         services.sort();
         services.dedup();
         if !services.is_empty() && !is_removal(&step.action) && !plan.unchanged.iter().any(|name| name == service) {
-            deployment.report_progress(service, ServiceProgress::Waiting { services });
+            context.report_progress(service, ServiceProgress::Waiting { services });
         }
     }
 }
 
-fn report_failure(action: &Action, error: &StepError, deployment: &Deployment) {
+fn report_failure(action: &Action, error: &StepError, context: &StepContext) {
     let reason = error.reason();
     if let Some(service) = action.service() {
-        deployment.report_progress(
+        context.report_progress(
             service,
             ServiceProgress::Failed {
                 reason,
@@ -407,25 +401,25 @@ fn report_failure(action: &Action, error: &StepError, deployment: &Deployment) {
     match action {
         Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => {
             let progress = crate::event::ImageProgress::Failed { reason };
-            deployment.events.emit(Event::Image {
+            context.events.emit(Event::Image {
                 image: image.to_string(),
                 progress,
             });
         }
-        Action::CreateNetwork { network } => fail_resource(deployment, ResourceKind::Network, &network.name, reason),
-        Action::RemoveNetwork { name, .. } => fail_resource(deployment, ResourceKind::Network, name, reason),
+        Action::CreateNetwork { network } => fail_resource(context, ResourceKind::Network, &network.name, reason),
+        Action::RemoveNetwork { name, .. } => fail_resource(context, ResourceKind::Network, name, reason),
         Action::CopyFiles { source, .. } => {
-            fail_resource(deployment, ResourceKind::Path, &project_files::shown(source), reason)
+            fail_resource(context, ResourceKind::Path, &project_files::shown(source), reason)
         }
-        Action::CreateVolume { volume } => fail_resource(deployment, ResourceKind::Volume, &volume.name, reason),
+        Action::CreateVolume { volume } => fail_resource(context, ResourceKind::Volume, &volume.name, reason),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
-            fail_resource(deployment, ResourceKind::Volume, name, reason);
+            fail_resource(context, ResourceKind::Volume, name, reason);
         }
         Action::CreateObject { object } | Action::RelabelObject { object, .. } => {
-            fail_resource(deployment, resource_kind(object.kind), &object.name, reason)
+            fail_resource(context, resource_kind(object.kind), &object.name, reason)
         }
-        Action::RemoveObject { kind, name, .. } => fail_resource(deployment, resource_kind(*kind), name, reason),
-        Action::SettleIngress { .. } => deployment.report_progress(
+        Action::RemoveObject { kind, name, .. } => fail_resource(context, resource_kind(*kind), name, reason),
+        Action::SettleIngress { .. } => context.report_progress(
             hoist_plan::ingress::NAME,
             ServiceProgress::Failed {
                 reason,
@@ -436,8 +430,8 @@ fn report_failure(action: &Action, error: &StepError, deployment: &Deployment) {
     }
 }
 
-fn fail_resource(deployment: &Deployment, kind: ResourceKind, name: &str, reason: String) {
-    deployment.events.emit(Event::Resource {
+fn fail_resource(context: &StepContext, kind: ResourceKind, name: &str, reason: String) {
+    context.events.emit(Event::Resource {
         kind,
         name: name.to_owned(),
         progress: ResourceProgress::Failed { reason },

@@ -7,9 +7,9 @@ pub(crate) mod definitions;
 
 use std::sync::PoisonError;
 
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
+use crate::step_context::StepContext;
 use hoist_compose::Service;
 use hoist_compose::model::Hook;
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -36,14 +36,14 @@ enum HookFailure {
 ///
 /// The first failure, with the last lines of the hook's output.
 pub(crate) async fn post_start(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     service: &str,
     container: &models::ContainerInspectResponse,
 ) -> Result<(), StepError> {
     let id = container.id.as_deref().unwrap_or_default();
-    for command in commands(deployment, container, |service| &service.post_start).await {
-        let failure = match run(deployment, engine, id, &command).await {
+    for command in commands(context, container, |service| &service.post_start).await {
+        let failure = match run(context, engine, id, &command).await {
             Ok(()) => continue,
             Err(failure) => failure,
         };
@@ -70,14 +70,14 @@ pub(crate) async fn post_start(
 /// Runs the `post_start` hooks of the current file in a one-off container. Its command may end
 /// first, which is no failure.
 pub(crate) async fn post_start_one_off(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     service: &str,
     id: &str,
 ) -> Result<(), StepError> {
-    let defined = deployment.project.services.get(service);
+    let defined = context.project.services.get(service);
     for hook in defined.into_iter().flat_map(|service| &service.post_start) {
-        let Err(failure) = run(deployment, engine, id, &hook_command(hook)).await else {
+        let Err(failure) = run(context, engine, id, &hook_command(hook)).await else {
             continue;
         };
         // The engine reports a container's exit later than the exit of its hook, so wait briefly.
@@ -105,7 +105,7 @@ pub(crate) async fn post_start_one_off(
 /// # Errors
 ///
 /// The operator interrupts, or the engine does not answer.
-pub(crate) async fn pre_stop(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), StepError> {
+pub(crate) async fn pre_stop(context: &StepContext, engine: &Engine, id: &str) -> Result<(), StepError> {
     let container = match engine.inspect_container(id).await {
         Err(error) if error.is_not_found() => return Ok(()),
         other => other?,
@@ -113,8 +113,8 @@ pub(crate) async fn pre_stop(deployment: &Deployment, engine: &Engine, id: &str)
     if container.state.as_ref().and_then(|state| state.running) != Some(true) {
         return Ok(());
     }
-    for command in commands(deployment, &container, |service| &service.pre_stop).await {
-        match run(deployment, engine, id, &command).await {
+    for command in commands(context, &container, |service| &service.pre_stop).await {
+        match run(context, engine, id, &command).await {
             Ok(()) => {}
             Err(HookFailure::Interrupted) => return Err(StepError::Interrupted),
             // The container has stopped in the meantime.
@@ -123,10 +123,10 @@ pub(crate) async fn pre_stop(deployment: &Deployment, engine: &Engine, id: &str)
             Err(HookFailure::Ended { reason, output }) => {
                 let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
                 let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
-                let mut failed = deployment.failed_hooks.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut failed = context.failed_hooks.lock().unwrap_or_else(PoisonError::into_inner);
                 failed.push(format!("{service} {reason}"));
                 let name = container.name.as_deref().unwrap_or(id).trim_start_matches('/');
-                deployment.events.emit(Event::Warning {
+                context.events.emit(Event::Warning {
                     message: format!("container `{name}` stops anyway: `pre_stop` {reason}"),
                     hint: (!output.is_empty()).then(|| format!("its output is: {}", output.join(" / "))),
                 });
@@ -138,8 +138,8 @@ pub(crate) async fn pre_stop(deployment: &Deployment, engine: &Engine, id: &str)
 
 /// Fails if a `pre_stop` hook has failed. Commands whose purpose is the stop call this at their
 /// end.
-pub(crate) fn check_pre_stop(deployment: &Deployment) -> Result<(), DeployError> {
-    let hooks = deployment
+pub(crate) fn check_pre_stop(context: &StepContext) -> Result<(), DeployError> {
+    let hooks = context
         .failed_hooks
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
@@ -151,7 +151,7 @@ pub(crate) fn check_pre_stop(deployment: &Deployment) -> Result<(), DeployError>
 }
 
 async fn commands(
-    deployment: &Deployment,
+    context: &StepContext,
     container: &models::ContainerInspectResponse,
     which: fn(&Service) -> &Vec<Hook>,
 ) -> Vec<models::ExecConfig> {
@@ -159,12 +159,12 @@ async fn commands(
     let Some(labels) = config.and_then(|config| config.labels.as_ref()) else {
         return Vec::new();
     };
-    let hooks = deployment.definitions.hooks(labels, which).await;
+    let hooks = context.definitions.hooks(labels, which).await;
     hooks.iter().map(hook_command).collect()
 }
 
 async fn run(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     container: &str,
     command: &models::ExecConfig,
@@ -172,21 +172,18 @@ async fn run(
     let shown = command.cmd.clone().unwrap_or_default().join(" ");
     let mut output = Vec::new();
     let running = engine.exec(container, command.clone(), |written| {
-        deployment.events.hook_output(container, &written.bytes);
+        context.events.hook_output(container, &written.bytes);
         output.extend_from_slice(&written.bytes)
     });
-    let ended = deployment
-        .unless_interrupted(tokio::time::timeout(deployment.timeout, running))
+    let ended = context
+        .unless_interrupted(tokio::time::timeout(context.timeout, running))
         .await
         .map_err(|_| HookFailure::Interrupted)?;
     let reason = match ended {
         Ok(Ok(0)) => return Ok(()),
         Ok(Ok(code)) => format!("hook exited with status {code}: `{shown}`"),
         Ok(Err(error)) => return Err(HookFailure::Engine(error)),
-        Err(_) => format!(
-            "hook did not finish within {} s: `{shown}`",
-            deployment.timeout.as_secs()
-        ),
+        Err(_) => format!("hook did not finish within {} s: `{shown}`", context.timeout.as_secs()),
     };
     Err(HookFailure::Ended {
         reason,

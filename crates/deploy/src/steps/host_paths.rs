@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::try_join_all;
 
-use crate::deployment::Deployment;
 use crate::error::{DeployError, LocatedError};
 use crate::event::Event;
+use crate::step_context::StepContext;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{EngineError, Engines, Observation};
@@ -21,8 +21,8 @@ use hoist_plan::{Note, Plan, PlanError, data};
 ///
 /// [`PlanError::PathMissing`] for each missing path that must not be created. Nothing is created
 /// then.
-pub(crate) async fn prepare(plan: &Plan, deployment: &Deployment) -> Result<(), DeployError> {
-    let queries = plan.host_paths.iter().map(|path| missing_on(path, deployment));
+pub(crate) async fn prepare(plan: &Plan, context: &StepContext) -> Result<(), DeployError> {
+    let queries = plan.host_paths.iter().map(|path| missing_on(path, context));
     let missing: Vec<(&HostPath, Vec<&str>)> = try_join_all(queries).await?;
     let missing: Vec<_> = missing.into_iter().filter(|(_, hosts)| !hosts.is_empty()).collect();
     let refused: Vec<PlanError> = missing
@@ -35,7 +35,7 @@ pub(crate) async fn prepare(plan: &Plan, deployment: &Deployment) -> Result<(), 
         })
         .collect();
     if !refused.is_empty() {
-        return Err(LocatedError::all(&deployment.project, refused));
+        return Err(LocatedError::all(&context.project, refused));
     }
     let mut folders: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (path, hosts) in missing {
@@ -47,9 +47,9 @@ pub(crate) async fn prepare(plan: &Plan, deployment: &Deployment) -> Result<(), 
     for (folder, hosts) in folders {
         let creations = hosts
             .iter()
-            .map(|host| async { deployment.engine(host)?.make_folder(folder).await });
+            .map(|host| async { context.engine(host)?.make_folder(folder).await });
         try_join_all(creations).await?;
-        deployment.events.emit(Event::Note {
+        context.events.emit(Event::Note {
             message: format!(
                 "created the empty folder `{folder}` on {} for a bind mount",
                 hosts.join(", ")
@@ -106,10 +106,10 @@ pub(crate) async fn note_new_folders(
 /// Returns the hosts on which the path is missing. Ignores hosts that do not answer.
 async fn missing_on<'a>(
     path: &'a HostPath,
-    deployment: &Deployment,
+    context: &StepContext,
 ) -> Result<(&'a HostPath, Vec<&'a str>), EngineError> {
     let queries = path.hosts.iter().map(|host| async move {
-        Ok::<_, EngineError>(match deployment.engines.hosts.get(host) {
+        Ok::<_, EngineError>(match context.engines.hosts.get(host) {
             Some(engine) if !engine.has_path(&path.path).await? => Some(host.as_str()),
             _ => None,
         })

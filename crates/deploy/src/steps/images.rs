@@ -13,10 +13,10 @@ pub mod pruning;
 use futures_util::future::try_join_all;
 
 use super::builds::inputs;
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
 use crate::state::built_from;
+use crate::step_context::StepContext;
 use hoist_compose::model::PullPolicy;
 use hoist_engine::error::cause_chain;
 use hoist_engine::transfer::transfer_with;
@@ -25,20 +25,20 @@ use hoist_plan::resources::{images, own_names};
 use hoist_plan::swarm::runtime::{self, Runtime};
 
 /// Builds the image of a service on the operator's engine.
-pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &str) -> Result<(), StepError> {
-    let Some(service) = deployment.project.services.get(service) else {
+pub(crate) async fn build(context: &StepContext, image: &ImageName, service: &str) -> Result<(), StepError> {
+    let Some(service) = context.project.services.get(service) else {
         return Ok(());
     };
-    let Some(builder) = &deployment.builder else {
+    let Some(builder) = &context.builder else {
         return Err(no_builder(image).into());
     };
     let report_progress = |progress| {
-        deployment.events.emit(Event::Image {
+        context.events.emit(Event::Image {
             image: image.to_string(),
             progress,
         })
     };
-    let project = &deployment.project;
+    let project = &context.project;
     let Some(mut build) = inputs::settings(project, service) else {
         return Ok(());
     };
@@ -46,7 +46,7 @@ pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &
         build.pull = false;
         let message =
             format!("image `{image}`: `pull` has no effect: the builder would try to pull its `service:` contexts");
-        deployment.events.emit(Event::Warning { message, hint: None });
+        context.events.emit(Event::Warning { message, hint: None });
     }
     // The labels change the id of an image. On a pool, that would replace replicas whenever another
     // project builds an image of the same name.
@@ -57,16 +57,16 @@ pub(crate) async fn build(deployment: &Deployment, image: &ImageName, service: &
     report_progress(ImageProgress::Building { line: String::new() });
     let inputs = built_from::read_inputs(&build);
     let building = async {
-        let (logins, environment) = (&deployment.credentials, &deployment.operator.build_environment);
+        let (logins, environment) = (&context.credentials, &context.operator.build_environment);
         let inputs = inputs::read(project, image, &build, logins, environment).await?;
-        let report = inputs::reporter(&deployment.events, image);
+        let report = inputs::reporter(&context.events, image);
         builder
             .build_service_image(image.as_str(), &build, &inputs, report)
             .await
     };
-    deployment.unless_interrupted(building).await??;
+    context.unless_interrupted(building).await??;
     if let (Ok(Some(inputs)), Some(built)) = (inputs.await, builder.image(image.as_str()).await?) {
-        built_from::store(&deployment.operator, image, built.id, inputs);
+        built_from::store(&context.operator, image, built.id, inputs);
     }
     report_progress(ImageProgress::Built);
     Ok(())
@@ -83,25 +83,25 @@ fn no_builder(image: &ImageName) -> EngineError {
 /// Makes an image available. Sends a local image to these hosts, which otherwise pull it. For Swarm
 /// services, pins the image to its digest in the registry: their hosts pull it themselves.
 pub(crate) async fn provide(
-    deployment: &Deployment,
+    context: &StepContext,
     image: &ImageName,
     service: &str,
     hosts: &[String],
 ) -> Result<(), StepError> {
-    if let Some(own) = glance::service_of(deployment, image) {
-        let mut engines: Vec<&Engine> = hosts.iter().filter_map(|host| deployment.engine(host).ok()).collect();
-        if runs_in_swarm_service(deployment, image) {
-            engines.extend(deployment.engines_for(own).await?);
+    if let Some(own) = glance::service_of(context, image) {
+        let mut engines: Vec<&Engine> = hosts.iter().filter_map(|host| context.engine(host).ok()).collect();
+        if runs_in_swarm_service(context, image) {
+            engines.extend(context.engines_for(own).await?);
         }
-        let exact = glance::provide(deployment, own, &engines, false).await?;
-        remember(deployment, image, exact);
+        let exact = glance::provide(context, own, &engines, false).await?;
+        remember(context, image, exact);
         return Ok(());
     }
-    let here = match &deployment.builder {
+    let here = match &context.builder {
         Some(builder) => builder.image(image.as_str()).await?,
         None => None,
     };
-    let own = deployment.project.services.get(service);
+    let own = context.project.services.get(service);
     let built = own.is_some_and(|own| own.build.is_some());
     let by_id = image.is_id();
     if by_id && here.is_none() {
@@ -113,32 +113,30 @@ pub(crate) async fn provide(
         });
     }
     let always = own.is_some_and(|own| own.pull_policy == Some(PullPolicy::Always));
-    if let (Some(builder), Some(found)) = (&deployment.builder, here)
-        && (built || by_id || (!always && origin::is_local(&deployment.operator, builder, image, &found).await))
+    if let (Some(builder), Some(found)) = (&context.builder, here)
+        && (built || by_id || (!always && origin::is_local(&context.operator, builder, image, &found).await))
     {
-        return send(deployment, builder, image, &found.id, hosts).await;
+        return send(context, builder, image, &found.id, hosts).await;
     }
     let work = async {
         let platform = own.and_then(|own| own.platform.as_deref());
-        let engines = hosts.iter().filter_map(|host| deployment.engine(host).ok());
-        let pulls: Vec<_> = engines
-            .map(|engine| pull(deployment, image, platform, engine))
-            .collect();
+        let engines = hosts.iter().filter_map(|host| context.engine(host).ok());
+        let pulls: Vec<_> = engines.map(|engine| pull(context, image, platform, engine)).collect();
         try_join_all(pulls)
             .await
             .map_err(|error| missing(image, service, &error))?;
-        match runs_in_swarm_service(deployment, image) {
-            true => pin(deployment, image, service).await,
+        match runs_in_swarm_service(context, image) {
+            true => pin(context, image, service).await,
             false => Ok(()),
         }
     };
-    deployment.unless_interrupted(work).await?
+    context.unless_interrupted(work).await?
 }
 
-fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {
-    let project = &deployment.project;
+fn runs_in_swarm_service(context: &StepContext, image: &ImageName) -> bool {
+    let project = &context.project;
     let mut services = project.services.values();
-    deployment.engines.manager.is_some()
+    context.engines.manager.is_some()
         && services.any(|service| {
             images::name(project, service) == *image && matches!(runtime::of(project, service), Ok(Runtime::Service))
         })
@@ -147,7 +145,7 @@ fn runs_in_swarm_service(deployment: &Deployment, image: &ImageName) -> bool {
 /// Streams a local image to the hosts and pins it to its id. The caller must not cancel this: it ends
 /// by itself on an interrupt, after it has removed its relay.
 pub(crate) async fn send(
-    deployment: &Deployment,
+    context: &StepContext,
     builder: &Engine,
     image: &ImageName,
     id: &str,
@@ -156,7 +154,7 @@ pub(crate) async fn send(
     let mut targets = Vec::new();
     for host in hosts {
         // A host that could not be prepared is reported elsewhere.
-        let Ok(engine) = deployment.engine(host) else {
+        let Ok(engine) = context.engine(host) else {
             continue;
         };
         // Without a pool, the only engine is the builder itself.
@@ -169,56 +167,49 @@ pub(crate) async fn send(
             host: host.to_owned(),
             bytes,
         };
-        deployment.events.emit(Event::Image {
+        context.events.emit(Event::Image {
             image: image.to_string(),
             progress,
         });
     };
     // Images with the same first layer are sent in turn, so that later ones find the shared layers.
     let mut _turn = None;
-    if !targets.is_empty() && deployment.project.services.len() > 1 {
+    if !targets.is_empty() && context.project.services.len() > 1 {
         let layers = builder.inspect_image(id).await?.root_fs.and_then(|root| root.layers);
         _turn = Some(
-            deployment
+            context
                 .locks
                 .lock(layers.iter().flatten().next().map_or(id, String::as_str))
                 .await,
         );
     }
-    let arrived = transfer_with(
-        builder,
-        &targets,
-        image,
-        &deployment.transfer_options(),
-        report_progress,
-    )
-    .await?;
-    deployment.check_interrupt()?;
+    let arrived = transfer_with(builder, &targets, image, &context.transfer_options(), report_progress).await?;
+    context.check_interrupt()?;
     let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
     let arrived = arrived.collect::<Result<_, EngineError>>()?;
-    let reference = aliases::reference(deployment, image, id, &arrived).await?;
-    for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
+    let reference = aliases::reference(context, image, id, &arrived).await?;
+    for host in hosts.iter().filter(|host| context.engine(host).is_ok()) {
         let progress = ImageProgress::Provided { host: host.clone() };
-        deployment.events.emit(Event::Image {
+        context.events.emit(Event::Image {
             image: image.to_string(),
             progress,
         });
     }
-    remember(deployment, image, reference);
+    remember(context, image, reference);
     Ok(())
 }
 
 /// Pins an image to its current digest, which a manager queries from the registry.
-async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
-    let credentials = deployment.credentials.for_image(image).await;
+async fn pin(context: &StepContext, image: &ImageName, service: &str) -> Result<(), StepError> {
+    let manager = context.manager()?;
+    let credentials = context.credentials.for_image(image).await;
     match manager.registry_digest(image, &credentials).await {
         Ok(digest) => {
-            remember(deployment, image, image.with_digest(&digest));
+            remember(context, image, image.with_digest(&digest));
             let progress = ImageProgress::Provided {
                 host: "registry".to_owned(),
             };
-            deployment.events.emit(Event::Image {
+            context.events.emit(Event::Image {
                 image: image.to_string(),
                 progress,
             });
@@ -226,7 +217,7 @@ async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Resul
         }
         Err(error) => {
             // If all hosts have the image already, the registry is not needed.
-            for engine in deployment.engines.hosts.values() {
+            for engine in context.engines.hosts.values() {
                 if engine.image(image.as_str()).await?.is_none() {
                     return Err(missing(image, service, &error));
                 }
@@ -234,7 +225,7 @@ async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Resul
             if let EngineError::Image { reason, .. } = &error
                 && let Some(hint) = hoist_engine::rate_limit::hint(reason)
             {
-                deployment.events.emit(Event::Warning {
+                context.events.emit(Event::Warning {
                     message: format!("`{image}` is not pinned to a digest; each host runs its own copy: {reason}"),
                     hint: Some(hint),
                 });
@@ -246,14 +237,14 @@ async fn pin(deployment: &Deployment, image: &ImageName, service: &str) -> Resul
 
 /// Pulls an image on one engine.
 pub(crate) async fn pull(
-    deployment: &Deployment,
+    context: &StepContext,
     image: &ImageName,
     platform: Option<&str>,
     engine: &Engine,
 ) -> Result<(), EngineError> {
-    let credentials = deployment.credentials.for_image(image).await;
+    let credentials = context.credentials.for_image(image).await;
     let report_progress = |progress| {
-        deployment.events.emit(Event::Image {
+        context.events.emit(Event::Image {
             image: image.to_string(),
             progress,
         })
@@ -265,7 +256,7 @@ pub(crate) async fn pull(
         })
     };
     engine.pull(image, platform, &credentials, tell_status).await?;
-    let project = &deployment.project;
+    let project = &context.project;
     if project.services.values().any(|service| {
         matches!(service.pull_policy, Some(PullPolicy::Refresh(_))) && images::name(project, service) == *image
     }) {
@@ -290,8 +281,8 @@ pub(crate) fn missing(image: &ImageName, service: &str, error: &EngineError) -> 
     }
 }
 
-fn remember(deployment: &Deployment, image: &ImageName, reference: ImageName) {
-    let mut references = deployment
+fn remember(context: &StepContext, image: &ImageName, reference: ImageName) {
+    let mut references = context
         .references
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);

@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 use futures_util::future::try_join_all;
 
 use super::{remove_resource, services};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::Event;
+use crate::step_context::StepContext;
 use crate::wait::converge;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, ImageName, labels};
@@ -34,8 +34,8 @@ const ROUNDS: usize = 5;
 ///
 /// Claims of services conflict, HAProxy's image is not available, or a router or listener does not
 /// become ready.
-pub(crate) async fn settle(deployment: &Deployment) -> Result<(), StepError> {
-    settle_as_planned(deployment, &BTreeSet::new(), ImageRefresh::None).await
+pub(crate) async fn settle(context: &StepContext) -> Result<(), StepError> {
+    settle_as_planned(context, &BTreeSet::new(), ImageRefresh::None).await
 }
 
 /// Does the same as [`settle`] as a step of a plan. `leaving`: the services that are removed
@@ -45,16 +45,16 @@ pub(crate) async fn settle(deployment: &Deployment) -> Result<(), StepError> {
 ///
 /// The same as [`settle`].
 pub(crate) async fn settle_as_planned(
-    deployment: &Deployment,
+    context: &StepContext,
     leaving: &BTreeSet<String>,
     refresh: ImageRefresh,
 ) -> Result<(), StepError> {
-    let deployment = deployment.for_system(&system_label());
-    let manager = deployment.manager()?;
+    let context = context.for_system(&system_label());
+    let manager = context.manager()?;
     let (mut claims, skipped) = claimed(manager, leaving).await?;
     for error in skipped {
         let (message, hint) = (error.skipped(), Some(error.hint()));
-        deployment.events.emit(Event::Warning { message, hint });
+        context.events.emit(Event::Warning { message, hint });
     }
     for _ in 0..ROUNDS {
         let nodes = manager.nodes().await?.len();
@@ -63,8 +63,8 @@ pub(crate) async fn settle_as_planned(
             // Another run added a conflicting claim in the meantime. Each error names both
             // services.
             Err(mut clashes) => return Err(StepError::Ingress(clashes.swap_remove(0))),
-            Ok(Some(system)) => bring_up(&deployment, &system, &running, refresh).await?,
-            Ok(None) => remove_all(&deployment, &running).await?,
+            Ok(Some(system)) => bring_up(&context, &system, &running, refresh).await?,
+            Ok(None) => remove_all(&context, &running).await?,
         }
         let (now, _) = claimed(manager, leaving).await?;
         if now == claims {
@@ -91,16 +91,16 @@ async fn claimed(manager: &Engine, leaving: &BTreeSet<String>) -> Result<(Vec<Cl
 }
 
 async fn bring_up(
-    deployment: &Deployment,
+    context: &StepContext,
     system: &System,
     running: &[ObservedService],
     refresh: ImageRefresh,
 ) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
+    let manager = context.manager()?;
     let find = |planned: &ServicePlan| running.iter().find(|service| service.name == planned.service);
     let current = find(&system.routers).and_then(image_of);
-    let image = image::provide(deployment, current, refresh != ImageRefresh::None).await?;
-    let subnet = networks::provide(deployment, system).await?;
+    let image = image::provide(context, current, refresh != ImageRefresh::None).await?;
+    let subnet = networks::provide(context, system).await?;
     for config in &system.configs {
         create_config(manager, config).await?;
     }
@@ -108,12 +108,12 @@ async fn bring_up(
     if let Some(routers) = find(&system.routers)
         && networks::lacks_any(manager, routers, system).await?
     {
-        bring_up_service(deployment, &connector, find(&connector), image.clone()).await?;
+        bring_up_service(context, &connector, find(&connector), image.clone()).await?;
     }
     let routers = system.routers_behind(&subnet);
-    bring_up_service(deployment, &routers, find(&routers), image.clone()).await?;
+    bring_up_service(context, &routers, find(&routers), image.clone()).await?;
     if let Some(found) = manager.service(&connector.service).await? {
-        services::remove(deployment, &found.name, &found.id).await?;
+        services::remove(context, &found.name, &found.id).await?;
     }
     let mut listeners = Vec::new();
     for listener in system.listeners.values() {
@@ -122,20 +122,20 @@ async fn bring_up(
         let image = match kept.and_then(image_of).filter(|former| *former != image) {
             Some(former) => {
                 if refresh == ImageRefresh::Routers {
-                    note_former_image(deployment, listener);
+                    note_former_image(context, listener);
                 }
-                image::provide(deployment, Some(former), false).await?
+                image::provide(context, Some(former), false).await?
             }
             None => image.clone(),
         };
-        listeners.push(bring_up_service(deployment, listener, find(listener), image));
+        listeners.push(bring_up_service(context, listener, find(listener), image));
     }
     try_join_all(listeners).await?;
     let wanted: BTreeSet<&str> = system.services().map(|planned| planned.service.as_str()).collect();
     for service in running.iter().filter(|service| !wanted.contains(service.name.as_str())) {
-        services::remove(deployment, &service.name, &service.id).await?;
+        services::remove(context, &service.name, &service.id).await?;
     }
-    networks::remove_own_if_unused(deployment, system).await?;
+    networks::remove_own_if_unused(context, system).await?;
     for config in manager.configs(&[&system_label()]).await? {
         if system.configs.iter().any(|wanted| wanted.name == config.name) {
             continue;
@@ -149,12 +149,12 @@ async fn bring_up(
     Ok(())
 }
 
-fn note_former_image(deployment: &Deployment, listener: &ServicePlan) {
+fn note_former_image(context: &StepContext, listener: &ServicePlan) {
     let message = format!(
         "`{}` keeps its image, because a replacement closes its port for a moment (`hoist up --pull --force-recreate` replaces it)",
         listener.service
     );
-    deployment.events.emit(Event::Note { message, place: None });
+    context.events.emit(Event::Note { message, place: None });
 }
 
 /// Creates a config. Its name is predictable, so an existing one must have the same content.
@@ -187,7 +187,7 @@ fn is_up_to_date(running: &ObservedService, planned: &ServicePlan) -> bool {
 
 /// Creates or updates a system service, and waits until it is up.
 pub(super) async fn bring_up_service(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     running: Option<&ObservedService>,
     image: ImageName,
@@ -197,21 +197,21 @@ pub(super) async fn bring_up_service(
         ..planned.clone()
     };
     match running {
-        None => services::create(deployment, &planned).await,
+        None => services::create(context, &planned).await,
         Some(service) if is_up_to_date(service, &planned) && image_of(service) == planned.exact_image => {
-            converge::converge(deployment, &planned, &service.id, &BTreeSet::new()).await
+            converge::converge(context, &planned, &service.id, &BTreeSet::new()).await
         }
-        Some(service) => services::update(deployment, &planned, &service.id).await,
+        Some(service) => services::update(context, &planned, &service.id).await,
     }
 }
 
-async fn remove_all(deployment: &Deployment, running: &[ObservedService]) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
+async fn remove_all(context: &StepContext, running: &[ObservedService]) -> Result<(), StepError> {
+    let manager = context.manager()?;
     let removed = running.iter();
-    try_join_all(removed.map(|service| services::remove(deployment, &service.name, &service.id))).await?;
-    networks::remove(deployment, |_| true).await?;
+    try_join_all(removed.map(|service| services::remove(context, &service.name, &service.id))).await?;
+    networks::remove(context, |_| true).await?;
     for config in manager.configs(&[&system_label()]).await? {
-        remove_resource::remove_when_unused(deployment, || manager.remove_config(&config.id)).await?;
+        remove_resource::remove_when_unused(context, || manager.remove_config(&config.id)).await?;
     }
     Ok(())
 }

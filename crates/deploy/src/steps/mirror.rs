@@ -13,11 +13,11 @@ use std::path::{Path, PathBuf};
 use futures_util::future::{join_all, try_join_all};
 
 use self::manifest::{Manifest, PRIVATE};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::Event;
 use crate::state::contents::Contents;
 use crate::state::contents::bind_sources::{BindSource, FileEntry, base_folder};
+use crate::step_context::StepContext;
 use crate::steps::container_files::empty;
 use hoist_engine::local_files::{FileKind, FileState, below};
 use hoist_engine::observation::ObservedSource;
@@ -84,28 +84,28 @@ async fn hosts_with(engines: &[&Engine], path: &str) -> Result<BTreeSet<String>,
 }
 
 /// Updates the copies of one source on all these hosts at the same time.
-pub(crate) async fn update(deployment: &Deployment, name: &Path, hosts: &[String]) -> Result<(), StepError> {
-    let Some(source) = deployment.contents.sources.get(name) else {
+pub(crate) async fn update(context: &StepContext, name: &Path, hosts: &[String]) -> Result<(), StepError> {
+    let Some(source) = context.contents.sources.get(name) else {
         return Ok(());
     };
     // A host that could not be prepared is reported elsewhere.
     let updates: Vec<_> = hosts
         .iter()
-        .filter_map(|host| Some(update_host(deployment, deployment.engine(host).ok()?, name, source)))
+        .filter_map(|host| Some(update_host(context, context.engine(host).ok()?, name, source)))
         .collect();
     join_all(updates).await.into_iter().collect()
 }
 
 async fn update_host(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     name: &Path,
     source: &BindSource,
 ) -> Result<(), StepError> {
-    let (root, inner) = place(&deployment.project.name, name);
+    let (root, inner) = place(&context.project.name, name);
     let folder = engine.open_folder(&root, true).await?;
     let update = MirrorUpdate {
-        deployment,
+        context,
         engine,
         folder: &folder,
         parent: &split(name).0,
@@ -120,7 +120,7 @@ async fn update_host(
 
 /// The update of one source on one host.
 struct MirrorUpdate<'a> {
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     engine: &'a Engine,
     folder: &'a HostFolder,
     /// The `..` at the start of the source. All names are relative to that folder.
@@ -160,7 +160,7 @@ impl MirrorUpdate<'_> {
     /// Former versions of Hoist mounted that path, and a copy would hide what containers wrote
     /// there.
     async fn link_existing_data(&self, manifest: &mut Manifest) -> Result<(), EngineError> {
-        let original = below(base_folder(&self.deployment.project.directory, self.parent), self.name);
+        let original = below(base_folder(&self.context.project.directory, self.parent), self.name);
         let (text, copy) = (original.display().to_string(), below(TREE, self.name));
         if !self.engine.has_path(&text).await? {
             if manifest.linked.contains(self.name) && !self.engine.has_path(&self.on_host(self.name)).await? {
@@ -184,7 +184,7 @@ impl MirrorUpdate<'_> {
                 self.folder.write(&[empty(copy.display().to_string(), 0o600)]).await?;
                 self.folder.link(&copy, &original).await?;
             }
-            self.deployment.events.emit(Event::Warning {
+            self.context.events.emit(Event::Warning {
                 message: format!(
                     "`{}` is not copied to {}: containers use the existing `{text}` of that host",
                     shown(&below(self.parent, self.name)),
@@ -205,7 +205,7 @@ impl MirrorUpdate<'_> {
         manifest.write(self.folder).await?;
         // In reverse order, the content of a folder is handled before the folder itself.
         for (name, new) in changes.iter().rev() {
-            self.deployment.check_interrupt()?;
+            self.context.check_interrupt()?;
             let copy = below(TREE, name);
             let goes_with_parent = name
                 .parent()
@@ -260,7 +260,7 @@ impl MirrorUpdate<'_> {
     }
 
     fn on_host(&self, name: &Path) -> String {
-        on_host(&self.deployment.project.name, &below(self.parent, name))
+        on_host(&self.context.project.name, &below(self.parent, name))
     }
 
     fn conflict(&self, name: &Path) -> StepError {
@@ -285,32 +285,24 @@ fn is_replaceable(found: &FileState, name: &Path, manifest: &Manifest, changes: 
 
 /// Deletes the copies of a project that no longer runs, except those that may hold data. Skips the
 /// `deleted` hosts, on which nothing stays.
-pub(crate) async fn remove(
-    deployment: &Deployment,
-    observed: &Observation,
-    deleted: &[&str],
-) -> Result<(), EngineError> {
-    let mut engines = answering(&deployment.engines, observed);
+pub(crate) async fn remove(context: &StepContext, observed: &Observation, deleted: &[&str]) -> Result<(), EngineError> {
+    let mut engines = answering(&context.engines, observed);
     engines.retain(|engine| !deleted.contains(&engine.name.as_str()));
-    remove_below(deployment, &engines, Path::new("")).await?;
-    let hosts = hosts_with(
-        &engines,
-        &format!("{}/{PARENTS}", host_folder(&deployment.project.name)),
-    )
-    .await?;
+    remove_below(context, &engines, Path::new("")).await?;
+    let hosts = hosts_with(&engines, &format!("{}/{PARENTS}", host_folder(&context.project.name))).await?;
     engines.retain(|engine| hosts.contains(&engine.name));
     for level in 1..=PARENT_LEVELS {
-        remove_below(deployment, &engines, Path::new(&"../".repeat(level))).await?;
+        remove_below(context, &engines, Path::new(&"../".repeat(level))).await?;
     }
     Ok(())
 }
 
-async fn remove_below(deployment: &Deployment, engines: &[&Engine], parent: &Path) -> Result<(), EngineError> {
-    let project = &deployment.project.name;
+async fn remove_below(context: &StepContext, engines: &[&Engine], parent: &Path) -> Result<(), EngineError> {
+    let project = &context.project.name;
     let root = &place(project, parent).0;
     let hosts = hosts_with(engines, &format!("{root}/{PRIVATE}")).await?;
     let removals = hosts.iter().map(|host| async move {
-        let folder = deployment.engine(host)?.open_folder(root, true).await?;
+        let folder = context.engine(host)?.open_folder(root, true).await?;
         let kept = remove_unwritten(&folder).await;
         folder.close().await.and(kept)
     });
@@ -324,7 +316,7 @@ async fn remove_below(deployment: &Deployment, engines: &[&Engine], parent: &Pat
             shown(&name),
             on_host(project, &name)
         );
-        deployment.events.emit(Event::Note { message, place: None });
+        context.events.emit(Event::Note { message, place: None });
     }
     Ok(())
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use hoist_engine::{Engine, EngineError, RetryPolicy, models, retry};
 use hoist_plan::NetworkPlan;
 
@@ -30,18 +30,18 @@ const COPY_REMOVED: RetryPolicy = RetryPolicy {
 };
 
 /// Creates a network and waits until containers can use it.
-pub(crate) async fn create(deployment: &Deployment, network: &NetworkPlan) -> Result<(), StepError> {
+pub(crate) async fn create(context: &StepContext, network: &NetworkPlan) -> Result<(), StepError> {
     let engine = match &network.host {
-        Some(host) => deployment.engine(host)?,
-        None => deployment.manager()?,
+        Some(host) => context.engine(host)?,
+        None => context.manager()?,
     };
     if let (Some(former), None) = (&network.replaces, &network.host) {
-        wait_until_removed(deployment, &network.name, former).await?;
+        wait_until_removed(context, &network.name, former).await?;
     }
     match engine.create_network(network.request.clone()).await {
         // The cluster accepts any `ipam`, and checks it afterwards.
         Ok(id) if network.host.is_none() && network.request.ipam.is_some() => {
-            wait_until_allocated(deployment, &network.name, &id).await
+            wait_until_allocated(context, &network.name, &id).await
         }
         Ok(_) => Ok(()),
         // Another process created it in the meantime, which is fine.
@@ -51,10 +51,10 @@ pub(crate) async fn create(deployment: &Deployment, network: &NetworkPlan) -> Re
 }
 
 /// Waits until no host has a copy of a removed network, which would still have its name.
-async fn wait_until_removed(deployment: &Deployment, name: &str, id: &str) -> Result<(), StepError> {
-    let wait = deployment.wait(LIMIT, PAUSE);
+async fn wait_until_removed(context: &StepContext, name: &str, id: &str) -> Result<(), StepError> {
+    let wait = context.wait(LIMIT, PAUSE);
     loop {
-        let queries = deployment.engines.hosts.iter().map(|(host, engine)| async move {
+        let queries = context.engines.hosts.iter().map(|(host, engine)| async move {
             let found = engine.with_timeout(ANSWER).inspect_network(id).await;
             found.is_ok().then(|| host.clone())
         });
@@ -69,9 +69,9 @@ async fn wait_until_removed(deployment: &Deployment, name: &str, id: &str) -> Re
 }
 
 /// Waits until the cluster has assigned the subnets of a network. Until then, it reports no driver.
-async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> Result<(), StepError> {
-    let wait = deployment.wait(LIMIT, PAUSE);
-    let manager = deployment.manager()?;
+async fn wait_until_allocated(context: &StepContext, name: &str, id: &str) -> Result<(), StepError> {
+    let wait = context.wait(LIMIT, PAUSE);
+    let manager = context.manager()?;
     // Later steps report a manager that does not answer.
     while let Ok(found) = manager.inspect_network(id).await
         && found.driver.unwrap_or_default().is_empty()
@@ -86,8 +86,8 @@ async fn wait_until_allocated(deployment: &Deployment, name: &str, id: &str) -> 
 
 /// Starts a container. Tries again if its host removes the copy of a network at the same time, as
 /// after the removal of the container that it replaces.
-pub(crate) async fn start_container(deployment: &Deployment, engine: &Engine, id: &str) -> Result<(), EngineError> {
-    let in_cluster = deployment.engines.manager.is_some();
+pub(crate) async fn start_container(context: &StepContext, engine: &Engine, id: &str) -> Result<(), EngineError> {
+    let in_cluster = context.engines.manager.is_some();
     if in_cluster {
         wait_for_unused_copies(engine, id).await?;
     }

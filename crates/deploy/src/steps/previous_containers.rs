@@ -12,9 +12,9 @@ use futures_util::FutureExt;
 
 use super::batches;
 use super::containers::{self, ExistingContainer, StartedContainer};
-use crate::deployment::Deployment;
 use crate::error::{RestoredReplicas, StepError};
 use crate::event::{Event, ServiceProgress};
+use crate::step_context::StepContext;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{Health, ObservedContainer, SetAside};
 use hoist_engine::{Observation, labels, models, observe};
@@ -34,24 +34,24 @@ const PLACEHOLDER_LABELS: [&str; 8] = [
 ];
 
 /// Confirms an upgrade by removing the previous containers.
-pub(crate) async fn confirm(deployment: &Deployment, observed: &Observation, service: &str) -> Result<(), StepError> {
-    if remove_set_aside(deployment, observed, service).await? > 0 {
-        deployment.report_progress(service, ServiceProgress::Confirmed);
+pub(crate) async fn confirm(context: &StepContext, observed: &Observation, service: &str) -> Result<(), StepError> {
+    if remove_set_aside(context, observed, service).await? > 0 {
+        context.report_progress(service, ServiceProgress::Confirmed);
     }
     Ok(())
 }
 
 /// Removes the containers that were set aside during a successful update.
-pub(crate) async fn forget_containers(deployment: &Deployment, service: &str) -> Result<(), StepError> {
-    let observed = observe::observe(&deployment.engines, &deployment.project.name, &[], None).await?;
-    remove_set_aside(deployment, &observed, service).await.map(drop)
+pub(crate) async fn forget_containers(context: &StepContext, service: &str) -> Result<(), StepError> {
+    let observed = observe::observe(&context.engines, &context.project.name, &[], None).await?;
+    remove_set_aside(context, &observed, service).await.map(drop)
 }
 
 /// Removes the containers that were set aside and returns their number.
-async fn remove_set_aside(deployment: &Deployment, observed: &Observation, service: &str) -> Result<usize, StepError> {
+async fn remove_set_aside(context: &StepContext, observed: &Observation, service: &str) -> Result<usize, StepError> {
     let mut removed = 0;
     for kept in set_aside(observed, service) {
-        containers::remove(deployment, deployment.engine(&kept.host)?, &kept.id, None).await?;
+        containers::remove(context, context.engine(&kept.host)?, &kept.id, None).await?;
         removed += 1;
     }
     Ok(removed)
@@ -59,12 +59,12 @@ async fn remove_set_aside(deployment: &Deployment, observed: &Observation, servi
 
 /// Restores the previous containers after a failed update, and returns the error to report.
 pub(crate) async fn roll_back_failed(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     replacements: &[ContainerReplacement],
     failure: StepError,
 ) -> StepError {
-    let observe_now = || observe::observe(&deployment.engines, &deployment.project.name, &[], None);
+    let observe_now = || observe::observe(&context.engines, &context.project.name, &[], None);
     let back = async {
         // The update may have stopped a container without setting it aside, or not have reached one
         // that was stopped before.
@@ -77,18 +77,18 @@ pub(crate) async fn roll_back_failed(
         // These come first, because the rollback stops the new containers, which may be all that serves.
         for found in observed.containers.iter().filter(should_run) {
             // One that needs the port of a new container gets another attempt below.
-            if let Err(StepError::Interrupted) = start_previous(deployment, service, found).await {
+            if let Err(StepError::Interrupted) = start_previous(context, service, found).await {
                 return Err(StepError::Interrupted);
             }
         }
-        roll_back(deployment, &observed, service).await?;
+        roll_back(context, &observed, service).await?;
         let observed = observe_now().await?;
         let stopped: Vec<&ObservedContainer> = observed.containers.iter().filter(should_run).collect();
         if stopped.is_empty() {
             return Ok(restored_replicas(&observed, service));
         }
         for found in stopped {
-            start_previous(deployment, service, found).await?;
+            start_previous(context, service, found).await?;
         }
         Ok(restored_replicas(&observe_now().await?, service))
     };
@@ -129,12 +129,12 @@ pub(crate) fn restored_replicas(observed: &Observation, service: &str) -> Restor
 
 /// Restores the previous containers at the pace of the service's `rollback_config`. Removes new
 /// containers without a predecessor.
-pub(crate) async fn roll_back(deployment: &Deployment, observed: &Observation, service: &str) -> Result<(), StepError> {
+pub(crate) async fn roll_back(context: &StepContext, observed: &Observation, service: &str) -> Result<(), StepError> {
     let mut kept: Vec<&ObservedContainer> = set_aside(observed, service).collect();
     if kept.is_empty() {
         return Ok(());
     }
-    deployment.report_progress(service, ServiceProgress::RollingBack);
+    context.report_progress(service, ServiceProgress::RollingBack);
     let now = || {
         let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
         observed.replica_containers().filter(own)
@@ -149,15 +149,15 @@ pub(crate) async fn roll_back(deployment: &Deployment, observed: &Observation, s
         };
         let mut same_number = now().filter(|found| found.index() == before.index());
         if !aside.is_placeholder {
-            changes.push(restore_previous(deployment, service, before, aside, same_number.collect()).boxed());
+            changes.push(restore_previous(context, service, before, aside, same_number.collect()).boxed());
         } else if let Some(renamed) = same_number.find(|found| found.host == before.host && !is_new(found, &kept))
             && !is_up(renamed)
             && kept.iter().filter(|other| other.index() == before.index()).count() == 1
         {
-            changes.push(start_previous(deployment, service, renamed).boxed());
+            changes.push(start_previous(context, service, renamed).boxed());
         }
     }
-    batches::carry_out(deployment, service, &pace(deployment, &kept), changes).await?;
+    batches::carry_out(context, service, &pace(context, &kept), changes).await?;
     if !observed.unreachable.is_empty() {
         // The predecessor of a new container may be on a host that is down.
         return Ok(());
@@ -168,31 +168,31 @@ pub(crate) async fn roll_back(deployment: &Deployment, observed: &Observation, s
         |found: &ObservedContainer| now().any(|other| other.index() == found.index() && !is_new(other, &kept));
     // The upgrade has not replaced containers that still have the old definition.
     for more in now().filter(|found| is_new(found, &kept) && (!existed_before(found) || is_restored(found))) {
-        containers::remove(deployment, deployment.engine(&more.host)?, &more.id, None).await?;
+        containers::remove(context, context.engine(&more.host)?, &more.id, None).await?;
     }
     for before in &kept {
         if let Some(aside) = SetAside::read(&before.name) {
-            let (engine, name) = (deployment.engine(&before.host)?, placeholder_name(&aside));
+            let (engine, name) = (context.engine(&before.host)?, placeholder_name(&aside));
             unless_missing(engine.remove_container(&name, true, true).await)?;
         }
     }
-    deployment.report_progress(service, ServiceProgress::RolledBack);
+    context.report_progress(service, ServiceProgress::RolledBack);
     Ok(())
 }
 
 /// Removes the new containers of a replica and starts the previous one again.
 async fn restore_previous(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     before: &ObservedContainer,
     aside: SetAside,
     after: Vec<&ObservedContainer>,
 ) -> Result<StartedContainer, StepError> {
-    create_placeholder(deployment, before, &aside).await?;
+    create_placeholder(context, before, &aside).await?;
     for after in after {
-        containers::remove(deployment, deployment.engine(&after.host)?, &after.id, None).await?;
+        containers::remove(context, context.engine(&after.host)?, &after.id, None).await?;
     }
-    containers::restore(deployment, service, before, &aside).await?;
+    containers::restore(context, service, before, &aside).await?;
     Ok(StartedContainer {
         host: before.host.clone(),
         id: before.id.clone(),
@@ -201,7 +201,7 @@ async fn restore_previous(
 
 /// Starts a previous container that has its own name.
 async fn start_previous(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     previous: &ObservedContainer,
 ) -> Result<StartedContainer, StepError> {
@@ -211,7 +211,7 @@ async fn start_previous(
         id: previous.id.clone(),
         must_be: Readiness::Running,
     };
-    containers::start(deployment, &target).await?;
+    containers::start(context, &target).await?;
     Ok(StartedContainer {
         host: target.host,
         id: target.id,
@@ -219,7 +219,7 @@ async fn start_previous(
 }
 
 async fn create_placeholder(
-    deployment: &Deployment,
+    context: &StepContext,
     before: &ObservedContainer,
     aside: &SetAside,
 ) -> Result<(), StepError> {
@@ -236,7 +236,7 @@ async fn create_placeholder(
         }),
         ..Default::default()
     };
-    let engine = deployment.engine(&before.host)?;
+    let engine = context.engine(&before.host)?;
     match engine.create_container(&placeholder_name(aside), None, body).await {
         // An earlier run has created it, or the image is gone. The rollback itself needs no image.
         Err(error) if error.is_conflict() || error.is_not_found() => Ok(()),
@@ -258,7 +258,7 @@ fn is_up(found: &ObservedContainer) -> bool {
 
 /// Returns the rollback pace from the labels of the previous containers. If it cannot be read, uses
 /// the default, because a rollback must not fail for this reason.
-fn pace(deployment: &Deployment, kept: &[&ObservedContainer]) -> UpdatePace {
+fn pace(context: &StepContext, kept: &[&ObservedContainer]) -> UpdatePace {
     let mut texts = kept
         .iter()
         .filter_map(|before| before.labels.get(labels::ROLLBACK_PACE));
@@ -266,7 +266,7 @@ fn pace(deployment: &Deployment, kept: &[&ObservedContainer]) -> UpdatePace {
         return UpdatePace::default();
     };
     serde_json::from_str(text).unwrap_or_else(|error| {
-        deployment.events.emit(Event::Warning {
+        context.events.emit(Event::Warning {
             message: format!(
                 "cannot read `rollback_config` of the previous version, rolling back one replica at a time: {error}"
             ),

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, EngineError, labels};
@@ -79,9 +79,9 @@ pub(crate) async fn of_service(
 }
 
 /// Removes the configs with previous versions of a service.
-pub(crate) async fn remove(deployment: &Deployment, service: &str) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
-    let project = format!("{}={}", labels::PROJECT, deployment.project.name);
+pub(crate) async fn remove(context: &StepContext, service: &str) -> Result<(), StepError> {
+    let manager = context.manager()?;
+    let project = format!("{}={}", labels::PROJECT, context.project.name);
     let kept = format!("{}={service}", labels::KEPT);
     for config in manager.configs(&[&project, &kept]).await? {
         unless_missing(manager.remove_config(&config.id).await)?;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{Event, ResourceKind, ResourceProgress};
+use crate::step_context::StepContext;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -25,40 +25,29 @@ const LONG_PAUSE: Duration = Duration::from_secs(1);
 const UNUSED: Duration = Duration::from_secs(20);
 
 /// Removes a network of one engine or of the whole cluster.
-pub(crate) async fn network(
-    deployment: &Deployment,
-    host: Option<&str>,
-    name: &str,
-    id: &str,
-) -> Result<(), StepError> {
+pub(crate) async fn network(context: &StepContext, host: Option<&str>, name: &str, id: &str) -> Result<(), StepError> {
     let (engine, what) = match host {
-        Some(host) => (deployment.engine(host)?, RemovableResource::Network { id }),
-        None => (deployment.manager()?, RemovableResource::ClusterNetwork { id }),
+        Some(host) => (context.engine(host)?, RemovableResource::Network { id }),
+        None => (context.manager()?, RemovableResource::ClusterNetwork { id }),
     };
-    remove(deployment, engine, what, name).await
+    remove(context, engine, what, name).await
 }
 
 /// Removes a volume and its data.
-pub(crate) async fn volume(deployment: &Deployment, host: &str, name: &str) -> Result<(), StepError> {
-    remove(
-        deployment,
-        deployment.engine(host)?,
-        RemovableResource::Volume { name },
-        name,
-    )
-    .await
+pub(crate) async fn volume(context: &StepContext, host: &str, name: &str) -> Result<(), StepError> {
+    remove(context, context.engine(host)?, RemovableResource::Volume { name }, name).await
 }
 
 /// Removes an anonymous volume, unless another container uses it (`volumes_from`). `mount` is its
 /// name in messages: `CONTAINER:PATH`.
 pub(crate) async fn anonymous_volume(
-    deployment: &Deployment,
+    context: &StepContext,
     host: &str,
     name: &str,
     mount: &str,
 ) -> Result<(), StepError> {
-    match deployment.engine(host)?.remove_volume(name, false).await {
-        Ok(()) => deployment.events.emit(Event::Resource {
+    match context.engine(host)?.remove_volume(name, false).await {
+        Ok(()) => context.events.emit(Event::Resource {
             kind: ResourceKind::Volume,
             name: mount.to_owned(),
             progress: ResourceProgress::Removed,
@@ -133,7 +122,7 @@ enum Users {
 }
 
 async fn remove(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     what: RemovableResource<'_>,
     name: &str,
@@ -143,7 +132,7 @@ async fn remove(
         RemovableResource::Network { .. } | RemovableResource::ClusterNetwork { .. } => ResourceKind::Network,
     };
     let report_progress = |progress| {
-        deployment.events.emit(Event::Resource {
+        context.events.emit(Event::Resource {
             kind,
             name: name.to_owned(),
             progress,
@@ -151,7 +140,7 @@ async fn remove(
     };
     report_progress(ResourceProgress::Removing);
     let wait = |user: &str| report_progress(ResourceProgress::InUse { by: user.to_owned() });
-    match remove_once_unused(deployment, || what.remove(engine), || what.users(engine), wait).await? {
+    match remove_once_unused(context, || what.remove(engine), || what.users(engine), wait).await? {
         RemovalOutcome::Removed => report_progress(ResourceProgress::Removed),
         RemovalOutcome::Used(user) => report_progress(ResourceProgress::Kept {
             reason: format!("{user} uses it"),
@@ -160,7 +149,7 @@ async fn remove(
             report_progress(ResourceProgress::Kept {
                 reason: "its engine does not release it".to_owned(),
             });
-            deployment.events.emit(Event::Warning {
+            context.events.emit(Event::Warning {
                 message: format!("{} does not remove `{name}`, although nothing uses it", engine.name),
                 hint: Some("restart this Docker Engine, and run the command again".to_owned()),
             });
@@ -177,13 +166,13 @@ fn stays(user: &ObservedContainer) -> bool {
 
 /// Removes an object that stopping replicas may still use. Retries while the engine reports it as
 /// in use.
-pub(crate) async fn remove_when_unused<F, Removing>(deployment: &Deployment, remove: F) -> Result<(), StepError>
+pub(crate) async fn remove_when_unused<F, Removing>(context: &StepContext, remove: F) -> Result<(), StepError>
 where
     F: FnMut() -> Removing,
     Removing: Future<Output = Result<(), EngineError>>,
 {
     let unknown = || std::future::ready(Ok(Users::Unknown));
-    remove_once_unused(deployment, remove, unknown, |_| {}).await.map(drop)
+    remove_once_unused(context, remove, unknown, |_| {}).await.map(drop)
 }
 
 /// The outcome of a removal.
@@ -198,7 +187,7 @@ enum RemovalOutcome {
 /// Removes an object like [`remove_when_unused`], unless something else uses it permanently, or the
 /// engine does not release it. `wait` gets each user that has to stop first.
 async fn remove_once_unused<Removing, Search>(
-    deployment: &Deployment,
+    context: &StepContext,
     mut remove: impl FnMut() -> Removing,
     users: impl Fn() -> Search,
     wait: impl Fn(&str),
@@ -213,18 +202,18 @@ where
         match remove().await {
             Ok(()) => return Ok(RemovalOutcome::Removed),
             Err(error) if error.is_not_found() => return Ok(RemovalOutcome::Removed),
-            Err(error) if error.is_in_use() && started.elapsed() < deployment.timeout => {}
+            Err(error) if error.is_in_use() && started.elapsed() < context.timeout => {}
             Err(error) => return Err(error.into()),
         }
         if started.elapsed() < LETTING_GO {
-            deployment.pause(PAUSE).await?;
+            context.pause(PAUSE).await?;
             continue;
         }
         match users().await? {
             Users::Staying(user) => return Ok(RemovalOutcome::Used(user)),
             // The last user may have gone since the last attempt.
             Users::None { .. } if !was_unused => was_unused = true,
-            Users::None { timeout } if started.elapsed() > timeout.min(deployment.timeout / 2) => {
+            Users::None { timeout } if started.elapsed() > timeout.min(context.timeout / 2) => {
                 return Ok(RemovalOutcome::Held);
             }
             Users::Leaving(user) if user != awaited => {
@@ -233,6 +222,6 @@ where
             }
             Users::Leaving(_) | Users::None { .. } | Users::Unknown => {}
         }
-        deployment.pause(LONG_PAUSE).await?;
+        context.pause(LONG_PAUSE).await?;
     }
 }

@@ -1,9 +1,9 @@
 //! Scales or removes running services, independently of the Compose file.
 
 use super::{containers, services};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use crate::wait::condition::at_most;
 use hoist_engine::observation::{ObservedContainer, ObservedService};
 use hoist_engine::{Observation, labels};
@@ -14,14 +14,14 @@ use hoist_plan::{ServicePlan, replacement};
 /// Also removes the service's labels of a rolling upgrade, unless it `still_replaces` another
 /// service.
 pub(crate) async fn down(
-    deployment: &Deployment,
+    context: &StepContext,
     observed: &Observation,
     service: &str,
     replicas: u64,
     still_replaces: bool,
 ) -> Result<(), StepError> {
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
-    deployment.report_progress(service, ServiceProgress::Updating);
+    context.report_progress(service, ServiceProgress::Updating);
     for found in observed
         .services
         .iter()
@@ -31,8 +31,8 @@ pub(crate) async fn down(
             current.replicas?;
             Some(replacement::scaled_down(&current.spec, replicas, still_replaces))
         };
-        deployment.manager()?.modify_service(&found.id, scaled).await?;
-        deployment.wait_for_tasks(service, at_most(&found.id, replicas)).await?;
+        context.manager()?.modify_service(&found.id, scaled).await?;
+        context.wait_for_tasks(service, at_most(&found.id, replicas)).await?;
     }
     let mut surplus: Vec<&ObservedContainer> = observed
         .replica_containers()
@@ -43,9 +43,9 @@ pub(crate) async fn down(
         .into_iter()
         .skip(usize::try_from(replicas).unwrap_or(usize::MAX))
     {
-        containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;
+        containers::remove(context, context.engine(&found.host)?, &found.id, None).await?;
     }
-    deployment.report_progress(
+    context.report_progress(
         service,
         ServiceProgress::Running {
             replicas,
@@ -57,7 +57,7 @@ pub(crate) async fn down(
 
 /// Scales a Swarm service up and waits until its replicas are up. Does nothing for containers.
 pub(crate) async fn up(
-    deployment: &Deployment,
+    context: &StepContext,
     observed: &Observation,
     service: &str,
     replicas: u64,
@@ -70,24 +70,24 @@ pub(crate) async fn up(
     if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
         replicated.replicas = i64::try_from(replicas).ok();
     }
-    services::update(deployment, &ServicePlan::from_previous_spec(service, spec), &found.id).await
+    services::update(context, &ServicePlan::from_previous_spec(service, spec), &found.id).await
 }
 
 /// Removes a service with all its replicas.
-pub(crate) async fn remove(deployment: &Deployment, observed: &Observation, service: &str) -> Result<(), StepError> {
+pub(crate) async fn remove(context: &StepContext, observed: &Observation, service: &str) -> Result<(), StepError> {
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
     for found in observed
         .services
         .iter()
         .filter(|found| own(found.labels.get(labels::SERVICE)))
     {
-        services::remove(deployment, service, &found.id).await?;
+        services::remove(context, service, &found.id).await?;
     }
     for found in observed
         .replica_containers()
         .filter(|found| own(found.labels.get(labels::SERVICE)))
     {
-        containers::remove(deployment, deployment.engine(&found.host)?, &found.id, None).await?;
+        containers::remove(context, context.engine(&found.host)?, &found.id, None).await?;
     }
     Ok(())
 }

@@ -10,9 +10,9 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::{object_ids, previous_version};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use crate::wait::condition::{at_most, is_alive};
 use crate::wait::converge::{converge, converge_new};
 use crate::wait::swarm_update;
@@ -27,15 +27,15 @@ use hoist_plan::swarm::replicas;
 const UPDATE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Creates a service and waits until it is up.
-pub(crate) fn create<'a>(deployment: &'a Deployment, planned: &'a ServicePlan) -> BoxFuture<'a, Result<(), StepError>> {
+pub(crate) fn create<'a>(context: &'a StepContext, planned: &'a ServicePlan) -> BoxFuture<'a, Result<(), StepError>> {
     Box::pin(async move {
-        deployment.report_progress(&planned.service, ServiceProgress::Creating);
-        let manager = deployment.manager()?;
-        let mut spec = with_image(deployment, planned);
+        context.report_progress(&planned.service, ServiceProgress::Creating);
+        let manager = context.manager()?;
+        let mut spec = with_image(context, planned);
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
-        let credentials = deployment.credentials.for_service(&spec).await;
+        let credentials = context.credentials.for_service(&spec).await;
         // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
-        deployment.check_interrupt()?;
+        context.check_interrupt()?;
         let id = match manager.create_service(spec.clone(), &credentials).await {
             Ok(id) => id,
             Err(error) if error.is_conflict() => {
@@ -56,26 +56,26 @@ pub(crate) fn create<'a>(deployment: &'a Deployment, planned: &'a ServicePlan) -
                         log: Vec::new(),
                     });
                 }
-                return update(deployment, planned, &found.id).await;
+                return update(context, planned, &found.id).await;
             }
             Err(error) => return Err(error.into()),
         };
-        converge_new(deployment, planned, &id).await
+        converge_new(context, planned, &id).await
     })
 }
 
 /// Updates a service and waits until the new replicas are up and the old ones have stopped.
 pub(crate) fn update<'a>(
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     planned: &'a ServicePlan,
     id: &'a str,
 ) -> BoxFuture<'a, Result<(), StepError>> {
     Box::pin(async move {
-        deployment.report_progress(&planned.service, ServiceProgress::Updating);
-        let manager = deployment.manager()?;
-        let mut spec = with_image(deployment, planned);
+        context.report_progress(&planned.service, ServiceProgress::Updating);
+        let manager = context.manager()?;
+        let mut spec = with_image(context, planned);
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
-        let credentials = deployment.credentials.for_service(&spec).await;
+        let credentials = context.credentials.for_service(&spec).await;
         let before = match manager.tasks_of(&[id]).await {
             // An earlier step removed the service, or someone else did. It is created again.
             Err(error) if error.is_not_found() => Vec::new(),
@@ -86,33 +86,33 @@ pub(crate) fn update<'a>(
                 .iter()
                 .any(|task| is_alive(task) && task.state < TaskState::Running)
         {
-            wait_before_scaling(deployment, planned, &spec, id).await?;
+            wait_before_scaling(context, planned, &spec, id).await?;
         }
         let change = |current| new_definition(manager, planned, &spec, current);
         let changed = manager.try_modify_service(id, &credentials, change).await?;
         let ServiceChange::Changed(former) = changed else {
             if matches!(changed, ServiceChange::Unchanged) {
-                deployment.check_interrupt()?;
+                context.check_interrupt()?;
                 // Swarm cannot change the mode of a service.
-                remove(deployment, &planned.service, id).await?;
+                remove(context, &planned.service, id).await?;
             }
-            return create(deployment, planned).await;
+            return create(context, planned).await;
         };
         let replaces =
             planned.force || replicas::is_job(&spec) || differs(former.spec.task_template, spec.task_template);
         let old: BTreeSet<String> = match replaces {
             true => before.into_iter().map(|task| task.id).collect(),
-            false => left_over(deployment, id).await?,
+            false => left_over(context, id).await?,
         };
-        converge(deployment, planned, id, &old).await?;
+        converge(context, planned, id, &old).await?;
         if planned.in_service.is_some() {
             // A replica that exits during the monitoring period counts as failed, so wait for its end.
-            let finished = swarm_update::finished(deployment, &planned.service, id).await?;
+            let finished = swarm_update::finished(context, &planned.service, id).await?;
             if let Some(found) = finished.filter(swarm_update::is_rolled_back) {
-                return Err(swarm_update::explain(deployment, &planned.service, &found, None).await?);
+                return Err(swarm_update::explain(context, &planned.service, &found, None).await?);
             }
             // Not earlier: a rollback by the cluster restores the label that names an older config.
-            previous_version::remove_unused(manager, &deployment.project.name, Some(&planned.service)).await?;
+            previous_version::remove_unused(manager, &context.project.name, Some(&planned.service)).await?;
         }
         Ok(())
     })
@@ -123,12 +123,12 @@ pub(crate) fn update<'a>(
 /// Swarm restarts the update at each change. It then stops an old replica at once if its successor
 /// exists, healthy or not (*swarmkit, updater*: `useExistingTask`).
 async fn wait_before_scaling(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     spec: &models::ServiceSpec,
     id: &str,
 ) -> Result<(), StepError> {
-    let deadline = Instant::now() + UPDATE_LIMIT.min(deployment.timeout / 2);
+    let deadline = Instant::now() + UPDATE_LIMIT.min(context.timeout / 2);
     let disturbs = |current: ObservedService| {
         let order = current.spec.update_config.and_then(|update| update.order);
         current.update_state.as_deref() == Some("updating")
@@ -137,13 +137,13 @@ async fn wait_before_scaling(
             && !differs(current.spec.task_template, spec.task_template.clone())
     };
     let check = || async {
-        let current = deployment.manager()?.service(id).await?;
+        let current = context.manager()?.service(id).await?;
         Ok(match current.is_some_and(disturbs) && Instant::now() < deadline {
             true => Progress::Pending("an earlier update is still in progress".to_owned()),
             false => Progress::Ready(()),
         })
     };
-    deployment.wait_for(&planned.service, check).await
+    context.wait_for(&planned.service, check).await
 }
 
 /// Returns the planned definition with the values that depend on the current one. `None` if the
@@ -197,8 +197,8 @@ fn differs(now: Option<models::TaskSpec>, wanted: Option<models::TaskSpec>) -> b
 
 /// Returns the old tasks of an unfinished update: those that the cluster still has to replace. If
 /// there are any, includes ended tasks, because they do not belong to the new version.
-async fn left_over(deployment: &Deployment, id: &str) -> Result<BTreeSet<String>, StepError> {
-    let manager = deployment.manager()?;
+async fn left_over(context: &StepContext, id: &str) -> Result<BTreeSet<String>, StepError> {
+    let manager = context.manager()?;
     let Some(service) = manager.service(id).await? else {
         return Ok(BTreeSet::new());
     };
@@ -214,29 +214,29 @@ async fn left_over(deployment: &Deployment, id: &str) -> Result<BTreeSet<String>
 
 /// Waits until an unchanged service is up. Continues an update that the cluster has abandoned.
 pub(crate) fn wait_for<'a>(
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     planned: &'a ServicePlan,
     id: &'a str,
 ) -> BoxFuture<'a, Result<(), StepError>> {
     Box::pin(async move {
-        let old = left_over(deployment, id).await?;
-        converge(deployment, planned, id, &old).await?;
-        if old.is_empty() || left_over(deployment, id).await?.is_empty() {
+        let old = left_over(context, id).await?;
+        converge(context, planned, id, &old).await?;
+        if old.is_empty() || left_over(context, id).await?.is_empty() {
             return Ok(());
         }
         // A change that keeps the specification erases the state of a running update. If that update
         // then fails, it stops without being marked as paused (*swarmkit, updater*: `pauseUpdate`).
-        match deployment.manager()?.service(id).await? {
-            Some(found) if found.update_state.is_none() => update(deployment, planned, id).await,
+        match context.manager()?.service(id).await? {
+            Some(found) if found.update_state.is_none() => update(context, planned, id).await,
             _ => Ok(()),
         }
     })
 }
 
 /// Returns the specification with the exact image that an earlier step provided.
-pub(super) fn with_image(deployment: &Deployment, planned: &ServicePlan) -> models::ServiceSpec {
+pub(super) fn with_image(context: &StepContext, planned: &ServicePlan) -> models::ServiceSpec {
     let mut spec = planned.spec.clone();
-    let references = deployment
+    let references = context
         .references
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -254,13 +254,13 @@ pub(super) fn with_image(deployment: &Deployment, planned: &ServicePlan) -> mode
 
 /// Removes a service and waits until its replicas have stopped, which releases their ports,
 /// networks and volumes.
-pub(crate) async fn remove(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
-    deployment.report_progress(service, ServiceProgress::Removing);
-    let manager = deployment.manager()?;
+pub(crate) async fn remove(context: &StepContext, service: &str, id: &str) -> Result<(), StepError> {
+    context.report_progress(service, ServiceProgress::Removing);
+    let manager = context.manager()?;
     unless_missing(manager.remove_service(id).await)?;
-    deployment.only_waits();
+    context.only_waits();
     // Tasks exist longer than their service, until their containers have stopped.
-    deployment.wait_for_tasks(service, at_most(id, 0)).await?;
-    deployment.report_progress(service, ServiceProgress::Removed);
+    context.wait_for_tasks(service, at_most(id, 0)).await?;
+    context.report_progress(service, ServiceProgress::Removed);
     Ok(())
 }

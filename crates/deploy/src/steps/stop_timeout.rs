@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::deployment::Deployment;
+use crate::step_context::StepContext;
 use crate::wait::condition::{INTERVAL, is_alive};
 use hoist_engine::observation::{ObservedContainer, TaskState};
 
 /// Runs `work`. Meanwhile, kills each of these replicas that has not stopped within `timeout`.
 pub(crate) async fn during<T>(
-    deployment: &Deployment,
+    context: &StepContext,
     replicas: Vec<&ObservedContainer>,
     timeout: Option<Duration>,
     work: impl Future<Output = T>,
@@ -25,16 +25,16 @@ pub(crate) async fn during<T>(
     };
     tokio::select! {
         outcome = work => outcome,
-        never = kill_late(deployment, &replicas, timeout) => match never {},
+        never = kill_late(context, &replicas, timeout) => match never {},
     }
 }
 
-async fn kill_late(deployment: &Deployment, replicas: &[&ObservedContainer], timeout: Duration) -> Infallible {
+async fn kill_late(context: &StepContext, replicas: &[&ObservedContainer], timeout: Duration) -> Infallible {
     let mut stopping: HashMap<String, Instant> = HashMap::new();
     loop {
         tokio::time::sleep(INTERVAL).await;
         // Failed calls are repeated in the next round, and Swarm stops the replica in any case.
-        let tasks = deployment.tasks.since(Instant::now()).await.unwrap_or_default();
+        let tasks = context.tasks.since(Instant::now()).await.unwrap_or_default();
         for task in tasks.iter() {
             if is_alive(task)
                 && task.desired_state > TaskState::Running
@@ -42,7 +42,7 @@ async fn kill_late(deployment: &Deployment, replicas: &[&ObservedContainer], tim
                 && let Some(late) = replicas
                     .iter()
                     .find(|found| task.container_id.as_ref() == Some(&found.id))
-                && let Ok(engine) = deployment.engine(&late.host)
+                && let Ok(engine) = context.engine(&late.host)
             {
                 let _ = engine.kill_container(&late.id, "KILL").await;
             }

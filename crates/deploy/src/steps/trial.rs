@@ -10,9 +10,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{object_ids, services};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use crate::wait::condition::at_most;
 use crate::wait::failure_log;
 use crate::wait::failure_reason::{replica_ended, why_replica_failed};
@@ -39,62 +39,62 @@ enum Verdict {
 
 /// Updates a service like [`services::update`].
 pub(super) async fn update(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     id: &str,
     reason: &Reason,
 ) -> Result<(), StepError> {
     let routes = planned.spec.labels.as_ref().and_then(|own| own.get(labels::INGRESS));
     let current = match routes {
-        Some(_) if !reason.differences.is_empty() || planned.force => deployment.manager()?.service(id).await?,
+        Some(_) if !reason.differences.is_empty() || planned.force => context.manager()?.service(id).await?,
         _ => None,
     };
     let Some(current) = current.filter(|current| trial::has_routes_to_lose(current, planned)) else {
-        return services::update(deployment, planned, id).await;
+        return services::update(context, planned, id).await;
     };
     let service = planned.service.as_str();
     if !planned.force && !comparison::replaces_replicas(&reason.differences) {
         if current.labels.get(labels::INGRESS) != routes {
-            let passed = routes::until_all_pass(deployment, service, id, &planned.spec).await;
+            let passed = routes::until_all_pass(context, service, id, &planned.spec).await;
             passed.map_err(|error| error.and("its former routes stay"))?;
         }
-        return services::update(deployment, planned, id).await;
+        return services::update(context, planned, id).await;
     }
-    if !trial::is_possible(&deployment.project, planned) {
-        return services::update(deployment, planned, id).await;
+    if !trial::is_possible(&context.project, planned) {
+        return services::update(context, planned, id).await;
     }
-    deployment.report_progress(service, ServiceProgress::Updating);
-    let first = start(deployment, planned, false).await?;
-    let verdict = judge(deployment, planned, &first).await;
+    context.report_progress(service, ServiceProgress::Updating);
+    let first = start(context, planned, false).await?;
+    let verdict = judge(context, planned, &first).await;
     let rest = async {
         match verdict? {
-            Verdict::PassedLate => update_behind_trial(deployment, planned, id).await,
-            Verdict::Passed | Verdict::NotStarted => services::update(deployment, planned, id).await,
+            Verdict::PassedLate => update_behind_trial(context, planned, id).await,
+            Verdict::Passed | Verdict::NotStarted => services::update(context, planned, id).await,
         }
     };
-    let (removed, updated) = tokio::join!(remove(deployment, service, &first), rest);
+    let (removed, updated) = tokio::join!(remove(context, service, &first), rest);
     updated.and(removed)
 }
 
-async fn update_behind_trial(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
-    let serving = start(deployment, planned, true).await?;
+async fn update_behind_trial(context: &StepContext, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
+    let serving = start(context, planned, true).await?;
     let updated = async {
-        judge(deployment, planned, &serving).await?;
-        services::update(deployment, planned, id).await?;
-        routes::until_all_pass(deployment, &planned.service, id, &planned.spec).await
+        judge(context, planned, &serving).await?;
+        services::update(context, planned, id).await?;
+        routes::until_all_pass(context, &planned.service, id, &planned.spec).await
     };
     let updated = updated.await;
-    updated.and(remove(deployment, &planned.service, &serving).await)
+    updated.and(remove(context, &planned.service, &serving).await)
 }
 
 /// Creates a trial replica, and returns the id of its Swarm service.
-async fn start(deployment: &Deployment, planned: &ServicePlan, serves: bool) -> Result<String, StepError> {
-    let manager = deployment.manager()?;
-    let spec = services::with_image(deployment, planned);
-    let mut spec: models::ServiceSpec = trial::specification(&deployment.project, &planned.service, spec, serves);
+async fn start(context: &StepContext, planned: &ServicePlan, serves: bool) -> Result<String, StepError> {
+    let manager = context.manager()?;
+    let spec = services::with_image(context, planned);
+    let mut spec: models::ServiceSpec = trial::specification(&context.project, &planned.service, spec, serves);
     object_ids::fill_in(manager, &planned.service, &mut spec).await?;
-    let credentials = deployment.credentials.for_service(&spec).await;
-    deployment.check_interrupt()?;
+    let credentials = context.credentials.for_service(&spec).await;
+    context.check_interrupt()?;
     let name = spec.name.clone().unwrap_or_default();
     match manager.create_service(spec, &credentials).await {
         // The answer to a first attempt was lost.
@@ -103,23 +103,23 @@ async fn start(deployment: &Deployment, planned: &ServicePlan, serves: bool) -> 
     }
 }
 
-async fn remove(deployment: &Deployment, service: &str, trial: &str) -> Result<(), StepError> {
-    unless_missing(deployment.manager()?.remove_service(trial).await)?;
-    deployment.wait_for_tasks(service, at_most(trial, 0)).await
+async fn remove(context: &StepContext, service: &str, trial: &str) -> Result<(), StepError> {
+    unless_missing(context.manager()?.remove_service(trial).await)?;
+    context.wait_for_tasks(service, at_most(trial, 0)).await
 }
 
 /// Waits until a trial replica passes the checks of the routes.
-async fn judge(deployment: &Deployment, planned: &ServicePlan, trial: &str) -> Result<Verdict, StepError> {
+async fn judge(context: &StepContext, planned: &ServicePlan, trial: &str) -> Result<Verdict, StepError> {
     let (service, started) = (planned.service.as_str(), Instant::now());
-    let watch = RouteWatch::new(deployment, service, trial, &planned.spec);
+    let watch = RouteWatch::new(context, service, trial, &planned.spec);
     let check = || async {
-        let tasks = deployment.tasks.since(Instant::now()).await?;
+        let tasks = context.tasks.since(Instant::now()).await?;
         let Some(task) = tasks.iter().find(|task| task.service_id == trial) else {
             return Ok(Progress::Pending("the trial replica has no task".to_owned()));
         };
         match task.state {
             TaskState::Failed | TaskState::Complete if task.exit_code.is_some() && !task.health_checked => {
-                Err(exited(deployment, service, task).await)
+                Err(exited(context, service, task).await)
             }
             TaskState::Failed | TaskState::Complete | TaskState::Rejected => Ok(Progress::Ready(Verdict::NotStarted)),
             state if state > TaskState::Running || task.desired_state > TaskState::Running => {
@@ -144,16 +144,16 @@ async fn judge(deployment: &Deployment, planned: &ServicePlan, trial: &str) -> R
             }),
         }
     };
-    let verdict = deployment.wait_for(service, check).await;
+    let verdict = context.wait_for(service, check).await;
     watch.explain(verdict).await.map_err(|error| error.and(KEPT))
 }
 
-async fn exited(deployment: &Deployment, service: &str, task: &ObservedTask) -> StepError {
-    let reason = replica_ended("a replica", &why_replica_failed(deployment, task).await);
+async fn exited(context: &StepContext, service: &str, task: &ObservedTask) -> StepError {
+    let reason = replica_ended("a replica", &why_replica_failed(context, task).await);
     StepError::UpdateStopped {
         service: service.to_owned(),
         reason: format!("{reason}; {KEPT}"),
-        log: failure_log::of_task(deployment, task).await,
+        log: failure_log::of_task(context, task).await,
         next_commands: false,
     }
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Progress, WaitError};
 
 /// Interval between two checks of a service.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(100);
 
-impl Deployment {
+impl StepContext {
     /// Checks a condition of a service until it is ready. After an interruption, checks only once.
     ///
     /// # Errors
@@ -53,7 +53,7 @@ impl Deployment {
     ///
     /// # Errors
     ///
-    /// The same as [`Deployment::wait_for`].
+    /// The same as [`StepContext::wait_for`].
     pub(crate) async fn wait_for_tasks(
         &self,
         service: &str,

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use super::condition::{INTERVAL, is_alive, none_stopping};
 use super::failure_reason::{UNHEALTHY, replica_ended, why_it_ended, why_replica_failed};
 use super::{blocked, swarm_update};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_plan::swarm::replicas::{Replicas, replica_of};
 use hoist_plan::{Readiness, ServicePlan};
@@ -123,7 +123,7 @@ fn no_host_yet(reason: &str) -> String {
 
 /// Waits until all requested replicas are up and no task of `old` is left.
 pub(crate) async fn converge(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     id: &str,
     old: &BTreeSet<String>,
@@ -131,20 +131,20 @@ pub(crate) async fn converge(
     // Replicas that ended earlier are irrelevant to this change, even if they exited with code 0:
     // an engine that restarts stops all replicas of its host.
     let ended_before = if old.is_empty() && planned.must_be != Readiness::Created {
-        ended(&deployment.manager()?.tasks_of(&[id]).await?)
+        ended(&context.manager()?.tasks_of(&[id]).await?)
     } else {
         BTreeSet::new()
     };
-    until_up(deployment, planned, id, old, ended_before).await
+    until_up(context, planned, id, old, ended_before).await
 }
 
 /// Does the same as [`converge`] for a service that was just created, and so has no earlier tasks.
-pub(crate) async fn converge_new(deployment: &Deployment, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
-    until_up(deployment, planned, id, &BTreeSet::new(), BTreeSet::new()).await
+pub(crate) async fn converge_new(context: &StepContext, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
+    until_up(context, planned, id, &BTreeSet::new(), BTreeSet::new()).await
 }
 
 async fn until_up(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     id: &str,
     old: &BTreeSet<String>,
@@ -152,14 +152,14 @@ async fn until_up(
 ) -> Result<(), StepError> {
     let service = planned.service.as_str();
     if planned.must_be == Readiness::Created {
-        deployment.report_progress(service, ServiceProgress::Created);
+        context.report_progress(service, ServiceProgress::Created);
         return Ok(());
     }
     let started = Instant::now();
     let checked = has_healthcheck(planned);
     // Too many updates at once would exhaust the hosts.
     if checked && old.is_empty() {
-        deployment.only_waits();
+        context.only_waits();
     }
     let mut up_since: Option<Instant> = None;
     let mut no_host_since: Option<Instant> = None;
@@ -167,7 +167,7 @@ async fn until_up(
     let mut told = (u64::MAX, None);
     let mut examined = BTreeSet::new();
     loop {
-        let tasks = deployment
+        let tasks = context
             .tasks
             .since(Instant::now().checked_sub(INTERVAL / 2).unwrap_or(started))
             .await?;
@@ -176,7 +176,7 @@ async fn until_up(
         for task in tasks.iter().filter(|task| task.service_id == id) {
             if let Some(image) = blocked::missing_image(task)
                 && examined.insert(task.id.clone())
-                && host_has_image(deployment, task, image).await
+                && host_has_image(context, task, image).await
             {
                 ended_before.insert(task.id.clone());
             }
@@ -188,7 +188,7 @@ async fn until_up(
         };
         let completes = planned.must_be == Readiness::Completed;
         if now.completed >= desired && now.old == 0 && (completes || desired > 0) {
-            deployment.report_progress(service, ServiceProgress::Completed);
+            context.report_progress(service, ServiceProgress::Completed);
             return Ok(());
         }
         let up = now.running + now.completed >= desired && now.old == 0 && !completes;
@@ -201,7 +201,7 @@ async fn until_up(
             None => false,
             Some(_) if checked || desired == 0 => true,
             Some(elapsed) if elapsed < SETTLE => false,
-            Some(elapsed) => match container_state(deployment, &tasks, id).await {
+            Some(elapsed) => match container_state(context, &tasks, id).await {
                 ContainerState::Running => true,
                 ContainerState::Unknown => elapsed >= SETTLE_UNSEEN,
                 // A busy cluster can report the task as running for seconds after that.
@@ -213,12 +213,12 @@ async fn until_up(
         };
         // After an automatic rollback, replicas of the previous version count as new ones. So check
         // for a stopped update before reporting success.
-        let stopped = swarm_update::find(deployment, planned, id, old, &now.ended).await?;
+        let stopped = swarm_update::find(context, planned, id, old, &now.ended).await?;
         if let Some(stopped) = stopped {
             return Err(stopped);
         }
         if settled {
-            deployment.report_progress(
+            context.report_progress(
                 service,
                 ServiceProgress::Running {
                     replicas: desired.saturating_sub(now.completed),
@@ -229,18 +229,18 @@ async fn until_up(
         }
         let again_and_again = || now.ended.first().filter(|_| fails_too_often(planned, &now.ended));
         if let Some(task) = now.given_up.as_ref().or_else(again_and_again) {
-            return Err(failure(deployment, planned, task).await);
+            return Err(failure(context, planned, task).await);
         }
-        check_blocked(deployment, planned, id, &tasks, &now.ended, &mut watch).await?;
+        check_blocked(context, planned, id, &tasks, &now.ended, &mut watch).await?;
         // Keep waiting while an old replica is stopping.
         let all_keep_running = now.old as u64 == now.kept && now.running + now.kept >= desired;
         let enough = now.running == 0 || all_keep_running;
-        if now.old > 0 && enough && started.elapsed() > UPDATE_BEGINS && !is_updating(deployment, id).await? {
+        if now.old > 0 && enough && started.elapsed() > UPDATE_BEGINS && !is_updating(context, id).await? {
             // The cluster does not replace the remaining old tasks, so they already match the
             // specification. Either nothing differed, or an incomplete earlier update had not
             // reached them. The replicas that it had started may still be stopping.
-            deployment.wait_for_tasks(service, none_stopping(id)).await?;
-            return Box::pin(converge(deployment, planned, id, &BTreeSet::new())).await;
+            context.wait_for_tasks(service, none_stopping(id)).await?;
+            return Box::pin(converge(context, planned, id, &BTreeSet::new())).await;
         }
         no_host_since = now.no_host.as_ref().map(|_| no_host_since.unwrap_or_else(Instant::now));
         if let (Some(since), Some(reason)) = (no_host_since, &now.no_host)
@@ -251,13 +251,13 @@ async fn until_up(
                 reason: reason.clone(),
             });
         }
-        if started.elapsed() > deployment.timeout {
+        if started.elapsed() > context.timeout {
             let last = now
                 .message
                 .clone()
                 .unwrap_or_else(|| format!("{} of {desired} replicas run", now.running));
             let log = match now.ended.first() {
-                Some(task) => super::failure_log::of_task(deployment, task).await,
+                Some(task) => super::failure_log::of_task(context, task).await,
                 None => Vec::new(),
             };
             return Err(StepError::TimedOut {
@@ -269,7 +269,7 @@ async fn until_up(
         }
         let state = (now.running, now.message.clone());
         if state != told {
-            deployment.report_progress(
+            context.report_progress(
                 service,
                 ServiceProgress::Converging {
                     running: now.running,
@@ -279,13 +279,13 @@ async fn until_up(
             );
             told = state;
         }
-        deployment.pause(if up { SETTLE / 2 } else { INTERVAL }).await?;
+        context.pause(if up { SETTLE / 2 } else { INTERVAL }).await?;
     }
 }
 
 /// Fails if a permanent problem prevents a replica from starting.
 async fn check_blocked(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     id: &str,
     tasks: &[ObservedTask],
@@ -299,7 +299,7 @@ async fn check_blocked(
     let Some(task) = watch.delayed(tasks, ended, Instant::now()) else {
         return Ok(());
     };
-    let error = failure(deployment, planned, task).await;
+    let error = failure(context, planned, task).await;
     let wrong_platform = error.log().iter().any(|line| line.contains(blocked::WRONG_PLATFORM));
     match wrong_platform || task.error.as_deref().is_some_and(blocked::is_permanent) {
         true => Err(error),
@@ -313,9 +313,9 @@ fn ended(tasks: &[ObservedTask]) -> BTreeSet<String> {
 }
 
 /// Returns whether the host of a task confirms that it has an image.
-async fn host_has_image(deployment: &Deployment, task: &ObservedTask, image: &str) -> bool {
-    let host = super::failure_log::host_of(deployment, task).await;
-    match host.and_then(|host| deployment.engine(&host).ok()) {
+async fn host_has_image(context: &StepContext, task: &ObservedTask, image: &str) -> bool {
+    let host = super::failure_log::host_of(context, task).await;
+    match host.and_then(|host| context.engine(&host).ok()) {
         Some(engine) => engine.inspect_image(image).await.is_ok(),
         None => false,
     }
@@ -331,14 +331,14 @@ enum ContainerState {
 }
 
 /// Asks the hosts about the containers of all replicas that the cluster reports as running.
-async fn container_state(deployment: &Deployment, tasks: &[ObservedTask], id: &str) -> ContainerState {
+async fn container_state(context: &StepContext, tasks: &[ObservedTask], id: &str) -> ContainerState {
     let running = tasks
         .iter()
         .filter(|task| task.service_id == id && task.state == TaskState::Running)
         .filter(|task| task.desired_state == TaskState::Running);
     let asked = running.map(|task| async {
-        let host = deployment.tasks.host_of(task).await?;
-        let engine = deployment.engine(&host).ok()?;
+        let host = context.tasks.host_of(task).await?;
+        let engine = context.engine(&host).ok()?;
         let found = engine.inspect_container(task.container_id.as_deref()?).await.ok()?;
         found.state?.running
     });
@@ -389,16 +389,16 @@ fn fails_too_often(planned: &ServicePlan, ended: &[ObservedTask]) -> bool {
 }
 
 /// Returns whether an update of the service is in progress or has stopped halfway.
-async fn is_updating(deployment: &Deployment, id: &str) -> Result<bool, StepError> {
-    let service = deployment.manager()?.service(id).await?;
+async fn is_updating(context: &StepContext, id: &str) -> Result<bool, StepError> {
+    let service = context.manager()?.service(id).await?;
     Ok(service.is_some_and(|service| service.update_state.is_some_and(|state| state != "completed")))
 }
 
 /// Converts the failure of a replica to an error of its service.
-pub(super) async fn failure(deployment: &Deployment, planned: &ServicePlan, task: &ObservedTask) -> StepError {
+pub(super) async fn failure(context: &StepContext, planned: &ServicePlan, task: &ObservedTask) -> StepError {
     let service = planned.service.clone();
-    let reason = why_replica_failed(deployment, task).await;
-    let host = super::failure_log::host_of(deployment, task).await;
+    let reason = why_replica_failed(context, task).await;
+    let host = super::failure_log::host_of(context, task).await;
     if let Some(taken) = super::published::port_conflict(&reason) {
         return StepError::PortTaken {
             service,
@@ -416,7 +416,7 @@ pub(super) async fn failure(deployment: &Deployment, planned: &ServicePlan, task
             reason,
         };
     }
-    let log = super::failure_log::of_task(deployment, task).await;
+    let log = super::failure_log::of_task(context, task).await;
     if reason == UNHEALTHY {
         return StepError::Unhealthy { service, reason, log };
     }

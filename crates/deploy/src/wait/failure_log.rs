@@ -2,7 +2,7 @@
 
 use futures_util::StreamExt;
 
-use crate::deployment::Deployment;
+use crate::step_context::StepContext;
 use hoist_engine::Engine;
 use hoist_engine::logs::LogOptions;
 use hoist_engine::models::HealthcheckResult;
@@ -22,23 +22,20 @@ pub(crate) fn start_failure(words: &str) -> &str {
 }
 
 /// Returns the host that a task ran on, by its name in Hoist.
-pub(crate) async fn host_of(deployment: &Deployment, task: &ObservedTask) -> Option<String> {
-    deployment.tasks.host_of(task).await
+pub(crate) async fn host_of(context: &StepContext, task: &ObservedTask) -> Option<String> {
+    context.tasks.host_of(task).await
 }
 
 /// Returns whether a task's container was stopped because it was unhealthy, if its host still
 /// knows.
 ///
 /// Needed only for containers that exited with code 0. For others, the cluster reports it itself.
-pub(crate) async fn was_unhealthy(deployment: &Deployment, task: &ObservedTask) -> bool {
+pub(crate) async fn was_unhealthy(context: &StepContext, task: &ObservedTask) -> bool {
     let stopped = task.health_checked && task.state == TaskState::Complete;
     let (true, Some(container)) = (stopped, task.container_id.as_ref()) else {
         return false;
     };
-    let Some(Ok(engine)) = host_of(deployment, task)
-        .await
-        .map(|host| deployment.engine(&host).cloned())
-    else {
+    let Some(Ok(engine)) = host_of(context, task).await.map(|host| context.engine(&host).cloned()) else {
         return false;
     };
     let found = engine.inspect_container(container).await.ok();
@@ -49,19 +46,19 @@ pub(crate) async fn was_unhealthy(deployment: &Deployment, task: &ObservedTask) 
 
 /// Returns the last log lines of a task's container. Returns none on errors, because the caller
 /// already reports a failure.
-pub(crate) async fn of_task(deployment: &Deployment, task: &ObservedTask) -> Vec<String> {
-    let (Some(host), Some(container)) = (host_of(deployment, task).await, task.container_id.as_ref()) else {
+pub(crate) async fn of_task(context: &StepContext, task: &ObservedTask) -> Vec<String> {
+    let (Some(host), Some(container)) = (host_of(context, task).await, task.container_id.as_ref()) else {
         return Vec::new();
     };
-    match deployment.engine(&host) {
+    match context.engine(&host) {
         Ok(engine) => of_container(engine, container).await,
         Err(_) => Vec::new(),
     }
 }
 
 /// Does the same as [`of_container`] for a container on any host.
-pub(crate) async fn of_observed(deployment: &Deployment, found: &ObservedContainer) -> Vec<String> {
-    match deployment.engine(&found.host) {
+pub(crate) async fn of_observed(context: &StepContext, found: &ObservedContainer) -> Vec<String> {
+    match context.engine(&found.host) {
         Ok(engine) => of_container(engine, &found.id).await,
         Err(_) => Vec::new(),
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{blocked, failure_log};
-use crate::deployment::Deployment;
+use crate::step_context::StepContext;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{EngineError, ImageName, rate_limit};
 
@@ -44,12 +44,12 @@ pub(crate) fn replica_ended(replica: &str, reason: &str) -> String {
 }
 
 /// Returns [`UNHEALTHY`], `exited with code 1` or the engine's own message.
-pub(crate) async fn why_replica_failed(deployment: &Deployment, task: &ObservedTask) -> String {
-    if let Some(reason) = reached_rate_limit(deployment, task).await {
+pub(crate) async fn why_replica_failed(context: &StepContext, task: &ObservedTask) -> String {
+    if let Some(reason) = reached_rate_limit(context, task).await {
         return reason;
     }
     let message = why_it_ended(task);
-    let unhealthy = message.to_lowercase().contains("unhealthy") || failure_log::was_unhealthy(deployment, task).await;
+    let unhealthy = message.to_lowercase().contains("unhealthy") || failure_log::was_unhealthy(context, task).await;
     if unhealthy { UNHEALTHY.to_owned() } else { message }
 }
 
@@ -57,10 +57,10 @@ pub(crate) async fn why_replica_failed(deployment: &Deployment, task: &ObservedT
 ///
 /// Swarm only logs a failed pull on the host, and rejects the task with `No such image`. So the
 /// host asks the registry once more.
-async fn reached_rate_limit(deployment: &Deployment, task: &ObservedTask) -> Option<String> {
+async fn reached_rate_limit(context: &StepContext, task: &ObservedTask) -> Option<String> {
     let image = Some(ImageName::parse(blocked::missing_image(task)?)).filter(|image| !image.is_id())?;
-    let engine = deployment.engine(&failure_log::host_of(deployment, task).await?).ok()?;
-    let credentials = deployment.credentials.for_image(&image).await;
+    let engine = context.engine(&failure_log::host_of(context, task).await?).ok()?;
+    let credentials = context.credentials.for_image(&image).await;
     match tokio::time::timeout(REGISTRY_LIMIT, engine.registry_digest(&image, &credentials)).await {
         Ok(Err(EngineError::Image { reason, .. })) if rate_limit::is_reported(&reason) => Some(reason),
         _ => None,

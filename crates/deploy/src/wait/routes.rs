@@ -7,9 +7,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::failure_log;
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Engine, Progress, models};
@@ -27,14 +27,14 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 /// Waits until each route of a service has a replica that passes its check, and a request to its
 /// port gets through. Does nothing for a service without routes or replicas.
 pub(crate) async fn until_served(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     found: &ObservedService,
 ) -> Result<(), StepError> {
     if found.replicas == Some(0) {
         return Ok(());
     }
-    RouteWatch::new(deployment, service, &found.id, &found.spec)
+    RouteWatch::new(context, service, &found.id, &found.spec)
         .wait(false)
         .await
 }
@@ -42,12 +42,12 @@ pub(crate) async fn until_served(
 /// Waits until all running replicas of the service with this id pass the checks of the routes in
 /// `spec`.
 pub(crate) async fn until_all_pass(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     id: &str,
     spec: &models::ServiceSpec,
 ) -> Result<(), StepError> {
-    RouteWatch::new(deployment, service, id, spec).wait(true).await
+    RouteWatch::new(context, service, id, spec).wait(true).await
 }
 
 /// A running router.
@@ -77,7 +77,7 @@ struct Seen {
 
 /// Repeated checks of the routes of one service.
 pub(crate) struct RouteWatch<'a> {
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     service: &'a str,
     /// The Swarm service whose replicas are asked.
     id: &'a str,
@@ -86,9 +86,9 @@ pub(crate) struct RouteWatch<'a> {
 }
 
 impl<'a> RouteWatch<'a> {
-    pub(crate) fn new(deployment: &'a Deployment, service: &'a str, id: &'a str, spec: &models::ServiceSpec) -> Self {
+    pub(crate) fn new(context: &'a StepContext, service: &'a str, id: &'a str, spec: &models::ServiceSpec) -> Self {
         RouteWatch {
-            deployment,
+            context,
             service,
             id,
             routes: ClaimedRoute::of_spec(spec),
@@ -110,7 +110,7 @@ impl<'a> RouteWatch<'a> {
             return Ok(());
         }
         let check = || async {
-            let tasks = self.deployment.manager()?.tasks_of(&[self.id]).await?;
+            let tasks = self.context.manager()?.tasks_of(&[self.id]).await?;
             let wanted: Vec<_> = tasks
                 .iter()
                 .filter(|task| task.desired_state <= TaskState::Running)
@@ -122,15 +122,15 @@ impl<'a> RouteWatch<'a> {
                 (false, _) => self.check(&running, every_replica).await,
             }
         };
-        let passed = self.deployment.wait_for(self.service, check).await;
+        let passed = self.context.wait_for(self.service, check).await;
         self.explain(passed).await?;
         if self.has_waited()
-            && let Some(found) = self.deployment.manager()?.service(self.id).await?
+            && let Some(found) = self.context.manager()?.service(self.id).await?
         {
-            let tasks = self.deployment.manager()?.tasks_of(&[self.id]).await?;
+            let tasks = self.context.manager()?.tasks_of(&[self.id]).await?;
             let now = crate::error::RestoredReplicas::of_service(&found, &tasks);
             let (replicas, healthy) = (now.up, now.checked);
-            (self.deployment).report_progress(self.service, ServiceProgress::Running { replicas, healthy });
+            (self.context).report_progress(self.service, ServiceProgress::Running { replicas, healthy });
         }
         Ok(())
     }
@@ -147,7 +147,7 @@ impl<'a> RouteWatch<'a> {
                 .failed("no router of the ingress answers".to_owned(), None, false)
                 .await;
         };
-        let addresses = self.deployment.manager()?.task_addresses(self.id).await?;
+        let addresses = self.context.manager()?.task_addresses(self.id).await?;
         let mut asked: Vec<(usize, Option<&ObservedTask>, Question)> = Vec::new();
         for (index, route) in self.routes.iter().enumerate() {
             for task in tasks {
@@ -197,7 +197,7 @@ impl<'a> RouteWatch<'a> {
         if let Some(router) = self.seen().router.clone() {
             return Ok(Some(router));
         }
-        let manager = self.deployment.manager()?;
+        let manager = self.context.manager()?;
         let Some(routers) = manager.service(NAME).await? else {
             return Ok(None);
         };
@@ -209,11 +209,7 @@ impl<'a> RouteWatch<'a> {
                 let node = nodes.iter().find(|node| Some(&node.id) == task.node_id.as_ref())?;
                 let networks = task.spec.as_ref()?.networks.iter().flatten();
                 Some(Router {
-                    engine: self
-                        .deployment
-                        .engine(node.host_name())
-                        .ok()?
-                        .with_timeout(ANSWER_LIMIT),
+                    engine: self.context.engine(node.host_name()).ok()?.with_timeout(ANSWER_LIMIT),
                     container: task.container_id.clone()?,
                     networks: networks.filter_map(|network| network.target.clone()).collect(),
                 })
@@ -255,9 +251,9 @@ impl<'a> RouteWatch<'a> {
         }
         if is_new && task.is_some_and(|task| task.state == TaskState::Running) {
             let progress = ServiceProgress::Checking { reason: reason.clone() };
-            self.deployment.report_progress(self.service, progress);
+            self.context.report_progress(self.service, progress);
         }
-        self.deployment.pause(PAUSE).await?;
+        self.context.pause(PAUSE).await?;
         Ok(Progress::Pending(reason))
     }
 
@@ -274,7 +270,7 @@ impl<'a> RouteWatch<'a> {
 
     async fn error(&self, reason: String, task: Option<&ObservedTask>) -> StepError {
         let log = match task {
-            Some(task) => failure_log::of_task(self.deployment, task).await,
+            Some(task) => failure_log::of_task(self.context, task).await,
             None => Vec::new(),
         };
         let service = self.service.to_owned();

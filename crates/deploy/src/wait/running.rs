@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{converge, swarm_update};
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use hoist_engine::Observation;
 use hoist_engine::observation::{ObservedContainer, ObservedService, TaskState};
 use hoist_plan::ServicePlan;
@@ -12,14 +12,14 @@ use hoist_plan::swarm::replicas::{self, Replicas};
 
 /// Waits for the missing replicas of a Swarm service.
 pub(crate) async fn replicas(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     found: &ObservedService,
     observed: &Observation,
 ) -> Result<(), StepError> {
     let tasks = || observed.tasks.iter().filter(|task| task.service_id == found.id);
     if replicas::is_stopped(found, tasks()) {
-        return Err(swarm_update::explain(deployment, service, found, None).await?);
+        return Err(swarm_update::explain(context, service, found, None).await?);
     }
     let now = Replicas::of(&found.spec, tasks());
     if replicas::is_job(&found.spec) || now.running + now.completed >= found.replicas.unwrap_or(now.current) {
@@ -27,9 +27,9 @@ pub(crate) async fn replicas(
     }
     let planned = ServicePlan::from_previous_spec(service, found.spec.clone());
     match now.given_up.iter().find(|task| task.state == TaskState::Failed) {
-        Some(task) => Err(converge::failure(deployment, &planned, task).await),
+        Some(task) => Err(converge::failure(context, &planned, task).await),
         None if now.current == now.running => Ok(()),
-        None => converge::converge(deployment, &planned, &found.id, &BTreeSet::new()).await,
+        None => converge::converge(context, &planned, &found.id, &BTreeSet::new()).await,
     }
 }
 

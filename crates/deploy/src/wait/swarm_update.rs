@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use super::failure_log;
 use super::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
-use crate::deployment::Deployment;
 use crate::error::{RestoredReplicas, StepError};
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Progress, labels};
 use hoist_plan::ServicePlan;
@@ -22,7 +22,7 @@ use hoist_plan::operations::in_service::{UpgradeState, state};
 ///
 /// `old` contains the tasks from before the update, and `ended` the new tasks that ended.
 pub(crate) async fn find(
-    deployment: &Deployment,
+    context: &StepContext,
     planned: &ServicePlan,
     id: &str,
     old: &BTreeSet<String>,
@@ -31,7 +31,7 @@ pub(crate) async fn find(
     if old.is_empty() || (ended.is_empty() && planned.in_service.is_none()) {
         return Ok(None);
     }
-    let Some(service) = deployment.manager()?.service(id).await? else {
+    let Some(service) = context.manager()?.service(id).await? else {
         return Ok(None);
     };
     if service.labels.contains_key(labels::CANCELLED) {
@@ -41,9 +41,7 @@ pub(crate) async fn find(
     }
     let paused = service.update_state.as_deref() == Some("paused") && !ended.is_empty();
     if paused || is_rolled_back(&service) {
-        return Ok(Some(
-            explain(deployment, &planned.service, &service, ended.first()).await?,
-        ));
+        return Ok(Some(explain(context, &planned.service, &service, ended.first()).await?));
     }
     Ok(None)
 }
@@ -57,24 +55,24 @@ pub(crate) fn is_rolled_back(service: &ObservedService) -> bool {
 /// Returns an error with the reason for a stopped update and the replicas that run now. Waits for a
 /// rollback to finish. `task` is a new replica that ended, if one is known.
 pub(crate) async fn explain(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     found: &ObservedService,
     task: Option<&ObservedTask>,
 ) -> Result<StepError, StepError> {
     let (reason, log) = match task {
         Some(task) => {
-            let reason = match why_replica_failed(deployment, task).await {
+            let reason = match why_replica_failed(context, task).await {
                 reason if reason == UNHEALTHY => reason,
                 reason => replica_ended("a replica", &reason),
             };
-            (reason, failure_log::of_task(deployment, task).await)
+            (reason, failure_log::of_task(context, task).await)
         }
         None => (update_failure_text(found), Vec::new()),
     };
     let service = service.to_owned();
     if is_rolled_back(found) {
-        let runs = until_rolled_back(deployment, &service, &found.id).await?;
+        let runs = until_rolled_back(context, &service, &found.id).await?;
         return Ok(StepError::RolledBack {
             service,
             reason,
@@ -82,7 +80,7 @@ pub(crate) async fn explain(
             runs,
         });
     }
-    let tasks = deployment.manager()?.tasks_of(&[&found.id]).await?;
+    let tasks = context.manager()?.tasks_of(&[&found.id]).await?;
     let before = RestoredReplicas::of_service(found, tasks.iter().filter(|task| task.is_left_over(found)));
     Ok(StepError::UpdateStopped {
         service,
@@ -105,10 +103,10 @@ fn update_failure_text(found: &ObservedService) -> String {
 }
 
 /// Waits until the cluster has finished or given up a rollback, and counts the running replicas.
-async fn until_rolled_back(deployment: &Deployment, service: &str, id: &str) -> Result<RestoredReplicas, StepError> {
-    deployment.report_progress(service, ServiceProgress::RollingBack);
-    let finished = deployment.wait_for(service, || async {
-        let found = deployment.manager()?.service(id).await?;
+async fn until_rolled_back(context: &StepContext, service: &str, id: &str) -> Result<RestoredReplicas, StepError> {
+    context.report_progress(service, ServiceProgress::RollingBack);
+    let finished = context.wait_for(service, || async {
+        let found = context.manager()?.service(id).await?;
         let in_progress = found.is_some_and(|found| found.update_state.as_deref() == Some("rollback_started"));
         Ok(match in_progress {
             true => Progress::Pending("the rollback is still in progress".to_owned()),
@@ -119,7 +117,7 @@ async fn until_rolled_back(deployment: &Deployment, service: &str, id: &str) -> 
         Ok(()) | Err(StepError::TimedOut { .. }) => {}
         Err(error) => return Err(error),
     }
-    let manager = deployment.manager()?;
+    let manager = context.manager()?;
     match manager.service(id).await? {
         Some(found) => Ok(RestoredReplicas::of_service(&found, &manager.tasks_of(&[id]).await?)),
         None => Ok(RestoredReplicas::default()),
@@ -132,12 +130,12 @@ async fn until_rolled_back(deployment: &Deployment, service: &str, id: &str) -> 
 ///
 /// The cluster paused the update, or the time limit is exceeded.
 pub(crate) async fn finished(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &str,
     id: &str,
 ) -> Result<Option<ObservedService>, StepError> {
-    let ended = deployment.wait_for(service, || async {
-        let Some(found) = deployment.manager()?.service(id).await? else {
+    let ended = context.wait_for(service, || async {
+        let Some(found) = context.manager()?.service(id).await? else {
             return Ok(Progress::Ready(None));
         };
         Ok(match state(&found) {
@@ -150,7 +148,7 @@ pub(crate) async fn finished(
     let Some(found) = ended.await? else { return Ok(None) };
     match state(&found) {
         Some(UpgradeState::Paused | UpgradeState::RollbackPaused) => {
-            let tasks = deployment.manager()?.tasks_of(&[id]).await?;
+            let tasks = context.manager()?.tasks_of(&[id]).await?;
             let failed = |task: &&ObservedTask| match task.state {
                 TaskState::Failed | TaskState::Rejected => true,
                 // The cluster stopped the replica, because it was unhealthy.
@@ -158,7 +156,7 @@ pub(crate) async fn finished(
                 _ => false,
             };
             let task = tasks.iter().find(failed);
-            Err(explain(deployment, service, &found, task).await?)
+            Err(explain(context, service, &found, task).await?)
         }
         Some(UpgradeState::Cancelled) => Err(StepError::Cancelled {
             service: service.to_owned(),

@@ -19,7 +19,6 @@ use crate::commands::backup::inventory::lost_volumes::{self, RestoreFailure, Vol
 use hoist_compose::Project;
 use hoist_deploy::commands::manage_hosts::needs_groups;
 use hoist_deploy::data::{guard, paths};
-use hoist_deploy::deployment::engine_of;
 use hoist_deploy::error::BackupError;
 use hoist_deploy::error::{DeployError, LocatedError};
 use hoist_deploy::hosts::make_ready::{self, HostOptions};
@@ -29,6 +28,7 @@ use hoist_deploy::pipeline::{Command, Planned, Planner};
 use hoist_deploy::session::Session;
 use hoist_deploy::state::digest_key;
 use hoist_deploy::state::lock::{self, Lock};
+use hoist_deploy::step_context::engine_of;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, labels};
 use hoist_plan::data::DataSource;
@@ -127,12 +127,12 @@ impl Planner for LostVolumes<'_> {
         observed: &Observation,
         planned: &VolumeRestore,
     ) -> Result<usize, DeployError> {
-        let (project, deployment) = (&session.project, session.deployment());
+        let (project, context) = (&session.project, session.step_context());
         let restoring = Restoring {
             target: project,
             operator: &session.operator,
             pool: &session.pool,
-            manager: deployment.manager()?,
+            manager: context.manager()?,
             inventory: self.inventory,
             key: digest_key::of_pool(project, &session.operator)?,
             words: self.words,

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
 use crate::steps::{previous_version, services};
 use crate::wait::condition::none_stopping;
 use crate::wait::swarm_update;
@@ -18,35 +18,35 @@ use hoist_plan::operations::in_service::state;
 const NEVER: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// Waits until the upgrade has finished, then removes its labels and the stored previous version.
-pub(super) async fn confirm(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
-    let Some(found) = swarm_update::finished(deployment, service, id).await? else {
+pub(super) async fn confirm(context: &StepContext, service: &str, id: &str) -> Result<(), StepError> {
+    let Some(found) = swarm_update::finished(context, service, id).await? else {
         return Ok(());
     };
-    let update = match previous_version::of_service(deployment.manager()?, service, &found).await {
+    let update = match previous_version::of_service(context.manager()?, service, &found).await {
         Ok(before) => before.update_config,
         Err(StepError::PreviousVersionLost { .. }) => found.spec.update_config.clone(),
         Err(error) => return Err(error),
     };
-    change(deployment, id, |spec| {
+    change(context, id, |spec| {
         forget(spec);
         spec.update_config = update.clone();
     })
     .await?;
-    previous_version::remove(deployment, service).await?;
-    deployment.report_progress(service, ServiceProgress::Confirmed);
+    previous_version::remove(context, service).await?;
+    context.report_progress(service, ServiceProgress::Confirmed);
     Ok(())
 }
 
 /// Restores the previous version and waits until it is up.
-pub(super) async fn roll_back(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
+pub(super) async fn roll_back(context: &StepContext, service: &str, id: &str) -> Result<(), StepError> {
+    let manager = context.manager()?;
     let Some(found) = manager.service(id).await? else {
         return Ok(());
     };
     if state(&found).is_none() {
         return Ok(());
     }
-    deployment.report_progress(service, ServiceProgress::RollingBack);
+    context.report_progress(service, ServiceProgress::RollingBack);
     let before = previous_version::of_service(manager, service, &found).await?;
     let mut spec = before.at_rollback_pace();
     hoist_plan::swarm::pin::keep(&mut spec, &found);
@@ -56,21 +56,21 @@ pub(super) async fn roll_back(deployment: &Deployment, service: &str, id: &str) 
         own.insert(label.to_owned(), kept);
     }
     let planned = ServicePlan::from_previous_spec(service, spec);
-    services::update(deployment, &planned, id).await?;
+    services::update(context, &planned, id).await?;
     // Restore the original update settings, which the rollback has overridden.
-    change(deployment, id, |spec| {
+    change(context, id, |spec| {
         forget(spec);
         spec.update_config = before.spec.update_config.clone();
     })
     .await?;
-    previous_version::remove(deployment, service).await?;
-    deployment.report_progress(service, ServiceProgress::RolledBack);
+    previous_version::remove(context, service).await?;
+    context.report_progress(service, ServiceProgress::RolledBack);
     Ok(())
 }
 
 /// Prevents further batches. The current one finishes.
-pub(super) async fn cancel(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
-    change(deployment, id, |spec| {
+pub(super) async fn cancel(context: &StepContext, service: &str, id: &str) -> Result<(), StepError> {
+    change(context, id, |spec| {
         let update = spec.update_config.get_or_insert_default();
         update.parallelism = Some(1);
         update.delay = i64::try_from(NEVER.as_nanos()).ok();
@@ -78,17 +78,17 @@ pub(super) async fn cancel(deployment: &Deployment, service: &str, id: &str) -> 
         own.insert(labels::CANCELLED.to_owned(), "true".to_owned());
     })
     .await?;
-    deployment.report_progress(service, ServiceProgress::Cancelled);
+    context.report_progress(service, ServiceProgress::Cancelled);
     Ok(())
 }
 
 /// Continues a stopped upgrade and waits until it has finished.
-pub(super) async fn resume(deployment: &Deployment, service: &str, id: &str) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
+pub(super) async fn resume(context: &StepContext, service: &str, id: &str) -> Result<(), StepError> {
+    let manager = context.manager()?;
     let Some(found) = manager.service(id).await? else {
         return Ok(());
     };
-    deployment.report_progress(service, ServiceProgress::Updating);
+    context.report_progress(service, ServiceProgress::Updating);
     let before = previous_version::of_service(manager, service, &found).await?;
     let resume_update = |spec: &mut models::ServiceSpec| {
         spec.update_config = before.update_config.clone();
@@ -98,14 +98,14 @@ pub(super) async fn resume(deployment: &Deployment, service: &str, id: &str) -> 
     };
     // The upgrade may have stopped because hosts could not pull the image, so send the credentials
     // again. Any change of the service makes the cluster continue a paused update.
-    let credentials = deployment.credentials.for_service(&found.spec).await;
+    let credentials = context.credentials.for_service(&found.spec).await;
     let change = |found| std::future::ready(Ok::<_, StepError>(Some(changed(&found, resume_update))));
     manager.try_modify_service(id, &credentials, change).await?;
     // Within this time, the cluster starts the update if it has replicas left to replace.
-    deployment.pause(Duration::from_secs(1)).await?;
-    swarm_update::finished(deployment, service, id).await?;
-    deployment.wait_for_tasks(service, none_stopping(id)).await?;
-    deployment.report_progress(
+    context.pause(Duration::from_secs(1)).await?;
+    swarm_update::finished(context, service, id).await?;
+    context.wait_for_tasks(service, none_stopping(id)).await?;
+    context.report_progress(
         service,
         ServiceProgress::Running {
             replicas: found.replicas.unwrap_or(1),
@@ -116,8 +116,8 @@ pub(super) async fn resume(deployment: &Deployment, service: &str, id: &str) -> 
 }
 
 /// Changes the specification of a service. Its hosts keep the credentials that they have.
-async fn change(deployment: &Deployment, id: &str, how: impl Fn(&mut models::ServiceSpec)) -> Result<(), StepError> {
-    let manager = deployment.manager()?;
+async fn change(context: &StepContext, id: &str, how: impl Fn(&mut models::ServiceSpec)) -> Result<(), StepError> {
+    let manager = context.manager()?;
     manager.modify_service(id, |found| Some(changed(found, &how))).await?;
     Ok(())
 }

@@ -6,9 +6,9 @@ use futures_util::FutureExt;
 
 use super::targets::Targets;
 use crate::commands::selection::Replica;
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::ContainerProgress::{Restarting, Started, Starting, Stopped, Stopping};
+use crate::step_context::StepContext;
 use crate::steps::batches;
 use crate::steps::containers::{self, ExistingContainer, StartedContainer};
 use hoist_plan::swarm::update_pace::OnFailure;
@@ -33,7 +33,7 @@ pub(super) async fn stop(targets: &Targets, replica: &Replica, timeout: Option<D
 
 /// Restarts the containers of a service: all at once on one engine, and in batches on a pool.
 pub(super) async fn restart_all(targets: &Targets, service: &str, timeout: Option<Duration>) -> Result<(), StepError> {
-    if targets.deployment.engines.manager.is_none() || targets.dry_run {
+    if targets.context.engines.manager.is_none() || targets.dry_run {
         return targets
             .each(targets.containers(service), |replica| {
                 restart(targets, replica, timeout)
@@ -63,7 +63,7 @@ pub(super) async fn restart_all(targets: &Targets, service: &str, timeout: Optio
                 .boxed(),
         );
     }
-    batches::carry_out(&targets.deployment, service, &pace, changes).await
+    batches::carry_out(&targets.context, service, &pace, changes).await
 }
 
 async fn restart(targets: &Targets, replica: &Replica, timeout: Option<Duration>) -> Result<(), StepError> {
@@ -76,12 +76,12 @@ async fn restart(targets: &Targets, replica: &Replica, timeout: Option<Duration>
 
 async fn halt(targets: &Targets, replica: &Replica, timeout: Option<Duration>) -> Result<(), StepError> {
     let Replica { container, engine } = replica;
-    containers::stop(&targets.deployment, engine, &container.id, timeout, drop).await
+    containers::stop(&targets.context, engine, &container.id, timeout, drop).await
 }
 
 async fn launch(targets: &Targets, Replica { container, .. }: &Replica) -> Result<(), StepError> {
     let service = container.service();
-    let waits = targets.deployment.engines.manager.is_some() && !targets.dependencies.must_complete(service);
+    let waits = targets.context.engines.manager.is_some() && !targets.dependencies.must_complete(service);
     let existing = ExistingContainer {
         service: service.to_owned(),
         host: container.host.clone(),
@@ -89,9 +89,9 @@ async fn launch(targets: &Targets, Replica { container, .. }: &Replica) -> Resul
         must_be: if waits { Readiness::Running } else { Readiness::Started },
     };
     // The callers report the states of the container.
-    let deployment = Deployment {
-        events: targets.deployment.events.only_warnings(),
-        ..targets.deployment.clone()
+    let context = StepContext {
+        events: targets.context.events.only_warnings(),
+        ..targets.context.clone()
     };
-    containers::start(&deployment, &existing).await
+    containers::start(&context, &existing).await
 }

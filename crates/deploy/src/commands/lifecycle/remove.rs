@@ -97,11 +97,11 @@ async fn stopped<'a>(
 }
 
 async fn remove_container(targets: &Targets, replica: &Replica, options: &RemoveOptions) -> Result<(), StepError> {
-    let (deployment, Replica { container, engine }) = (&targets.deployment, replica);
-    unless_missing(container_files::remove_with_secrets(deployment, engine, &container.id).await)?;
+    let (context, Replica { container, engine }) = (&targets.context, replica);
+    unless_missing(container_files::remove_with_secrets(context, engine, &container.id).await)?;
     for removal in anonymous_volumes::removals(&targets.defined, options.volumes.then_some(container)) {
         if let Action::RemoveAnonymousVolume { mount, name, host } = removal {
-            remove_resource::anonymous_volume(deployment, &host, &name, &mount).await?;
+            remove_resource::anonymous_volume(context, &host, &name, &mount).await?;
         }
     }
     Ok(())
@@ -109,14 +109,14 @@ async fn remove_container(targets: &Targets, replica: &Replica, options: &Remove
 
 /// Removes Swarm services with their ingress routes, and keeps all resources that they use.
 async fn remove_services(targets: &Targets, services: Vec<String>) -> Result<(), DeployError> {
-    let deployment = &targets.deployment;
+    let context = &targets.context;
     if targets.dry_run || services.is_empty() {
         for service in &services {
-            deployment.report_progress(service, ServiceProgress::Removed);
+            context.report_progress(service, ServiceProgress::Removed);
         }
         return Ok(());
     }
-    let (mut observed, _) = observe_reachable(&deployment.engines, &deployment.project.name).await?;
+    let (mut observed, _) = observe_reachable(&context.engines, &context.project.name).await?;
     observed.containers.clear();
     observed.set_aside.clear();
     let options = plan::DownPlanOptions {
@@ -125,7 +125,7 @@ async fn remove_services(targets: &Targets, services: Vec<String>) -> Result<(),
         keep_resources: true,
         ..plan::DownPlanOptions::default()
     };
-    execute::execute(&plan::down(&targets.defined, &observed, &options), deployment)
+    execute::execute(&plan::down(&targets.defined, &observed, &options), context)
         .await
         .map(drop)
 }

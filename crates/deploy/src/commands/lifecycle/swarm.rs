@@ -41,18 +41,18 @@ pub(super) async fn start(targets: &Targets, service: &str) -> Result<(), StepEr
 
 /// Stops a service and waits until its replicas have ended.
 pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Duration>) -> Result<(), StepError> {
-    let (deployment, Some(found)) = (&targets.deployment, targets.swarm.get(service)) else {
+    let (context, Some(found)) = (&targets.context, targets.swarm.get(service)) else {
         return Ok(());
     };
     // After any change, the next `start` or `up` would run a completed job again.
     if state(targets, found).await? == ReplicasState::Completed {
-        deployment.report_progress(service, ServiceProgress::Completed);
+        context.report_progress(service, ServiceProgress::Completed);
         return Ok(());
     }
-    deployment.report_progress(service, ServiceProgress::Stopping);
+    context.report_progress(service, ServiceProgress::Stopping);
     let ending = ending_replicas(targets, service);
     if !targets.dry_run {
-        let manager = deployment.manager()?;
+        let manager = context.manager()?;
         manager.modify_service(&found.id, stopped::stop).await?;
         // A host that is down never reports the end of its replicas.
         let mut lost = manager.nodes().await?;
@@ -62,15 +62,9 @@ pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Durat
             tasks.retain(|task| !lost.iter().any(|node| task.node_id.as_ref() == Some(&node.id)));
             at_most(&found.id, 0)(&tasks)
         };
-        stop_timeout::during(
-            deployment,
-            ending,
-            timeout,
-            deployment.wait_for_tasks(service, have_ended),
-        )
-        .await?;
+        stop_timeout::during(context, ending, timeout, context.wait_for_tasks(service, have_ended)).await?;
     }
-    deployment.report_progress(service, ServiceProgress::Stopped);
+    context.report_progress(service, ServiceProgress::Stopped);
     Ok(())
 }
 
@@ -88,7 +82,7 @@ pub(super) async fn restart(targets: &Targets, service: &str, timeout: Option<Du
         return replace_one_by_one(targets, service, found, timeout).await;
     }
     stop_timeout::during(
-        &targets.deployment,
+        &targets.context,
         ending,
         timeout,
         update(targets, service, found, &state),
@@ -104,14 +98,14 @@ pub(super) async fn await_up(targets: &Targets, service: &str) -> Result<(), Ste
             reason: "it is stopped, and another service depends on it".to_owned(),
             log: Vec::new(),
         }),
-        Some(found) => services::wait_for(&targets.deployment, &resumed(targets, service, found), &found.id).await,
+        Some(found) => services::wait_for(&targets.context, &resumed(targets, service, found), &found.id).await,
         None => Ok(()),
     }
 }
 
 /// Returns whether a service was stopped, or all its replicas have ended.
 pub(super) async fn has_ended(targets: &Targets, found: &ObservedService) -> Result<bool, StepError> {
-    let tasks = targets.deployment.manager()?.tasks_of(&[&found.id]).await?;
+    let tasks = targets.context.manager()?.tasks_of(&[&found.id]).await?;
     Ok(stopped::is_stopped(found) || Replicas::of(&found.spec, &tasks).have_ended())
 }
 
@@ -131,11 +125,11 @@ fn is_named(targets: &Targets, service: &str) -> bool {
 }
 
 async fn state(targets: &Targets, found: &ObservedService) -> Result<ReplicasState, StepError> {
-    targets.deployment.check_interrupt()?;
+    targets.context.check_interrupt()?;
     if stopped::is_stopped(found) {
         return Ok(ReplicasState::Stopped);
     }
-    let tasks = targets.deployment.manager()?.tasks_of(&[&found.id]).await?;
+    let tasks = targets.context.manager()?.tasks_of(&[&found.id]).await?;
     let now = Replicas::of(&found.spec, &tasks);
     let lacks_replicas = match found.replicas {
         Some(wanted) => !now.given_up.is_empty() && now.current + now.completed < wanted,
@@ -162,9 +156,9 @@ async fn update(
     found: &ObservedService,
     state: &ReplicasState,
 ) -> Result<(), StepError> {
-    let deployment = &targets.deployment;
+    let context = &targets.context;
     if targets.dry_run {
-        deployment.report_progress(service, ServiceProgress::Updating);
+        context.report_progress(service, ServiceProgress::Updating);
         return Ok(());
     }
     let planned = ServicePlan {
@@ -173,7 +167,7 @@ async fn update(
         force: *state != ReplicasState::Stopped || found.replicas.is_none(),
         ..resumed(targets, service, found)
     };
-    services::update(deployment, &planned, &found.id).await
+    services::update(context, &planned, &found.id).await
 }
 
 /// Stops each selected replica, and waits until Swarm has replaced it.
@@ -183,7 +177,7 @@ async fn replace_one_by_one(
     found: &ObservedService,
     timeout: Option<Duration>,
 ) -> Result<(), StepError> {
-    let deployment = &targets.deployment;
+    let context = &targets.context;
     for replica in targets
         .on_hosts(service)
         .filter(|replica| replica.container.is_running())
@@ -191,7 +185,7 @@ async fn replace_one_by_one(
         let id = &replica.container.id;
         let replace = async {
             // Stopping a replica during an update would count as a failure of that update.
-            swarm_update::finished(deployment, service, &found.id).await?;
+            swarm_update::finished(context, service, &found.id).await?;
             unless_missing(replica.engine.stop_container(id, timeout).await)?;
             let is_noticed = |tasks: &[ObservedTask]| {
                 let mut own = tasks.iter().filter(|task| task.container_id.as_ref() == Some(id));
@@ -200,7 +194,7 @@ async fn replace_one_by_one(
                     false => Progress::Ready(()),
                 }
             };
-            deployment.wait_for_tasks(service, is_noticed).await?;
+            context.wait_for_tasks(service, is_noticed).await?;
             await_up(targets, service).await
         };
         let states = (Some(ContainerProgress::Stopping), ContainerProgress::Recreated);
@@ -218,7 +212,7 @@ fn ending_replicas<'a>(targets: &'a Targets, service: &'a str) -> Vec<&'a Observ
         .flat_map(|found| &found.volumes)
         .find(|volume| volume.is_anonymous())
     {
-        targets.deployment.events.emit(Event::Warning {
+        targets.context.events.emit(Event::Warning {
             message: format!(
                 "service `{service}` loses its data at `{}`, which is in an anonymous volume",
                 volume.target

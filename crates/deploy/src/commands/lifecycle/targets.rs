@@ -10,7 +10,6 @@ use tokio::sync::Semaphore;
 
 use crate::commands::history;
 use crate::commands::selection::{Replica, Selection};
-use crate::deployment::Deployment;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ServiceProgress};
 use crate::hosts::pool::Pool;
@@ -18,6 +17,7 @@ use crate::operator::Operator;
 use crate::state::contents::Contents;
 use crate::state::lock::{self, Acquisition};
 use crate::state::{command_text, digest_key};
+use crate::step_context::StepContext;
 use crate::steps::hooks;
 use hoist_compose::Project;
 use hoist_engine::labels;
@@ -37,7 +37,7 @@ pub(super) enum Order {
 /// dependencies.
 pub(super) struct Targets {
     pub selection: Selection,
-    pub deployment: Deployment,
+    pub context: StepContext,
     /// The Compose file, or else the last revision.
     pub defined: Arc<Project>,
     pub dependencies: Dependencies,
@@ -125,7 +125,7 @@ impl Targets {
             false => None,
         };
         let defined = applied.map_or_else(|| Arc::clone(project), Arc::new);
-        let deployment = Deployment::new(
+        let context = StepContext::new(
             Arc::clone(project),
             operator,
             pool.engines.clone(),
@@ -139,7 +139,7 @@ impl Targets {
         Ok(Targets {
             selection: selection.clone(),
             dependencies: Dependencies::new(&defined, found.replicas.iter().map(|replica| &replica.container)),
-            deployment,
+            context,
             defined,
             replicas: found.replicas,
             swarm,
@@ -157,7 +157,7 @@ impl Targets {
         if !(project.secrets.is_empty() && project.configs.is_empty())
             && let (Ok(contents), Ok(key)) = (Contents::read(project), digest_key::of_project(project, operator))
         {
-            self.deployment.contents = Arc::new(contents.with_digests(&key));
+            self.context.contents = Arc::new(contents.with_digests(&key));
         }
     }
 
@@ -221,7 +221,7 @@ impl Targets {
                 if self.selection.services.contains(service) {
                     return Err(error);
                 }
-                self.deployment.events.emit(Event::Warning {
+                self.context.events.emit(Event::Warning {
                     message: format!("{error}; it stays as it is"),
                     hint: None,
                 });
@@ -255,7 +255,7 @@ impl Targets {
 
     pub fn report_progress(&self, replica: &Replica, progress: ContainerProgress) {
         let container = &replica.container;
-        self.deployment
+        self.context
             .events
             .container(&replica_name(container), &container.host, progress);
     }
@@ -268,7 +268,7 @@ impl Targets {
         change: impl Future<Output = Result<(), StepError>>,
     ) -> Result<(), StepError> {
         let _call = self.calls.acquire().await;
-        self.deployment.check_interrupt()?;
+        self.context.check_interrupt()?;
         if let Some(during) = during {
             self.report_progress(replica, during);
         }
@@ -331,7 +331,7 @@ impl Targets {
             if let Err(error) = &outcome {
                 if self.swarm.contains_key(&service) {
                     let (reason, log) = (error.reason(), error.log().to_vec());
-                    self.deployment
+                    self.context
                         .report_progress(&service, ServiceProgress::Failed { reason, log });
                 }
                 for other in waiting.clone() {
@@ -374,6 +374,6 @@ impl Targets {
                 .collect();
             return Err(DeployError::Interrupted { unfinished });
         }
-        hooks::check_pre_stop(&self.deployment)
+        hooks::check_pre_stop(&self.context)
     }
 }

@@ -96,12 +96,12 @@ impl Planner for Drain<'_> {
     }
 
     async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
-        let (pool, deployment) = (&session.pool, session.deployment());
+        let (pool, context) = (&session.pool, session.step_context());
         let hosts = pool.hosts.iter().map(|host| host.name.as_str());
         let hosts: Vec<&str> = hosts
             .filter(|host| self.names.iter().any(|name| name == host))
             .collect();
-        let effects = outages::of_drains(&hosts, &pool.engines, deployment.manager()?, true).await?;
+        let effects = outages::of_drains(&hosts, &pool.engines, context.manager()?, true).await?;
         let mut planned = Planned::new(Plan::default(), Vec::new());
         // A killed drain has left these with more replicas.
         let raised = observed
@@ -126,8 +126,8 @@ impl Planner for Drain<'_> {
         _: &Observation,
         hosts: &Self::Sequence,
     ) -> Result<usize, DeployError> {
-        let deployment = session.deployment();
-        let manager = deployment.manager()?;
+        let context = session.step_context();
+        let manager = context.manager()?;
         let nodes: Vec<&ObservedNode> = hosts.iter().map(|(node, _)| node).collect();
         let closed = match nodes.len() {
             1 => Vec::new(),

@@ -1,8 +1,8 @@
 //! Asks the two hosts of a move for obstacles that an observation of the project does not show.
 
 use super::from;
-use crate::deployment::Deployment;
 use crate::error::DeployError;
+use crate::step_context::StepContext;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, labels};
 use hoist_plan::data;
@@ -11,7 +11,7 @@ use hoist_plan::resources::project_files;
 
 /// Fails if a container or a volume that does not move uses the data, or if the copy would replace
 /// a link to another disk.
-pub(super) async fn check_hosts(deployment: &Deployment, planned: &VolumeMove) -> Result<(), DeployError> {
+pub(super) async fn check_hosts(context: &StepContext, planned: &VolumeMove) -> Result<(), DeployError> {
     for moving_volume in &planned.volumes {
         let (name, volume, from) = (
             &moving_volume.name,
@@ -19,9 +19,9 @@ pub(super) async fn check_hosts(deployment: &Deployment, planned: &VolumeMove) -
             from(&moving_volume.stage),
         );
         for host in from.into_iter().chain([planned.to.as_str()]) {
-            for user in users(deployment.engine(host)?, name).await? {
+            for user in users(context.engine(host)?, name).await? {
                 let service = user.service().to_owned();
-                if user.labels.get(labels::PROJECT) != Some(&deployment.project.name) {
+                if user.labels.get(labels::PROJECT) != Some(&context.project.name) {
                     let (host, user) = (host.to_owned(), format!("container `{}`", user.name));
                     return Err(DeployError::VolumeMove(VolumeMoveError::InUse { volume, host, user }));
                 }
@@ -31,10 +31,10 @@ pub(super) async fn check_hosts(deployment: &Deployment, planned: &VolumeMove) -
             }
         }
         if let Some(from) = from.filter(|_| data::is_path(name)) {
-            check_not_bound(deployment.engine(from)?, name).await?;
+            check_not_bound(context.engine(from)?, name).await?;
         }
         let is_host_path = data::is_path(name) && project_files::copy_at(name).is_none();
-        if from.is_some() && is_host_path && deployment.engine(&planned.to)?.is_link(name).await? {
+        if from.is_some() && is_host_path && context.engine(&planned.to)?.is_link(name).await? {
             let (path, host) = (name.clone(), planned.to.clone());
             return Err(DeployError::VolumeMove(VolumeMoveError::Link { path, host }));
         }

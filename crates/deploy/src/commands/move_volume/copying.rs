@@ -25,7 +25,7 @@ impl RunningMove<'_> {
         from: &str,
         discard: bool,
     ) -> Result<(), DeployError> {
-        let (source, target) = (self.deployment.engine(from)?, self.deployment.engine(&self.planned.to)?);
+        let (source, target) = (self.context.engine(from)?, self.context.engine(&self.planned.to)?);
         if discard {
             self.remove(target, moving_volume).await?;
         }
@@ -39,7 +39,7 @@ impl RunningMove<'_> {
             let found = source.volume(&moving_volume.name).await?;
             target.create_volume(copy_of(moving_volume, from, found)).await?;
         }
-        let copied = interruptible(&self.deployment.interrupt, self.copied(moving_volume, source, target))
+        let copied = interruptible(&self.context.interrupt, self.copied(moving_volume, source, target))
             .await
             .unwrap_or_else(|_| Err(self.interrupted()));
         if !is_path {

@@ -39,7 +39,7 @@ impl RunningMove<'_> {
                 .holders
                 .extend(from.map(|from| (from.to_owned(), location.new_holder(from))));
             record.holders.insert(to.clone(), holder);
-            self.deployment.manager()?.store_data_record(&record).await?;
+            self.context.manager()?.store_data_record(&record).await?;
         }
         Ok(())
     }
@@ -70,7 +70,7 @@ impl RunningMove<'_> {
     }
 
     async fn change_record(&self, path: &str, change: impl FnOnce(&mut DataRecord)) -> Result<(), DeployError> {
-        let manager = self.deployment.manager()?;
+        let manager = self.context.manager()?;
         let records = manager.data_records(Some(&self.session.project.name)).await?;
         if let Some(mut record) = records.into_iter().find(|record| record.name == path) {
             change(&mut record);

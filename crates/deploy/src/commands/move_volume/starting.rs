@@ -28,7 +28,7 @@ impl RunningMove<'_> {
                 other => other?,
             }
         }
-        match self.deployment.interrupt.is_cancelled() {
+        match self.context.interrupt.is_cancelled() {
             true => Err(self.interrupted()),
             false => Ok(()),
         }
@@ -39,7 +39,7 @@ impl RunningMove<'_> {
         // Only the new host was checked against the constraints in the Compose file.
         let constraints = (host == self.planned.to).then_some(constraints.as_slice());
         let planned = ServicePlan::from_previous_spec(name, volume_move::started(service, constraints, host));
-        let up = services::update(self.deployment, &planned, &service.id).await;
+        let up = services::update(self.context, &planned, &service.id).await;
         up.map_err(|error| self.failure(name, error))
     }
 
@@ -77,11 +77,11 @@ impl RunningMove<'_> {
             .filter_map(|moving_volume| from(&moving_volume.stage));
         let Some(from) = others
             .filter(|from| *from != host)
-            .find_map(|from| self.deployment.engine(from).ok())
+            .find_map(|from| self.context.engine(from).ok())
         else {
             return Ok(());
         };
-        let onto = self.deployment.engine(host)?;
+        let onto = self.context.engine(host)?;
         for name in &self.planned.services {
             let own = |service: &&ObservedService| service.labels.get(labels::SERVICE) == Some(name);
             let project = &self.session.project;

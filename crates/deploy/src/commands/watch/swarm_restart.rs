@@ -6,8 +6,8 @@
 use futures_util::future::join_all;
 
 use super::rules::ActiveRule;
-use crate::deployment::Deployment;
 use crate::error::StepError;
+use crate::step_context::StepContext;
 use crate::steps::{images, services};
 use hoist_compose::Service;
 use hoist_engine::error::unless_missing;
@@ -23,7 +23,7 @@ const REPOSITORY: &str = "localhost:1/hoist-watch";
 
 /// `base` remembers the image without synced files, so that layers do not pile up.
 pub(super) async fn restart(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &Service,
     running: ObservedService,
     rules: &[ActiveRule],
@@ -35,10 +35,10 @@ pub(super) async fn restart(
     };
     base.take_if(|_| current.as_str() != name);
     let base = &*base.get_or_insert(current);
-    let engines = deployment.engines_for(service).await?;
+    let engines = context.engines_for(service).await?;
     let commits = engines
         .iter()
-        .map(|engine| add_layer(deployment, engine, service, rules, base, &name));
+        .map(|engine| add_layer(context, engine, service, rules, base, &name));
     let former: Vec<Option<String>> = join_all(commits).await.into_iter().collect::<Result<_, _>>()?;
     let mut spec = running.spec;
     *spec.task_template.get_or_insert_default().force_update.get_or_insert(0) += 1;
@@ -47,7 +47,7 @@ pub(super) async fn restart(
         force: true,
         ..ServicePlan::from_previous_spec(&service.name, spec)
     };
-    services::update(deployment, &planned, &running.id).await?;
+    services::update(context, &planned, &running.id).await?;
     for (engine, id) in engines.iter().zip(former) {
         if let Some(id) = id {
             images::remove_if_unnamed(engine, &id).await;
@@ -58,7 +58,7 @@ pub(super) async fn restart(
 
 /// Returns the id of the image that had the name before.
 async fn add_layer(
-    deployment: &Deployment,
+    context: &StepContext,
     engine: &Engine,
     service: &Service,
     rules: &[ActiveRule],
@@ -66,7 +66,7 @@ async fn add_layer(
     name: &str,
 ) -> Result<Option<String>, EngineError> {
     if engine.image(base.as_str()).await?.is_none() {
-        images::pull(deployment, base, None, engine).await?;
+        images::pull(context, base, None, engine).await?;
     }
     let former = engine.image(name).await?;
     let config = engine.inspect_image(base.as_str()).await?.config.unwrap_or_default();
@@ -80,7 +80,7 @@ async fn add_layer(
         cmd: (!has_program).then(|| vec!["-".to_owned()]),
         ..Default::default()
     };
-    let helper = format!("hoist-watch-{}-{}", deployment.project.name, service.name);
+    let helper = format!("hoist-watch-{}-{}", context.project.name, service.name);
     unless_missing(engine.remove_container(&helper, true, true).await)?;
     engine.create_container(&helper, None, body).await?;
     let commit = async {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join_all, try_join_all};
 
-use crate::deployment::Deployment;
+use crate::step_context::StepContext;
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::ObservedBuild;
@@ -19,13 +19,13 @@ use hoist_plan::resources::{images, own_names};
 /// otherwise an alias, which this adds on all hosts that have the image. `arrived` has the id on
 /// each host of this run.
 pub(super) async fn reference(
-    deployment: &Deployment,
+    context: &StepContext,
     image: &ImageName,
     id: &str,
     arrived: &BTreeMap<String, String>,
 ) -> Result<ImageName, EngineError> {
-    let alias = &own_names::of_builds(&deployment.project.name, image, &[id]);
-    let hosts = deployment.engines.hosts.values();
+    let alias = &own_names::of_builds(&context.project.name, image, &[id]);
+    let hosts = context.engines.hosts.values();
     let is_same = arrived.values().all(|there| there == id);
     if is_same {
         // Hosts that got the image in an earlier run may need the alias.

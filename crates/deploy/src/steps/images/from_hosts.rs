@@ -6,35 +6,35 @@ use std::collections::BTreeMap;
 use futures_util::future::{join_all, try_join_all};
 
 use crate::builders::{self, PlatformBuild, PlatformBuilds};
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
+use crate::step_context::StepContext;
 use crate::steps::images;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, transfer};
 use hoist_plan::resources::own_names;
 
 /// Makes an image available on these hosts, wherever it comes from.
 pub(crate) async fn provide(
-    deployment: &Deployment,
+    context: &StepContext,
     image: &ImageName,
     service: &str,
     hosts: &[String],
 ) -> Result<(), StepError> {
-    let on_pool = deployment.engines.manager.is_some();
-    if let Some(builds) = deployment.builders.of(image).filter(|_| on_pool)
+    let on_pool = context.engines.manager.is_some();
+    if let Some(builds) = context.builders.of(image).filter(|_| on_pool)
         && let Some(exact) = &builds.exact
     {
-        Box::pin(send_builds(deployment, image, builds, exact, hosts)).await?;
-    } else if on_pool && is_only_on_hosts(deployment, image).await? {
-        let copying = Box::pin(copy_among_hosts(&deployment.engines, image, hosts));
-        let copied = deployment.interrupt.run_until_cancelled(copying).await;
+        Box::pin(send_builds(context, image, builds, exact, hosts)).await?;
+    } else if on_pool && is_only_on_hosts(context, image).await? {
+        let copying = Box::pin(copy_among_hosts(&context.engines, image, hosts));
+        let copied = context.interrupt.run_until_cancelled(copying).await;
         let copied = copied.ok_or(StepError::Interrupted)?;
         copied.map_err(|error| images::missing(image, service, &error))?;
     } else {
-        return Box::pin(images::provide(deployment, image, service, hosts)).await;
+        return Box::pin(images::provide(context, image, service, hosts)).await;
     }
-    for host in hosts.iter().filter(|host| deployment.engine(host).is_ok()) {
-        deployment.events.emit(Event::Image {
+    for host in hosts.iter().filter(|host| context.engine(host).is_ok()) {
+        context.events.emit(Event::Image {
             image: image.to_string(),
             progress: ImageProgress::Provided { host: host.clone() },
         });
@@ -43,8 +43,8 @@ pub(crate) async fn provide(
 }
 
 /// Returns whether an image of a revision can come only from a host that still has it.
-async fn is_only_on_hosts(deployment: &Deployment, image: &ImageName) -> Result<bool, EngineError> {
-    Ok(match &deployment.builder {
+async fn is_only_on_hosts(context: &StepContext, image: &ImageName) -> Result<bool, EngineError> {
+    Ok(match &context.builder {
         Some(here) if image.is_id() => here.image(image.as_str()).await?.is_none(),
         _ => image.is_id() || own_names::is_own(image.as_str()),
     })
@@ -52,7 +52,7 @@ async fn is_only_on_hosts(deployment: &Deployment, image: &ImageName) -> Result<
 
 /// Sends each host the build for its platform.
 async fn send_builds(
-    deployment: &Deployment,
+    context: &StepContext,
     image: &ImageName,
     builds: &PlatformBuilds,
     exact: &ImageName,
@@ -65,9 +65,9 @@ async fn send_builds(
         let (Ok(engine), Some(built), false) = (&part.engine, &part.built, targets.is_empty()) else {
             return Ok::<_, StepError>(());
         };
-        images::send(deployment, engine, &part.name, &built.id, &targets).await?;
+        images::send(context, engine, &part.name, &built.id, &targets).await?;
         if part.name != *image {
-            let engines = targets.iter().filter_map(|host| deployment.engine(host).ok());
+            let engines = targets.iter().filter_map(|host| context.engine(host).ok());
             let tags = engines.flat_map(|engine| [image, exact].map(|name| engine.tag(part.name.as_str(), name)));
             try_join_all(tags).await?;
         }

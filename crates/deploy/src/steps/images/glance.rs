@@ -12,9 +12,9 @@ use futures_util::future::{join_all, try_join_all};
 use futures_util::stream;
 use tokio::sync::OnceCell;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
+use crate::step_context::StepContext;
 use hoist_bootstrap::glance_download::{self, Download};
 use hoist_bootstrap::{BootstrapError, SshSession};
 use hoist_compose::Service;
@@ -29,8 +29,8 @@ const TAG_DIGITS: usize = 32;
 const CHUNK_BYTES: usize = 1 << 18;
 
 /// Returns a service that takes this image from Glance.
-pub(crate) fn service_of<'a>(deployment: &'a Deployment, image: &ImageName) -> Option<&'a Service> {
-    let project = &deployment.project;
+pub(crate) fn service_of<'a>(context: &'a StepContext, image: &ImageName) -> Option<&'a Service> {
+    let project = &context.project;
     let mut services = project.services.values();
     services.find(|service| service.glance_image().is_some() && images::name(project, service) == *image)
 }
@@ -38,12 +38,12 @@ pub(crate) fn service_of<'a>(deployment: &'a Deployment, image: &ImageName) -> O
 /// Gives the engines the newest version of a service's image, and returns its exact name. Without
 /// `newest`, does not ask Glance if all engines have the same version.
 pub(crate) async fn provide(
-    deployment: &Deployment,
+    context: &StepContext,
     service: &Service,
     engines: &[&Engine],
     newest: bool,
 ) -> Result<ImageName, StepError> {
-    let image = images::name(&deployment.project, service);
+    let image = images::name(&context.project, service);
     let engines: BTreeMap<&str, &Engine> = engines.iter().map(|engine| (engine.name.as_str(), *engine)).collect();
     let current = try_join_all(engines.values().map(|engine| engine.image(image.as_str()))).await?;
     let current: Vec<Option<String>> = current.into_iter().map(|found| Some(found?.id)).collect();
@@ -55,8 +55,8 @@ pub(crate) async fn provide(
     }
     let written = service.image.as_deref().unwrap_or_default();
     let of_cloud = |error| cloud_error(written, error);
-    let operator = &deployment.operator;
-    let opening = Glance::open(&operator.clouds, Some(&deployment.project), operator.cloud_caller());
+    let operator = &context.operator;
+    let opening = Glance::open(&operator.clouds, Some(&context.project), operator.cloud_caller());
     let glance = opening.await.map_err(of_cloud)?;
     let found = glance
         .find(service.glance_image().unwrap_or_default())
@@ -64,7 +64,7 @@ pub(crate) async fn provide(
         .map_err(of_cloud)?;
     let checksum = found.checksum().map_err(of_cloud)?;
     let loader = Loader {
-        deployment,
+        context,
         written,
         version: ImageName::parse(&format!("{image}:{}", &checksum.value[..TAG_DIGITS])),
         glance: &glance,
@@ -74,7 +74,7 @@ pub(crate) async fn provide(
         archive: OnceCell::new(),
     };
     let loads = join_all(engines.values().map(|engine| loader.provide(engine)));
-    let loaded = deployment.interrupt.run_until_cancelled(loads).await;
+    let loaded = context.interrupt.run_until_cancelled(loads).await;
     if loader.token_was_sent.initialized() {
         glance.revoke_token().await;
     }
@@ -97,7 +97,7 @@ pub(crate) async fn provide(
 
 /// Loads one version of an image.
 struct Loader<'a> {
-    deployment: &'a Deployment,
+    context: &'a StepContext,
     /// `glance://NAME`
     written: &'a str,
     version: ImageName,
@@ -139,8 +139,8 @@ impl Loader<'_> {
 
     /// Returns the output of `docker load`; `None` if the host cannot download the archive.
     async fn load_on_host(&self, name: &str) -> Result<Option<String>, StepError> {
-        let operator = &self.deployment.operator;
-        let Some(host) = self.deployment.hosts.iter().find(|host| host.name == name) else {
+        let operator = &self.context.operator;
+        let Some(host) = self.context.hosts.iter().find(|host| host.name == name) else {
             return Ok(None);
         };
         let failed = |error: BootstrapError| StepError::Glance {
@@ -160,7 +160,7 @@ impl Loader<'_> {
             Download::Loaded(output) => Ok(Some(output)),
             Download::Mismatch => Err(self.mismatch(name)),
             Download::Unreachable(reason) => {
-                self.deployment.events.emit(Event::Note {
+                self.context.events.emit(Event::Note {
                     message: format!(
                         "{name} gets `{}` through this machine, because it cannot download it: {reason}",
                         self.written
@@ -209,7 +209,7 @@ impl Loader<'_> {
 
     fn report(&self, progress: ImageProgress) {
         let image = self.written.to_owned();
-        self.deployment.events.emit(Event::Image { image, progress });
+        self.context.events.emit(Event::Image { image, progress });
     }
 }
 

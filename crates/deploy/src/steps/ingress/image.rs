@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::deployment::Deployment;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
+use crate::step_context::StepContext;
 use hoist_compose::model::Build;
 use hoist_engine::error::cause_chain;
 use hoist_engine::transfer::transfer_with;
@@ -26,7 +26,7 @@ const REGISTRY_LIMIT: Duration = Duration::from_secs(20);
 /// Returns the image reference for the services of the ingress. Makes sure that all answering hosts
 /// can run it.
 pub(in crate::steps) async fn provide(
-    deployment: &Deployment,
+    context: &StepContext,
     current: Option<ImageName>,
     refresh: bool,
 ) -> Result<ImageName, StepError> {
@@ -34,16 +34,16 @@ pub(in crate::steps) async fn provide(
         let reference = match current {
             Some(reference) if !refresh => reference,
             // Debian's package is older, so it never replaces the official image.
-            Some(reference) if !reference.is_id() => official(deployment).await?.map_err(|reason| missing(&reason))?,
-            _ => choose(deployment, refresh).await?,
+            Some(reference) if !reference.is_id() => official(context).await?.map_err(|reason| missing(&reason))?,
+            _ => choose(context, refresh).await?,
         };
         // Hosts pull an image with a registry digest themselves.
         if reference.is_id() {
-            send(deployment, reference.as_str()).await?;
+            send(context, reference.as_str()).await?;
         }
         Ok(reference)
     };
-    deployment.unless_interrupted(work).await?
+    context.unless_interrupted(work).await?
 }
 
 /// Returns the name of the image that is built here.
@@ -52,15 +52,15 @@ fn own_name() -> String {
     format!("{NAME}:{digest}")
 }
 
-async fn choose(deployment: &Deployment, refresh: bool) -> Result<ImageName, StepError> {
-    let (own, here) = (own_name(), deployment.local_engine().await);
+async fn choose(context: &StepContext, refresh: bool) -> Result<ImageName, StepError> {
+    let (own, here) = (own_name(), context.local_engine().await);
     if !refresh
         && let Some(builder) = &here
         && let Some(built) = builder.image(&own).await?
     {
         return Ok(ImageName::parse(&built.id));
     }
-    let reason = match official(deployment).await? {
+    let reason = match official(context).await? {
         Ok(official) => return Ok(official),
         Err(reason) => reason,
     };
@@ -69,15 +69,15 @@ async fn choose(deployment: &Deployment, refresh: bool) -> Result<ImageName, Ste
             "{reason}; and no Docker Engine answers on this machine to build it"
         )));
     };
-    let built = build(deployment, builder, &own, refresh).await?;
+    let built = build(context, builder, &own, refresh).await?;
     Ok(ImageName::parse(&built))
 }
 
 /// Returns the official image with its current digest, or the reason why it is not available.
-async fn official(deployment: &Deployment) -> Result<Result<ImageName, String>, StepError> {
+async fn official(context: &StepContext) -> Result<Result<ImageName, String>, StepError> {
     let official = ImageName::parse(OFFICIAL);
-    let credentials = deployment.credentials.for_image(&official).await;
-    let digest = deployment.manager()?.registry_digest(&official, &credentials);
+    let credentials = context.credentials.for_image(&official).await;
+    let digest = context.manager()?.registry_digest(&official, &credentials);
     Ok(match tokio::time::timeout(REGISTRY_LIMIT, digest).await {
         Ok(Ok(digest)) => Ok(official.with_digest(&digest)),
         Ok(Err(error)) => Err(cause_chain(&error)),
@@ -96,9 +96,9 @@ fn missing(reason: &str) -> StepError {
     }
 }
 
-async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: bool) -> Result<String, StepError> {
+async fn build(context: &StepContext, builder: &Engine, name: &str, refresh: bool) -> Result<String, StepError> {
     let report_progress = |progress| {
-        deployment.events.emit(Event::Image {
+        context.events.emit(Event::Image {
             image: name.to_owned(),
             progress,
         });
@@ -114,7 +114,7 @@ async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: b
     };
     let line = |line: &str| report_progress(ImageProgress::Building { line: line.to_owned() });
     line("");
-    let credentials = deployment.credentials.for_build().await;
+    let credentials = context.credentials.for_build().await;
     let id = builder.build(name, &build, &credentials, line).await?;
     report_progress(ImageProgress::Built);
     Ok(builder.image(name).await?.map_or(id, |built| built.id))
@@ -122,8 +122,8 @@ async fn build(deployment: &Deployment, builder: &Engine, name: &str, refresh: b
 
 /// Streams an image that no registry has to the hosts that lack it. The source is the operator's
 /// engine or a host that has the image.
-pub(in crate::steps) async fn send(deployment: &Deployment, id: &str) -> Result<(), StepError> {
-    let hosts: Vec<&Engine> = deployment.engines.hosts.values().collect();
+pub(in crate::steps) async fn send(context: &StepContext, id: &str) -> Result<(), StepError> {
+    let hosts: Vec<&Engine> = context.engines.hosts.values().collect();
     let found = join_all(hosts.iter().map(|host| host.image(id))).await;
     let mut hosts_without_image = Vec::new();
     let mut source = None;
@@ -136,7 +136,7 @@ pub(in crate::steps) async fn send(deployment: &Deployment, id: &str) -> Result<
     if hosts_without_image.is_empty() {
         return Ok(());
     }
-    let here = deployment.local_engine().await;
+    let here = context.local_engine().await;
     if let Some(here) = &here
         && here.image(id).await?.is_some()
     {
@@ -148,18 +148,18 @@ pub(in crate::steps) async fn send(deployment: &Deployment, id: &str) -> Result<
     let own = tags.iter().find(|tag| tag.starts_with(&format!("{NAME}:")));
     let name = own.or(tags.first()).map_or(id, String::as_str);
     let report_progress = |progress| {
-        deployment.events.emit(Event::Image {
+        context.events.emit(Event::Image {
             image: name.to_owned(),
             progress,
         });
     };
-    let (image, options) = (ImageName::parse(name), deployment.transfer_options());
+    let (image, options) = (ImageName::parse(name), context.transfer_options());
     let sent = transfer_with(source, &hosts_without_image, &image, &options, |host, bytes| {
         let host = host.to_owned();
         report_progress(ImageProgress::Sending { host, bytes });
     })
     .await?;
-    deployment.check_interrupt()?;
+    context.check_interrupt()?;
     for (host, outcome) in sent {
         outcome?;
         report_progress(ImageProgress::Provided { host });

@@ -23,7 +23,7 @@ use hoist_plan::placement;
 
 /// The shared context of all steps. Clones share the same state.
 #[derive(Clone)]
-pub struct Deployment {
+pub struct StepContext {
     pub project: Arc<Project>,
     pub engines: Engines,
     /// The operator's own engine, if it answers.
@@ -55,7 +55,7 @@ pub struct Deployment {
     pub(super) failed_hooks: Arc<Mutex<Vec<String>>>,
 }
 
-impl Deployment {
+impl StepContext {
     /// Creates the context for deploying a project to these engines.
     pub fn new(
         project: Arc<Project>,
@@ -67,7 +67,7 @@ impl Deployment {
         let tasks = super::wait::task_watch::TaskWatch::new(engines.manager.clone(), &project.name);
         let revisions = Revisions::of(&project.name, operator, &engines);
         let definitions = Definitions::new(Arc::clone(&project), revisions, operator.events.clone());
-        Deployment {
+        StepContext {
             containers: ContainerWatch::new(&project.name),
             working: CancellationToken::new(),
             project,
@@ -93,12 +93,12 @@ impl Deployment {
     /// Lets steps log in to these hosts.
     pub(super) fn with_hosts(self, hosts: &[Host]) -> Self {
         let hosts = hosts.into();
-        Deployment { hosts, ..self }
+        StepContext { hosts, ..self }
     }
 
     /// Returns the same context for system services. They belong to no project and have this label.
     pub(super) fn for_system(&self, label: &str) -> Self {
-        Deployment {
+        StepContext {
             tasks: super::wait::task_watch::TaskWatch::of_label(self.engines.manager.clone(), label),
             // A project's own image named `haproxy` must not become that of the ingress.
             references: Arc::default(),
