@@ -3,8 +3,6 @@
 //! Leaving stops the replicas of a host and deletes its node, so the operator has to ask for it. A
 //! join or promotion that Hoist itself has begun needs no consent to be repeated.
 
-use std::net::IpAddr;
-
 use super::next_step::{EngineState, NodeState};
 use super::observe::{Membership, Participant};
 use crate::BootstrapError;
@@ -55,20 +53,12 @@ pub(super) fn decide(
 /// Returns why an engine cannot take part in its cluster, and an alternative remedy. `given_up`
 /// means that waiting has not helped.
 fn blocker(state: &SwarmState, address: &str, given_up: bool) -> Option<(String, Option<String>)> {
-    let (SwarmState::Manager { node_address, .. }
-    | SwarmState::Worker { node_address, .. }
-    | SwarmState::Degraded { node_address, .. }) = state
-    else {
-        return None;
-    };
-    if let (Ok(old), Ok(new)) = (node_address.parse::<IpAddr>(), address.parse::<IpAddr>())
-        && old != new
-    {
+    if let Some(old) = state.former_address(address) {
         let alternative = format!(
             "give the machine the address {old} again, or set it as `private_address` if the machine still has it"
         );
         return Some((
-            format!("its address has changed from {old} to {new}"),
+            format!("its address has changed from {old} to {address}"),
             Some(alternative),
         ));
     }

@@ -1,5 +1,6 @@
 //! Queries an engine's cluster membership, and creates, joins, configures and leaves clusters.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bollard::query_parameters::{LeaveSwarmOptions, UpdateSwarmOptions};
@@ -57,6 +58,18 @@ pub enum SwarmState {
 }
 
 impl SwarmState {
+    /// Returns the IP address with which the engine has joined, if `current` is another one.
+    pub fn former_address(&self, current: &str) -> Option<IpAddr> {
+        let (SwarmState::Manager { node_address, .. }
+        | SwarmState::Worker { node_address, .. }
+        | SwarmState::Degraded { node_address, .. }) = self
+        else {
+            return None;
+        };
+        let current: IpAddr = current.parse().ok()?;
+        node_address.parse().ok().filter(|former| *former != current)
+    }
+
     /// Returns the id of the engine's node, if it has one.
     pub fn node_id(&self) -> Option<&str> {
         match self {

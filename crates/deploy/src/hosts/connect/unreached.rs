@@ -1,14 +1,12 @@
 //! Restarts engines that accept no call of this machine until then, as after the loss of the CA key.
 //! Their hosts cannot be drained first.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{HostChangeContext, REJOIN_TIMEOUT, engines_of};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::hosts::baseline::Baseline;
 use hoist_bootstrap::ReadyHost;
-use hoist_engine::cluster::SwarmState;
 use hoist_engine::quorum::{Quorum, QuorumAnswer};
 use hoist_engine::{EngineError, Engines, Progress};
 use hoist_hosts::Host;
@@ -73,7 +71,7 @@ async fn one_turn(
     }
     let restarted = work.restart(host).await.map_err(|failure| failure.error)?;
     let state = restarted.engine.swarm_state().await;
-    let has_moved = matches!(state, Ok(SwarmState::Manager { node_address, .. } | SwarmState::Worker { node_address, .. } | SwarmState::Degraded { node_address, .. }) if is_other_address(&node_address, &restarted.private_address));
+    let has_moved = state.is_ok_and(|state| state.former_address(&restarted.private_address).is_some());
     ready.push(restarted);
     if has_moved {
         // It returns only by joining again, which the next stage decides.
@@ -92,10 +90,6 @@ async fn one_turn(
             })?,
     };
     before.wait_until_back(&[host], &engines, work.operator).await
-}
-
-fn is_other_address(old: &str, new: &str) -> bool {
-    matches!((old.parse::<IpAddr>(), new.parse::<IpAddr>()), (Ok(old), Ok(new)) if old != new)
 }
 
 /// Returns the engines of hosts. Waits for an election if a manager is among them.
