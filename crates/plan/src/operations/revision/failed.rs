@@ -18,6 +18,22 @@ pub struct FailedChange {
     pub reason: String,
 }
 
+impl FailedChange {
+    /// Returns whether the command was an upgrade in place.
+    pub(super) fn is_in_service(&self) -> bool {
+        self.has_option("--upgrade") || self.has_option("--force-upgrade")
+    }
+
+    /// Returns whether the command was a rollback without a chosen revision.
+    pub(super) fn is_plain_rollback(&self) -> bool {
+        self.command.starts_with("rollback") && !self.has_option("--to")
+    }
+
+    fn has_option(&self, option: &str) -> bool {
+        self.command.split(' ').any(|word| word == option)
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FailedResult {
@@ -32,6 +48,36 @@ impl FailedResult {
         match self {
             FailedResult::Failed => "failed",
             FailedResult::Interrupted => "interrupted",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_a_service_is_no_option() {
+        for (command, expected) in [
+            ("up --upgrade web", (true, false)),
+            ("up --force-upgrade", (true, false)),
+            ("up db-upgrade", (false, false)),
+            ("rollback web--tools", (false, true)),
+            ("rollback --to 3", (false, false)),
+        ] {
+            let change = FailedChange {
+                at: String::new(),
+                user: String::new(),
+                machine: String::new(),
+                command: command.to_owned(),
+                result: FailedResult::Failed,
+                reason: String::new(),
+            };
+            assert_eq!(
+                (change.is_in_service(), change.is_plain_rollback()),
+                expected,
+                "{command}"
+            );
         }
     }
 }

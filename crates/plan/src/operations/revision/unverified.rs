@@ -76,9 +76,7 @@ fn is_down(observed: &Observation, name: &str) -> bool {
 pub fn before_failure(kept: &[Revision], failed: &[FailedChange], observed: &Observation) -> Option<u64> {
     let last = kept.last()?;
     // A rollback of an upgrade leaves the last revision on purpose, and its repetition completes it.
-    let is_rollback =
-        |change: &&FailedChange| change.command.starts_with("rollback") && !change.command.contains("--to");
-    let mut changes = failed.iter().filter(|change| !is_rollback(change)).peekable();
+    let mut changes = failed.iter().filter(|change| !change.is_plain_rollback()).peekable();
     changes.peek()?;
     let now = running(observed);
     // Commands that succeeded later have left such a version as it is.
@@ -89,7 +87,6 @@ pub fn before_failure(kept: &[Revision], failed: &[FailedChange], observed: &Obs
     // After an interrupted rollback, the services can match the revision and lack replicas. Only an
     // in-service upgrade has a rollback of its own that completes that.
     let has_moved = !are_same(&last.applied.services, &now);
-    let has_failed_since =
-        changes.any(|change| change.at >= last.at && (has_moved || !change.command.contains("-upgrade")));
+    let has_failed_since = changes.any(|change| change.at >= last.at && (has_moved || !change.is_in_service()));
     (has_failed_since || now.iter().any(is_unknown)).then_some(last.number)
 }
