@@ -384,6 +384,18 @@ fn only_the_same_evidence_confirms_a_finding() {
 }
 
 #[test]
+fn host_that_fails_in_the_last_examination_is_no_note() {
+    let mut confirmation = Confirmation::default();
+    for last in [90, 91, 92] {
+        confirmation.add(diagnose(&with_stale_address("b", [10, 0, 1, last])));
+    }
+    let mut examined = healthy();
+    examined.hosts[1].running = false;
+    assert_eq!(confirmation.add(diagnose(&examined)), None);
+    assert_eq!(named(&confirmation.findings()), ["unknown host b"]);
+}
+
+#[test]
 fn nothing_is_restarted_while_a_port_is_blocked() {
     let mut examined = with_stale_address("b", [10, 0, 1, 99]);
     lose_datagrams(&mut examined, "b", |one| one.port == 7946);

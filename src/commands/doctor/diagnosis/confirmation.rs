@@ -33,12 +33,17 @@ impl Confirmation {
         pause.filter(|_| !self.last.iter().all(|finding| self.is_confirmed(finding)))
     }
 
-    /// Returns the findings of the last examination. Those without confirmation become notes.
+    /// Returns the findings of the last examination. Those without confirmation become notes or
+    /// incomplete checks.
     pub fn findings(&self) -> Vec<Finding> {
         let reported = |finding: &Finding| match self.is_confirmed(finding) {
             true => finding.clone(),
             false => Finding {
-                severity: Severity::Note,
+                severity: match finding.check {
+                    // No deployment causes these, so a pool with one of them is not known to be healthy.
+                    Check::Host | Check::Data | Check::Quorum => Severity::Unknown,
+                    _ => Severity::Note,
+                },
                 cause: format!("not confirmed, because the pool is changing: {}", finding.cause),
                 command: "hoist doctor".to_owned(),
                 cure: None,
