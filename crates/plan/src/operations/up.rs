@@ -9,7 +9,7 @@ use super::handover::{self, Handovers};
 use super::{former_runtime, orphans, rolling};
 use crate::containers::container_changes::{self, provide_volume};
 use crate::containers::shared_host;
-use crate::data::{self};
+use crate::data;
 use crate::ingress::{self, IngressError};
 use crate::plan_builder::{PlanBuilder, Situation};
 use crate::preflight::PreflightError;

@@ -4,7 +4,7 @@
 //! `apply` gives it the definition of the file, and `scale` keeps the one that runs.
 
 mod apply;
-mod draft;
+mod placed;
 mod scale;
 
 use super::stopped;
@@ -35,11 +35,11 @@ pub(crate) fn plan(
     } else {
         None
     };
-    let mut draft = draft::Draft::new(builder, cluster, service, resumed.as_ref().or(running))?;
-    draft.must_stay = no_start && resumed.is_none() && builder.why_stopped(&service.name).is_none();
-    match draft.running {
-        Some(running) if builder.intent().keeps_definitions() => scale::scale(builder, &draft, running)?,
-        _ => apply::apply(builder, &draft, objects),
+    let mut placed = placed::PlacedService::new(builder, cluster, service, resumed.as_ref().or(running))?;
+    placed.must_stay = no_start && resumed.is_none() && builder.why_stopped(&service.name).is_none();
+    match placed.running {
+        Some(running) if builder.intent().keeps_definitions() => scale::scale(builder, &placed, running)?,
+        _ => apply::apply(builder, &placed, objects),
     }
     Ok(())
 }

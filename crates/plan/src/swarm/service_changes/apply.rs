@@ -1,68 +1,68 @@
 //! Plans a Swarm service as the Compose file defines it.
 
-use super::draft::Draft;
+use super::placed::PlacedService;
 use crate::plan_builder::{PlanBuilder, readiness};
 use crate::preflight::engine_versions;
 use crate::resources::images;
 use crate::resources::objects::Objects;
-use crate::swarm::replicas::{self};
+use crate::swarm::replicas;
 use crate::swarm::service_spec::{self, ServiceInputs, Specification};
 use crate::{Action, Difference, Readiness, Reason, ServicePlan, Step, comparison, ingress, replacement};
 use hoist_compose::model::Service;
 use hoist_engine::observation::{ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels};
 
-pub(super) fn apply(builder: &mut PlanBuilder<'_>, draft: &Draft<'_>, objects: &Objects) {
-    let (project, situation, service) = (builder.project(), builder.situation(), draft.service);
+pub(super) fn apply(builder: &mut PlanBuilder<'_>, placed: &PlacedService<'_>, objects: &Objects) {
+    let (project, situation, service) = (builder.project(), builder.situation(), placed.service);
     let digest = |key: &str| situation.secrets.get(key).cloned();
-    let claim = draft.claim(builder, ingress::of_service(project, service, draft.count(), digest));
+    let claim = placed.claim(builder, ingress::of_service(project, service, placed.count(), digest));
     let inputs = ServiceInputs {
         ingress: claim.as_ref().map(ingress::Claim::label),
-        ipvs: draft.ipvs,
-        has_data: draft.has_data,
+        ipvs: placed.ipvs,
+        has_data: placed.has_data,
         one_shot: readiness(project, service) == Readiness::Completed,
-        ended: draft.has_ended,
-        apart: draft.overlap_blocker.clone(),
-        replicas: draft.replicas,
+        ended: placed.has_ended,
+        apart: placed.overlap_blocker.clone(),
+        replicas: placed.replicas,
         configs: objects.configs.clone(),
         secrets: objects.secrets.clone(),
-        answers_for: replacement::answers_for(&draft.kept_labels),
+        answers_for: replacement::answers_for(&placed.kept_labels),
     };
     let mut definition = service_spec::specification(project, service, &inputs);
-    draft.pin(builder, &mut definition.spec);
+    placed.pin(builder, &mut definition.spec);
 
     let image = images::name(project, service);
     let exact = (builder.intent().exact_image(&service.name)).or(situation.observed.pulled.get(&image));
     let image_id = (exact.map(ImageName::to_string))
         .or_else(|| images::local_image_id(situation.observed, situation.builder, service, &image));
     let reference =
-        (image_id.as_deref().map(ImageName::parse)).or_else(|| images::running_reference(draft.running, &image));
+        (image_id.as_deref().map(ImageName::parse)).or_else(|| images::running_reference(placed.running, &image));
 
-    let again = why_run_again(builder, draft);
-    let planned = draft.service_plan(builder, definition.spec, reference, again.is_some());
+    let again = why_run_again(builder, placed);
+    let planned = placed.service_plan(builder, definition.spec, reference, again.is_some());
     definition.spec = planned.spec.clone();
-    let differences = draft.running.map_or_else(Vec::new, |running| {
+    let differences = placed.running.map_or_else(Vec::new, |running| {
         differences(builder, running, &planned, &definition, image_id.as_deref())
     });
-    if !draft.accept(builder, &planned, claim, &differences) {
+    if !placed.accept(builder, &planned, claim, &differences) {
         return;
     }
-    let change = draft.change(&planned, differences);
-    let change = change.or_else(|| unfinished_update(builder, draft.running?)).or(again);
+    let change = placed.change(&planned, differences);
+    let change = change.or_else(|| unfinished_update(builder, placed.running?)).or(again);
     match exact {
-        Some(exact) => draft.provide_exact(builder, exact),
-        None => provide_image(builder, service, image_id.as_deref(), &draft.fitting, change.is_some()),
+        Some(exact) => placed.provide_exact(builder, exact),
+        None => provide_image(builder, service, image_id.as_deref(), &placed.fitting, change.is_some()),
     }
-    draft.provide_paths(builder, change.is_some());
-    draft.push(builder, planned, change);
+    placed.provide_paths(builder, change.is_some());
+    placed.push(builder, planned, change);
 }
 
-fn why_run_again(builder: &PlanBuilder<'_>, draft: &Draft<'_>) -> Option<Reason> {
+fn why_run_again(builder: &PlanBuilder<'_>, placed: &PlacedService<'_>) -> Option<Reason> {
     if builder.intent().has(|options| options.no_start) {
         return None;
     }
-    let wanted = draft.count().unwrap_or(draft.fitting.len() as u64);
-    replicas::why_run_again(draft.running?, &builder.observed().tasks, draft.service, wanted).map(Reason::from)
+    let wanted = placed.count().unwrap_or(placed.fitting.len() as u64);
+    replicas::why_run_again(placed.running?, &builder.observed().tasks, placed.service, wanted).map(Reason::from)
 }
 
 /// Returns why a service that matches the file needs an update.

@@ -1,6 +1,6 @@
 //! Plans the replicas of a running Swarm service that keeps its definition and its image.
 
-use super::draft::Draft;
+use super::placed::PlacedService;
 use crate::operations::rebalance;
 use crate::plan_builder::PlanBuilder;
 use crate::resources::images;
@@ -12,26 +12,26 @@ use hoist_engine::{labels, models};
 /// Plans another number of replicas, or other hosts for a service whose data has moved.
 pub(super) fn scale(
     builder: &mut PlanBuilder<'_>,
-    draft: &Draft<'_>,
+    placed: &PlacedService<'_>,
     running: &ObservedService,
 ) -> Result<(), PlanError> {
     let claim = ingress::claims(std::slice::from_ref(running))?.pop();
-    let replicas = running.replicas.map(|_| draft.replicas);
-    let claim = draft.claim(builder, claim.map(|claim| ingress::Claim { replicas, ..claim }));
-    let mut spec = scaled(running, draft.replicas);
-    let changes_hosts = draft.pin(builder, &mut spec);
-    let planned = draft.service_plan(builder, spec, images::image_of(running), false);
-    if !draft.accept(builder, &planned, claim, &[]) {
+    let replicas = running.replicas.map(|_| placed.replicas);
+    let claim = placed.claim(builder, claim.map(|claim| ingress::Claim { replicas, ..claim }));
+    let mut spec = scaled(running, placed.replicas);
+    let changes_hosts = placed.pin(builder, &mut spec);
+    let planned = placed.service_plan(builder, spec, images::image_of(running), false);
+    if !placed.accept(builder, &planned, claim, &[]) {
         return Ok(());
     }
-    let change = draft.change(&planned, Vec::new());
+    let change = placed.change(&planned, Vec::new());
     if changes_hosts {
         if let Some(exact) = &planned.exact_image {
-            draft.provide_exact(builder, exact);
+            placed.provide_exact(builder, exact);
         }
-        draft.provide_paths(builder, change.is_some());
+        placed.provide_paths(builder, change.is_some());
     }
-    draft.push(builder, planned, change);
+    placed.push(builder, planned, change);
     Ok(())
 }
 

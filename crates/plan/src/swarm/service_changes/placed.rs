@@ -7,7 +7,7 @@ use crate::operations::rebalance;
 use crate::plan_builder::{PlanBuilder, readiness};
 use crate::resources::{anonymous_volumes, host_paths, images};
 use crate::swarm::replicas::{self, Replicas};
-use crate::swarm::service_spec::{self};
+use crate::swarm::service_spec;
 use crate::swarm::{pin, runtime, stopped, update_order};
 use crate::{
     Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
@@ -17,7 +17,7 @@ use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels, models};
 
 /// A Swarm service whose hosts and number of replicas are decided.
-pub(super) struct Draft<'a> {
+pub(super) struct PlacedService<'a> {
     pub service: &'a Service,
     pub running: Option<&'a ObservedService>,
     pub replicas: u64,
@@ -35,7 +35,7 @@ pub(super) struct Draft<'a> {
     forced: Option<String>,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> PlacedService<'a> {
     pub(super) fn new(
         builder: &mut PlanBuilder<'_>,
         cluster: &'a Cluster,
@@ -59,7 +59,7 @@ impl<'a> Draft<'a> {
         if service.deploy.mode == DeployMode::Replicated {
             placement::check_hosts_for_port(service, capacity.host_port, replicas, fitting.len()).map_err(explained)?;
         }
-        Ok(Draft {
+        Ok(PlacedService {
             service,
             running,
             replicas,
