@@ -55,7 +55,7 @@ impl Command<'_> {
         lock::while_holding(&self.project.name, self.operator, self.words, work).await
     }
 
-    /// Does the same as [`Self::change`] for a caller that has more to do under the lock.
+    /// Does the same as `change` for a caller that has more to do under the lock.
     pub async fn change_with<P: Planner>(self, planner: &P, lock: &Lock) -> Result<Done<P>, DeployError> {
         let mut run = Run::new(self, planner.intent(), Some(lock));
         loop {

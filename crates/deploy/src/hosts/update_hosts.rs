@@ -45,11 +45,11 @@ pub(crate) async fn update(work: &HostChangeContext<'_>, hosts: Vec<Host>, pool:
     update_with_patches(work, hosts, &BTreeMap::new(), pool).await
 }
 
-/// Does the same as [`update`]. In its turn, each host first gets its entry of `patches`.
+/// Does the same as `update`. In its turn, each host first gets its entry of `patches`.
 ///
 /// # Errors
 ///
-/// The same as [`update`].
+/// The same as `update`.
 pub async fn update_with_patches(
     work: &HostChangeContext<'_>,
     hosts: Vec<Host>,

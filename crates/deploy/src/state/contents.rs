@@ -80,7 +80,7 @@ impl Contents {
         self.get(kind, key).is_some() || (kind == ObjectKind::Secret && self.secret_digests.contains_key(key))
     }
 
-    /// Returns the key of a content that [`Contents::with_files`] would read.
+    /// Returns the key of a content that `Contents::with_files` would read.
     pub fn first_missing(&self, project: &Project) -> Option<String> {
         let objects = used(project).filter(|(_, _, object)| !object.external);
         let certificates = certificates::all(project).map(|(key, ..)| (ObjectKind::Secret, key));

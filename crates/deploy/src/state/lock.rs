@@ -46,7 +46,7 @@ const KEEP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Runs `work`, a command that changes a project, with the project's lock.
 ///
-/// `work` takes the lock with [`Lock::reach`], [`Lock::take_if_reachable`] or [`Lock::take`]. It
+/// `work` takes the lock with [`Lock::reach`], `Lock::take_if_reachable` or [`Lock::take`]. It
 /// does so as soon as it knows the engines and before it changes the project. The [`Operator`] that
 /// it receives is interrupted if the lock is lost. The lock is released in any case. The command
 /// gets audit records if it takes the lock or fails.
@@ -229,7 +229,7 @@ impl Lock {
         }
     }
 
-    /// Does the same as [`Lock::take_if_reachable`] for a project that has a pool.
+    /// Does the same as `Lock::take_if_reachable` for a project that has a pool.
     pub(crate) async fn take_with_survey(
         &self,
         survey: PoolSurvey,

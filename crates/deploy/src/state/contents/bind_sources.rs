@@ -35,12 +35,12 @@ impl FileEntry {
 pub struct BindSource {
     /// Absolute, without symbolic links.
     pub path: PathBuf,
-    /// By their path in the [`base_folder`]. Empty if the source is missing or ignored.
+    /// By their path in the `base_folder`. Empty if the source is missing or ignored.
     pub entries: BTreeMap<PathBuf, FileEntry>,
     pub ignore: Ignore,
     /// Whether a container can write to it.
     pub writable: bool,
-    /// Keyed digest of [`Self::description`].
+    /// Keyed digest of `description`.
     pub digest: Option<String>,
 }
 
