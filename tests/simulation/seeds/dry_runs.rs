@@ -209,12 +209,15 @@ fn objects(state: &mut State) -> BTreeMap<String, Vec<Value>> {
         add(format!("network {}", text(&found["Name"])), found["Id"].clone());
     }
     for host in HOSTS {
-        let mut ask = |target| state.send(host, "GET", target, &Value::Null).unwrap_or_default();
+        let mut ask = |target: &str| state.send(host, "GET", target, &Value::Null).unwrap_or_default();
         for found in items(ask("/containers/json?all=1")) {
             let own = &found["Labels"];
             if own[labels::PROJECT] == "shop" && own[labels::TASK].is_null() {
                 let title = format!("service {}", text(&own[labels::SERVICE]));
-                add(title, json!([found["Id"], found["Names"], found["State"]]));
+                // A job that runs again has exited both before and afterwards.
+                let last_run = (found["State"] == "exited")
+                    .then(|| ask(&format!("/containers/{}/json", text(&found["Id"])))["State"]["StartedAt"].take());
+                add(title, json!([found["Id"], found["Names"], found["State"], last_run]));
             }
         }
         for found in items(ask("/volumes")["Volumes"].take()) {
