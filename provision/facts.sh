@@ -23,9 +23,15 @@ echo "groups=$(id -Gn)"
 if [ -d /run/systemd/system ]; then echo systemd=yes; fi
 if [ -e /sys/fs/cgroup/cgroup.controllers ]; then echo cgroup_version=2; else echo cgroup_version=1; fi
 awk '$1 == "MemTotal:" { print "memory_kib=" $2 }' /proc/meminfo
-if [ -e /proc/net/ip_vs ] || [ -d /sys/module/ip_vs ] || modinfo ip_vs >/dev/null 2>&1; then echo ipvs=yes; fi
-# Encrypted overlay networks need ESP, as a module or built into the kernel.
-if [ -d /sys/module/esp4 ] || modinfo esp4 >/dev/null 2>&1 ||
+# A rule such as `install esp4 /bin/false` keeps a module from loading.
+has_module() {
+  [ -d "/sys/module/$1" ] || { modinfo "$1" >/dev/null 2>&1 &&
+    ! modprobe -n -v "$1" 2>/dev/null | grep '^install ' | grep -qv modprobe; }
+}
+if [ -e /proc/net/ip_vs ] || has_module ip_vs; then echo ipvs=yes; fi
+# Encrypted overlay networks need ESP, as a module or built into the kernel. The kernel asks for it
+# by an alias, so `blacklist` blocks it too.
+if [ -d /sys/module/esp4 ] || { has_module esp4 && ! modprobe -c 2>/dev/null | grep -qx 'blacklist esp4'; } ||
   grep -qs '/esp4\.ko' "/lib/modules/$(uname -r)/modules.builtin"; then echo esp=yes; fi
 
 # The engine uses AppArmor under the same two conditions. In a container that acts as a host, the
@@ -53,16 +59,19 @@ ip -o addr show scope global 2>/dev/null | while read -r _ name _ own _; do
   echo "interface=$own $(ip -o link show dev "$name" 2>/dev/null | sed -n 's/.* mtu \([0-9]*\).*/\1/p')"
 done
 ip -o -4 route show 2>/dev/null | awk '{ print "route=" $1 }'
-# The engine does not start if both its command line and daemon.json set the MTU.
-if { systemctl cat docker.service; cat /etc/default/docker /etc/sysconfig/docker; } 2>/dev/null | grep -q -e '^[^#]*--mtu'; then
-  echo mtu_option=yes
-fi
+# The engine does not start if both its command line and daemon.json have a setting.
+options=$({ systemctl cat docker.service; cat /etc/default/docker /etc/sysconfig/docker; } 2>/dev/null | sed 's/#.*//')
+case $options in *--mtu*) echo mtu_option=yes ;; esac
+case $options in *--log-driver* | *--log-opt*) echo log_option=yes ;; esac
 echo "${SSH_CONNECTION:-}" | awk '{ print "ssh_address=" $3 }'
 
-# Docker creates this directory at its first start. Before that, use the nearest existing parent.
-folder=/var/lib/docker
-while [ ! -d "$folder" ]; do folder=${folder%/*}; folder=${folder:-/}; done
-df -Pk "$folder" 2>/dev/null | awk 'NR == 2 { print "free_disk_kib=" $4 }'
+# Docker creates these directories at its first start. Before that, use the nearest existing parent.
+# A new engine 29 keeps its images in the second one.
+for folder in /var/lib/docker /var/lib/containerd; do
+  while [ ! -d "$folder" ]; do folder=${folder%/*}; folder=${folder:-/}; done
+  df -Pk "$folder" 2>/dev/null | awk 'NR == 2 { print $4 }'
+done | sort -n | sed -n '1s/^/free_disk_kib=/p'
+if [ -e /snap/docker/current ] || [ -e /var/lib/snapd/snap/docker/current ]; then echo snap=yes; fi
 
 if command -v dockerd >/dev/null 2>&1; then
   echo "docker_version=$(dockerd --version 2>/dev/null | sed -n 's/^Docker version \([^, ]*\).*/\1/p')"
@@ -112,6 +121,7 @@ esac
 # The engine has this file only while it is in a cluster.
 root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json 2>/dev/null | head -n 1)
 if [ -s "${root:-/var/lib/docker}/swarm/docker-state.json" ]; then echo in_cluster=yes; fi
+if [ ! -d "${root:-/var/lib/docker}/containers" ]; then echo never_ran=yes; fi
 echo "listen=$(sed -n 's/^ListenStream=//p' /etc/systemd/system/docker-tcp.socket 2>/dev/null)"
 if [ -e /etc/hoist/first-container ]; then echo "first_container=$(cat /etc/hoist/first-container)"; fi
 # Report a firewall that blocks the cluster's port, because the error of a failed join does not name

@@ -19,6 +19,15 @@ done
 awk '$1 == "MemTotal:" { total = $2 } $1 == "MemAvailable:" { print "memory", total, $2 }' /proc/meminfo
 echo "engine $(systemctl is-active docker.service 2>/dev/null)"
 
+# The default driver keeps all logs unless it has a `max-size`.
+settings=$(cat /etc/docker/daemon.json "/proc/$(systemctl show --property MainPID --value docker.service)/cmdline" 2>/dev/null | tr -d ' \n\t\0":=')
+case $settings in
+  *max-size*) ;;
+  *log-driverjson-file*) echo logs unlimited ;;
+  *log-driver*) ;;
+  *) echo logs unlimited ;;
+esac
+
 certificate() { if [ -f "$2" ]; then echo "certificate $1 $(head -c 100000 "$2" | base64 | tr -d '\n')"; fi; }
 if [ -e /etc/systemd/system/docker-tcp.socket ]; then certificate engine /etc/hoist/pki/server.pem; fi
 # The engine has this file only while it is in a cluster.

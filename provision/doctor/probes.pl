@@ -1,4 +1,4 @@
-# Sends the network probes of `hoist doctor`. Changes nothing, and opens no port. Runs as root, and
+# Sends the network probes of `doctor` and `up`. Changes nothing, and opens no port. Runs as root, and
 # needs only the modules of Debian's `perl-base`. The variable PROBES contains this program.
 #
 # `listen TOKEN` records the datagrams that arrive with the token, and reads requests. An empty line
@@ -15,6 +15,7 @@ use Socket qw(:DEFAULT inet_pton pack_sockaddr_in6);
 
 # Numbers of Linux that older versions of Socket do not export.
 use constant { RECEIVE_BUFFER => 33, ATTACH_FILTER => 26, ROUTE_MTU => 14, IGNORE_PATH_MTU => 3 };
+use constant { UDP => 17, ESP => 50 };
 use constant { SOCKETS_AT_ONCE => 400, NAMESPACES_AT_ONCE => 16, REPEAT_AFTER => 0.25 };
 
 $| = 1;
@@ -112,14 +113,17 @@ my %kinds = (
     return { socket => $socket, repeat => sub { send($socket, $request, 0); return }, readable => $readable };
   },
   # Sends IP packets of these sizes, which no router may split. Only the receiver knows the result.
+  # Port 0 stands for ESP.
   datagrams => sub {
     my ($ip, $port, $sender, @sizes) = @_;
     my ($family, $peer) = address($ip, $port);
-    socket(my $socket, $family, SOCK_DGRAM, 0) or die "skipped cannot open a socket: $!\n";
+    socket(my $socket, $family, $port ? SOCK_DGRAM : SOCK_RAW, $port ? 0 : ESP) or die "skipped cannot open a socket: $!\n";
     my ($level, $option, $headers) = $family == AF_INET ? (0, 10, 28) : (41, 23, 48);
     setsockopt($socket, $level, $option, IGNORE_PATH_MTU) or die "skipped cannot forbid fragments: $!\n";
     # The zeros are no valid VXLAN header, so the kernel of the receiver discards the datagram.
-    send($socket, pack('a' . ($_ - $headers), pack('x8 N n3', $token, $sender, $port, $_)), 0, $peer) for @sizes, @sizes;
+    # It also discards ESP of an unknown association, whose header is as long as that of UDP.
+    my $header = $port ? '' : pack('N2', 256, 1);
+    send($socket, $header . pack('a' . ($_ - $headers), pack('x8 N n3', $token, $sender, $port, $_)), 0, $peer) for @sizes, @sizes;
     return 'ok';
   },
   # Returns the addresses to which IPVS sends new connections.
@@ -193,8 +197,8 @@ sub run_in_namespaces {
 # A raw socket gets a copy of each datagram that has passed the firewall, although the port belongs
 # to the engine. The filter (classic BPF) drops all datagrams without the token.
 sub recorder {
-  my ($family) = @_;
-  socket(my $socket, $family, SOCK_RAW, 17) or return;
+  my ($family, $protocol) = @_;
+  socket(my $socket, $family, SOCK_RAW, $protocol) or return;
   # With IPv4, the packet starts with the IP header, whose length the first instruction loads.
   my @load = $family == AF_INET ? (0xb1, 0, 0, 0, 0x40, 0, 0, 16) : (0x20, 0, 0, 16);
   my $filter = pack('(S C C L)*', @load, 0x15, 0, 1, $token, 6, 0, 0, 128, 6, 0, 0, 0);
@@ -219,8 +223,8 @@ if (shift eq 'within') {
   exit;
 }
 $token = 0 + shift;
-my %recorders = map { $_->[0] => scalar recorder($_->[1]) } [ipv4 => AF_INET], [ipv6 => AF_INET6];
-print "$_\n" for grep { $recorders{$_} } keys %recorders;
+my %recorders = map { $_->[0] => [recorder($_->[1], UDP), recorder($_->[1], ESP)] } [ipv4 => AF_INET], [ipv6 => AF_INET6];
+print "$_\n" for grep { @{ $recorders{$_} } == 2 } keys %recorders;
 print ".\n";
 $/ = "\n\n";
 while (my $request = <STDIN>) {
@@ -231,7 +235,7 @@ while (my $request = <STDIN>) {
     run_in_namespaces($seconds, @lines);
   } else {
     select(undef, undef, undef, $seconds);
-    print_arrivals(grep { $_ } values %recorders);
+    print_arrivals(map { @$_ } values %recorders);
   }
   print ".\n";
 }

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use super::error::CliError;
 use super::settings::Settings;
 use hoist_compose::dotenv::Variables;
+use hoist_compose::{Diagnostic, limits};
 
 /// The names of Compose files, in Docker Compose's order of preference.
 const NAMES: [&str; 4] = [
@@ -45,6 +46,8 @@ pub struct ProjectFiles {
     pub name: Option<String>,
     /// Warnings about the choice of files.
     pub warnings: Vec<String>,
+    /// Warnings about values of the environment files.
+    pub unset_variables: Vec<Diagnostic>,
 }
 
 /// Finds the files and all settings that belong to them.
@@ -76,6 +79,7 @@ pub fn find(settings: &Settings) -> Result<ProjectFiles, CliError> {
         files: search.files,
         variables: search.variables,
         warnings: search.warnings,
+        unset_variables: search.unset_variables,
     })
 }
 
@@ -89,6 +93,11 @@ pub fn is_stdin(file: &Path) -> bool {
     file.as_os_str() == "-"
 }
 
+/// Reads a file for the loader.
+pub(super) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
+    limits::read(std::fs::File::open(path)?)
+}
+
 struct Search<'s> {
     settings: &'s Settings,
     /// The variables of the process, and the `COMPOSE_…` variables from `.env`.
@@ -97,6 +106,7 @@ struct Search<'s> {
     env_files: Vec<PathBuf>,
     variables: BTreeMap<String, String>,
     warnings: Vec<String>,
+    unset_variables: Vec<Diagnostic>,
 }
 
 impl<'s> Search<'s> {
@@ -108,6 +118,7 @@ impl<'s> Search<'s> {
             env_files: Vec::new(),
             variables: BTreeMap::new(),
             warnings: Vec::new(),
+            unset_variables: Vec::new(),
         };
         search.settings_from_env_file();
         search
@@ -144,6 +155,7 @@ impl<'s> Search<'s> {
             }
         }
         self.env_files.clear();
+        self.unset_variables.clear();
     }
 
     /// Adds the variables of the environment files that are known so far. Existing variables take
@@ -159,14 +171,21 @@ impl<'s> Search<'s> {
         }
         let mut read = Variables::new();
         for file in &self.env_files {
-            let bytes = std::fs::read(self.here().join(file)).map_err(|source| CliError::FileUnreadable {
+            let bytes = read_bytes(&self.here().join(file)).map_err(|source| CliError::FileUnreadable {
                 path: file.clone(),
                 source,
             })?;
             let text = String::from_utf8_lossy(&bytes);
             let known = |name: &str| self.variables.get(name).cloned();
-            hoist_compose::dotenv::parse(&file.display().to_string(), &text, &known, &mut read)
-                .map_err(|found| CliError::Compose(vec![*found]))?;
+            let unset =
+                hoist_compose::dotenv::parse_with_warnings(&file.display().to_string(), &text, &known, &mut read)
+                    .map_err(|found| CliError::Compose(vec![*found]))?;
+            for found in unset {
+                // A file is read again once the folder of the project is known.
+                if self.unset_variables.iter().all(|known| known.message != found.message) {
+                    self.unset_variables.push(found);
+                }
+            }
         }
         for (name, value) in read {
             self.variables.entry(name).or_insert(value);

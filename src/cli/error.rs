@@ -209,7 +209,8 @@ fn failure_texts(error: &DeployError, output: &Output) -> Vec<String> {
                 shown::render(&failure.error, &log, failure.error.hint().as_deref())
             });
             let then = then.iter().flat_map(|error| failure_texts(error, output));
-            texts.chain(then).collect()
+            // A cause that names no host is the same for all.
+            Vec::from_iter(texts.chain(then).collect::<indexmap::IndexSet<_>>())
         }
         DeployError::Steps { failed, skipped } => {
             let failed = failed.iter().map(|failure| &failure.error);
@@ -405,6 +406,7 @@ fn of_bootstrap(error: &BootstrapError) -> u8 {
         BootstrapError::ApiUnreachable { .. } => 26,
         BootstrapError::Unsupported { .. }
         | BootstrapError::Unprotected { .. }
+        | BootstrapError::Obstacle { .. }
         | BootstrapError::DaemonJson { .. }
         | BootstrapError::Step { .. }
         | BootstrapError::FirstContainer { .. } => 28,
@@ -421,7 +423,10 @@ fn of_step(error: &StepError) -> u8 {
     match error {
         StepError::Engine(error) => of_engine(error),
         StepError::ImageMissing { .. } | StepError::Glance { .. } => 30,
-        StepError::ServiceFailed { .. } | StepError::NotCompleted { .. } | StepError::DependencyFailed { .. } => 32,
+        StepError::ServiceFailed { .. }
+        | StepError::NotCompleted { .. }
+        | StepError::PreStartFailed { .. }
+        | StepError::DependencyFailed { .. } => 32,
         StepError::PortTaken { .. } => 33,
         StepError::Unhealthy { .. } | StepError::RouteFailed { .. } => 34,
         StepError::NetworkKept { .. } | StepError::NetworkNotAllocated { .. } => 36,

@@ -1,11 +1,11 @@
 //! Reads and loads the project of a command.
 
 use std::collections::BTreeMap;
-use std::io::{ErrorKind, Read};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
-use super::discovery::{self, ProjectFiles, is_stdin};
+use super::discovery::{self, ProjectFiles, is_stdin, read_bytes};
 use super::error::CliError;
 use super::settings::Settings;
 use crate::ui::diagnostics;
@@ -243,7 +243,8 @@ impl ProjectTexts {
     ///
     /// The loader finds errors; with `--strict`, also its warnings.
     pub fn load(&self, services: &[String], stages: Stages) -> Result<Loaded, CliError> {
-        let loaded = hoist_compose::load(&self.request(services, stages)).map_err(CliError::Compose)?;
+        let mut loaded = hoist_compose::load(&self.request(services, stages)).map_err(CliError::Compose)?;
+        loaded.warnings.splice(..0, self.found.unset_variables.iter().cloned());
         announce(&loaded.project, &self.output);
         let notices = if self.strict { loaded.notices() } else { Vec::new() };
         if notices.is_empty() {
@@ -292,10 +293,6 @@ fn announce(project: &Project, output: &Output) {
     tracing::Span::current().record("project", tracing::field::display(&project.name));
 }
 
-fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
-    std::fs::read(path)
-}
-
 /// Reads a file as text. `-` is the standard input.
 pub(crate) fn read(here: &Path, file: &Path) -> Result<(PathBuf, String), CliError> {
     let fail = |source| CliError::FileUnreadable {
@@ -303,11 +300,9 @@ pub(crate) fn read(here: &Path, file: &Path) -> Result<(PathBuf, String), CliErr
         source,
     };
     let bytes = if is_stdin(file) {
-        let mut bytes = Vec::new();
-        std::io::stdin().read_to_end(&mut bytes).map_err(fail)?;
-        bytes
+        hoist_compose::limits::read(std::io::stdin()).map_err(fail)?
     } else {
-        std::fs::read(here.join(file)).map_err(fail)?
+        read_bytes(&here.join(file)).map_err(fail)?
     };
     let text = hoist_compose::source::text_of(bytes)
         .map_err(|found| fail(std::io::Error::new(ErrorKind::InvalidData, found)))?;

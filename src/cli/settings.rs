@@ -297,6 +297,7 @@ impl Settings {
             });
         };
         Logins::new(self.context.docker_config.join("config.json"), search_path, warn)
+            .with_variable(self.environment.get("DOCKER_AUTH_CONFIG"))
     }
 }
 

@@ -75,7 +75,7 @@ pub struct ConfigArguments {
     /// Do not resolve relative paths
     #[arg(long)]
     no_path_resolution: bool,
-    /// Accepted for compatibility; environment files are always read, as in Docker Compose
+    /// Print `env_file` instead of the variables of these files
     #[arg(long)]
     no_env_resolution: bool,
     /// Do not check references between services and to other resources
@@ -288,7 +288,7 @@ impl ConfigRun<'_> {
             normalization: !asked.no_normalize,
             path_resolution: !asked.no_path_resolution,
             all_attributes_listed: asked.support,
-            environment_resolution: true,
+            environment_resolution: !asked.no_env_resolution,
             consistency: !asked.no_consistency,
             container_names: !asked.no_consistency,
             unused_left_out: !self.all_resources,

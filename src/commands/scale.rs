@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use hoist_compose::limits::REPLICAS;
 
 use crate::cli::error::CliError;
 use crate::cli::options::waiting::WaitFlags;
@@ -72,5 +73,8 @@ pub(crate) fn parse_scale(text: &str) -> Result<(String, u64), String> {
     let number = number
         .parse()
         .map_err(|_| format!("`{number}` is not a number of replicas"))?;
+    if number > REPLICAS {
+        return Err(format!("the limit is {REPLICAS} replicas"));
+    }
     Ok((service.to_owned(), number))
 }

@@ -137,6 +137,7 @@ fn resource_fields(progress: &ResourceProgress) -> Value {
 fn service_fields(progress: &ServiceProgress) -> Value {
     match progress {
         ServiceProgress::Waiting { services } => json!({"state": "waiting", "services": services}),
+        ServiceProgress::PreStart { index } => json!({"state": "pre_start", "index": index}),
         ServiceProgress::Creating => json!({"state": "creating"}),
         ServiceProgress::Updating => json!({"state": "updating"}),
         ServiceProgress::Checking { reason } => json!({"state": "checking", "message": reason}),
@@ -228,6 +229,7 @@ mod tests {
         {"time":"T","kind":"config","name":"shop_data","state":"created"}
         {"time":"T","kind":"secret","name":"shop_data","state":"created"}
         {"time":"T","kind":"service","name":"web","state":"waiting","services":["db","cache"]}
+        {"time":"T","kind":"service","name":"web","state":"pre_start","index":0}
         {"time":"T","kind":"service","name":"web","state":"creating"}
         {"time":"T","kind":"service","name":"web","state":"updating"}
         {"time":"T","kind":"service","name":"web","state":"converging","running":1,"desired":2}

@@ -162,6 +162,7 @@ mod tests {
          config shop_data      created
          secret shop_data      created
          service web           waiting for db, cache
+         service web           running pre_start[0]
          service web           creating
          service web           updating
          service web           1 of 2 running

@@ -175,6 +175,7 @@ fn services() -> Vec<Event> {
         ServiceProgress::Waiting {
             services: vec!["db".to_owned(), "cache".to_owned()],
         },
+        ServiceProgress::PreStart { index: 0 },
         ServiceProgress::Creating,
         ServiceProgress::Updating,
         converging(1, 2, None),

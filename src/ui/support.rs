@@ -45,7 +45,7 @@ mod tests {
   web:
     image: nginx
     ports: ['80:80']
-    container_name: front
+    domainname: front
     deploy: {update_config: {delay: 5s}}
     cpu_count: 2
 ";
@@ -57,7 +57,7 @@ mod tests {
         services                                  compose.yaml:1:1    honoured by both
         services.web.image                        compose.yaml:3:5    honoured by both
         services.web.ports                        compose.yaml:4:5    honoured by both
-        services.web.container_name               compose.yaml:5:5    honoured by containers   Swarm chooses the container names
+        services.web.domainname                   compose.yaml:5:5    honoured by containers   Swarm services have no domain name; include it in `hostname`
         services.web.deploy                       compose.yaml:6:5    honoured by both
         services.web.deploy.update_config         compose.yaml:6:14   honoured by both
         services.web.deploy.update_config.delay   compose.yaml:6:30   honoured by both

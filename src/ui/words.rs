@@ -360,6 +360,7 @@ fn service_line(service: &str, progress: &ServiceProgress) -> StatusLine {
     let line = |state: &str, tone| StatusLine::new(Section::Services, "service", service, (state, tone));
     match progress {
         ServiceProgress::Waiting { services } => line(&format!("waiting for {}", services.join(", ")), Tone::Waiting),
+        ServiceProgress::PreStart { index } => line(&format!("running pre_start[{index}]"), Tone::Active),
         ServiceProgress::Creating => line("creating", Tone::Active),
         ServiceProgress::Updating => line("updating", Tone::Active),
         ServiceProgress::Checking { reason } => line(&format!("checking its route: {reason}"), Tone::Active),

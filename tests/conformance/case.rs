@@ -27,6 +27,8 @@ pub struct ConformanceCase {
     /// Paths relative to the project folder, and contents.
     pub files: Vec<(String, Vec<u8>)>,
     pub answer: ComposeResult,
+    /// What Hoist prints instead, as Docker Compose 2.40 does.
+    pub kept: Option<String>,
     /// Lines that Hoist must print to stderr.
     pub expected_stderr: Vec<String>,
 }
@@ -45,6 +47,7 @@ impl ConformanceCase {
             stdin: String::new(),
             files: Vec::new(),
             answer: ComposeResult::Rejected,
+            kept: None,
             expected_stderr: Vec::new(),
         };
         let mut answered = false;
@@ -62,6 +65,7 @@ impl ConformanceCase {
                     answered = true;
                     case.answer = ComposeResult::Printed(body);
                 }
+                "kept" => case.kept = Some(body),
                 "rejected" => answered = true,
                 _ => match name.strip_suffix(" (escaped)") {
                     Some(name) => case.files.push((name.to_owned(), unescaped(&body)?)),
@@ -74,7 +78,7 @@ impl ConformanceCase {
                 "the case has no `printed` or `rejected` section: run `tests/conformance/regenerate`".to_owned(),
             );
         }
-        if matches!(case.answer, ComposeResult::Rejected) && case.expected_stderr.is_empty() {
+        if matches!(case.answer, ComposeResult::Rejected) && case.expected_stderr.is_empty() && case.kept.is_none() {
             return Err("a case with `rejected` needs a `stderr` section".to_owned());
         }
         Ok(case)

@@ -49,11 +49,13 @@ pub fn output_matches_docker_compose(path: &Path, text: String) -> CaseResult {
     }
 
     let mut wrong = Vec::new();
-    match &case.answer {
+    match &case.kept.map_or(case.answer, ComposeResult::Printed) {
         ComposeResult::Printed(_) if !done.status.success() => {
             wrong.push(format!("Hoist rejected the files:\n{stderr}"))
         }
-        ComposeResult::Printed(expected) if *expected != printed => wrong.push(difference(expected, &printed)),
+        ComposeResult::Printed(expected) if respelled(expected) != respelled(&printed) => {
+            wrong.push(difference(expected, &printed))
+        }
         ComposeResult::Rejected if done.status.success() => {
             wrong.push(format!("Hoist accepted the files and printed:\n{printed}"))
         }
@@ -68,6 +70,15 @@ pub fn output_matches_docker_compose(path: &Path, text: String) -> CaseResult {
         return Ok(());
     }
     Err(format!("{}:\n{}", path.display(), wrong.join("\n")).into())
+}
+
+/// Evens out what Docker Compose 2 and 5 spell differently: the kind of quotes, and whether the
+/// default of `create_host_path` is printed.
+fn respelled(text: &str) -> Vec<String> {
+    let lines = text.split('\n').filter(|line| line.trim() != "create_host_path: true");
+    lines
+        .map(|line| line.replace("bind: {}", "bind:").replace('\'', "\""))
+        .collect()
 }
 
 /// Shows 12 lines of both texts, from three lines before the first difference.

@@ -302,3 +302,56 @@ fn panic_prints_one_line_and_exits_with_70() {
         assert!(!result.stderr.contains("swordfish"), "{}", result.stderr);
     }
 }
+
+#[test]
+fn typo_and_lost_dollar_are_errors_with_strict() {
+    let project = without_engine("strict-warnings");
+    project.compose("x-host: {web: {ssh: [a.example]}}\nservices: {web: {image: web, env_file: web.env}}");
+    project.write(".env", "PASSWORD=swordfish$back-swordfish\n");
+    project.write("web.env", "OTHER=swordfish\nTOKEN=\"swordfish$right\"\n");
+    for (words, code) in [(&["config", "--quiet"][..], 0), (&["--strict", "up"], 11)] {
+        let messages = project.stderr_of(code, words);
+        for expected in ["did you mean `x-hosts`?", "`back` is not set", "`right` is not set"] {
+            assert_eq!(messages.matches(expected).count(), 1, "{messages}");
+        }
+        assert!(!messages.contains("swordfish"), "{messages}");
+    }
+}
+
+#[test]
+fn project_beyond_a_limit_is_refused() {
+    let services =
+        |count: usize, each: &str| -> String { (0..count).map(|number| format!("  s{number}: {each}\n")).collect() };
+    let large = format!(
+        "services:\n  base: &base {{image: web, labels: {{a: {}}}}}\n",
+        "x".repeat(50_000)
+    );
+    let expands = "expands to more than 32 MiB";
+    for (text, message) in [
+        ("#\n".repeat(5 << 20), "the limit of 8 MiB"),
+        (
+            "services: {web: {image: web, env_file: /dev/zero}}".to_owned(),
+            "the limit of 8 MiB",
+        ),
+        (large.clone() + &services(5000, "*base"), expands),
+        (large + &services(5000, "{extends: base}"), expands),
+        (
+            format!("services:\n{}", services(10_001, "{image: web}")),
+            "10001 services; the limit is 10000",
+        ),
+        (
+            "services: {web: {image: web, scale: 1000000}}".to_owned(),
+            "1000000 replicas; the limit is 20000",
+        ),
+    ] {
+        let result = up("limits", &text);
+        assert!(
+            result.code != Some(0) && result.stderr.contains(message),
+            "{message}: {:.500}",
+            result.stderr
+        );
+    }
+    without_engine("scale-limit")
+        .run(&["scale", "web=1000000"])
+        .fails(2, &["the limit is 20000"]);
+}

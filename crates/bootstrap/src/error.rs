@@ -46,6 +46,9 @@ pub enum BootstrapError {
     /// The host cannot get a protection that the file asks for, such as encryption or a firewall.
     #[error("host `{host}`: {reason}")]
     Unprotected { host: String, reason: String, hint: String },
+    /// Something on the host or on the way to it keeps it from working in the cluster.
+    #[error("host `{host}`: {reason}")]
+    Obstacle { host: String, reason: String, hint: String },
     /// Docker could not be installed. `output` has the last lines of the package manager.
     #[error("host `{host}`: Docker could not be installed after {attempts} {}: {reason}", if *attempts == 1 { "attempt" } else { "attempts" })]
     Install {
@@ -161,7 +164,7 @@ impl BootstrapError {
                 "fix the host or remove it from `x-hosts`; with `install: never`, Hoist uses the installed Docker"
                     .to_string()
             }
-            BootstrapError::Unprotected { hint, .. } => hint.clone(),
+            BootstrapError::Unprotected { hint, .. } | BootstrapError::Obstacle { hint, .. } => hint.clone(),
             BootstrapError::Install { .. } => {
                 "fix the host's package sources and run the same command again to continue; the full output is in \
                  /var/log/hoist-install.log on the host"

@@ -36,6 +36,12 @@ pub(super) struct BootstrapState {
     pub addresses: Vec<IpAddr>,
     /// Whether the command line of the engine sets the MTU of its default bridge.
     pub mtu_option: bool,
+    /// Whether it sets the driver or options of logs.
+    pub log_option: bool,
+    /// Whether no engine has run on the host yet.
+    pub never_ran: bool,
+    /// Whether the snap of Docker is installed.
+    pub snap: bool,
     /// Whether an earlier run was interrupted.
     pub pending: bool,
     /// Whether the engine is in a cluster.
@@ -153,6 +159,9 @@ fn parse(output: &ScriptOutput) -> Option<HostSurvey> {
     let kib = |key: &str| values.get(key).and_then(|value| value.parse::<u64>().ok()).unwrap_or(0) * 1024;
     state.pending = values.contains_key("pending");
     state.mtu_option = values.contains_key("mtu_option");
+    state.log_option = values.contains_key("log_option");
+    state.never_ran = values.contains_key("never_ran");
+    state.snap = values.contains_key("snap");
     state.in_cluster = values.contains_key("in_cluster");
     state.listen = present("listen");
     state.apparmor_parser = values.contains_key("apparmor_parser");

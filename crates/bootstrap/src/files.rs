@@ -145,6 +145,11 @@ pub(super) fn needed(
     if let Some(mtu) = survey.facts.outbound_mtu().filter(|_| starts && !state.mtu_option) {
         merged.add_mtu(state.daemon_json.as_deref(), mtu);
     }
+    // The image of a local host has Docker already.
+    let is_new = survey.facts.docker_version.is_none() || (state.never_ran && !state.in_cluster);
+    if is_new && !state.log_option {
+        merged.add_log_rotation(state.daemon_json.as_deref());
+    }
     let mut wanted = Vec::new();
     let mut add = |path: String, mode: &'static str, text: String| wanted.push(HostFile { path, mode, text });
     // Write the record first, so that it covers every setting that may end up in `daemon.json`.
@@ -361,7 +366,12 @@ mod tests {
         let (_, mut settings) = test_host();
         settings.api = Api::InsecureTcp;
         let plain = needed_with(&settings, &test_survey(), None);
-        assert!(plain.changed[0].text.contains("ListenStream=10.0.0.5:2376\n"));
+        assert!(
+            plain
+                .changed
+                .iter()
+                .any(|file| file.text.contains("ListenStream=10.0.0.5:2376\n"))
+        );
         let survey = written(test_survey(), &plain);
         settings.api = Api::Ssh;
         let files = needed_with(&settings, &survey, None);

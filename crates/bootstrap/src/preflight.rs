@@ -37,6 +37,16 @@ pub(super) fn preflight(host: &Host, survey: &HostSurvey) -> Result<(), Bootstra
     if !facts.systemd {
         return Err(unsupported("systemd is not running".to_string()));
     }
+    if survey.state.snap && facts.docker_version.is_none() {
+        return Err(BootstrapError::Obstacle {
+            host: host.name.clone(),
+            reason: "its Docker is a snap, which Hoist cannot configure, and a second engine would conflict with it"
+                .to_owned(),
+            hint: "copy the data that you need from /var/snap/docker/common/var-lib-docker/volumes, run \
+                   `sudo snap remove docker` on the host, and run the same command again"
+                .to_owned(),
+        });
+    }
     if facts.docker_version.is_none() && facts.free_disk < LEAST_DISK {
         let mebibytes = facts.free_disk >> 20;
         return Err(unsupported(format!(
@@ -58,7 +68,7 @@ pub(super) fn firewall_note(settings: &BootstrapSettings, survey: &HostSurvey) -
     };
     Some(format!(
         "its firewall ({firewall}) has no rule for 2377/tcp; if hosts cannot join the cluster, open {api}2377/tcp, \
-         7946/tcp, 7946/udp and 4789/udp"
+         7946/tcp, 7946/udp and 4789/udp, and ESP for encrypted networks"
     ))
 }
 

@@ -1,6 +1,6 @@
 //! Merges the documents of a set of files into one tree.
 //!
-//! Each document is interpolated, extended, completed with its includes, merged over the previous
+//! Each document is interpolated, completed with its includes, extended, merged over the previous
 //! documents and converted to long form. The order of these stages is the order of docker compose.
 //! [`super::load`] runs the stages that need the whole project.
 
@@ -15,7 +15,9 @@ use super::request::LoadRequest;
 use super::reset::Resets;
 use super::source::{Diagnostic, Place, Source, text_of};
 use super::tree::{Node, Value};
-use super::{canonical, defaults, include, interpolate, lookups, merge, parse, paths, schema, unique, validate};
+use super::{
+    canonical, defaults, include, interpolate, limits, lookups, merge, parse, paths, schema, unique, validate,
+};
 
 /// A Compose file: its path and its parsed documents.
 pub struct ComposeFile {
@@ -68,12 +70,20 @@ impl Assembler<'_> {
             including.push(file.path);
             for mut document in file.documents {
                 let resets = self.prepare(&mut document, &mut work);
+                include::apply(&mut document, &resets, set, &including, self);
+                limits::check_services(&document, self.findings);
                 extends::apply(&mut document, &resets, &mut work, self);
-                include::apply(&mut document, set, &including, self);
+                if self.findings.is_too_large {
+                    return None;
+                }
                 self.merge_document(&mut tree, document, &resets, true);
             }
         }
         let mut tree = tree?;
+        limits::check_services(&tree, self.findings);
+        if self.findings.is_too_large {
+            return None;
+        }
         defaults::fill(&mut tree);
         validate::check(&tree, self.findings);
         if self.request.stages.path_resolution || !set.is_own {
@@ -103,6 +113,7 @@ impl Assembler<'_> {
 
     fn prepare(&mut self, document: &mut Node, work: &mut SetMerger<'_>) -> Resets {
         let resets = Resets::taken_from(document);
+        limits::count(document, &document.place, self.findings);
         if self.request.stages.interpolation {
             interpolate::tree(document, &mut work.variables, self.findings);
         }
@@ -148,6 +159,9 @@ impl Assembler<'_> {
     /// Reads and parses a file that another file refers to at `place`. `why` describes the
     /// reference in the trail of a message (`extended from`).
     pub fn read(&mut self, path: &Path, why: &str, place: &Place) -> Option<Vec<Node>> {
+        if self.findings.is_too_large {
+            return None;
+        }
         let shown = self.shown(path);
         let text = match (self.request.read)(path).map(text_of) {
             Ok(Ok(text)) => text,
@@ -165,6 +179,9 @@ impl Assembler<'_> {
                 return None;
             }
         };
+        if !limits::count_bytes(text.len().max(limits::LEAST_FILE_BYTES), place, self.findings) {
+            return None;
+        }
         let source = Arc::new(Source::new(shown, text).referenced(why, place.clone()));
         match parse::parse(&source) {
             Ok(documents) => Some(documents),

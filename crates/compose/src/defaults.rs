@@ -164,6 +164,11 @@ fn service(service: &mut Mapping, place: &Place) {
             target.value = Value::Text(normal(text));
         }
     }
+    if let Some(image) = service.get("image").map(|entry| entry.value.clone()) {
+        for hook in list(service.get_mut("pre_start").map(|entry| &mut entry.value)).filter_map(Node::as_map_mut) {
+            hook.put_default("image", image.clone());
+        }
+    }
     for (name, restart) in implied_dependencies(service) {
         let dependency = Node::map(
             &name.place,

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 
 use super::interpolate;
-use super::source::{Diagnostic, Place, Source};
+use super::source::{Diagnostic, Place, Severity, Source};
 
 pub use raw::parse_raw;
 
@@ -38,17 +38,36 @@ pub type Lookup<'a> = dyn Fn(&str) -> Option<String> + 'a;
 /// Returns the first invalid statement with its position. Neither the message nor the text of
 /// its place contains a value.
 pub fn parse(name: &str, text: &str, lookup: &Lookup<'_>, variables: &mut Variables) -> Result<(), Box<Diagnostic>> {
+    parse_with_warnings(name, text, lookup, variables).map(drop)
+}
+
+/// Does the same as [`parse`], and returns a warning for each unset variable in a value. As in
+/// docker compose, it names that variable and nothing else of the value.
+///
+/// # Errors
+///
+/// As [`parse`].
+pub fn parse_with_warnings(
+    name: &str,
+    text: &str,
+    lookup: &Lookup<'_>,
+    variables: &mut Variables,
+) -> Result<Vec<Diagnostic>, Box<Diagnostic>> {
     let source = Arc::new(Source::new(name, text));
     let mut reader = DotenvParser {
         position: 0,
         source: &source,
         grown: 0,
+        warnings: IndexMap::new(),
         variables,
         lookup,
     };
     while reader.statement()? {}
-    Ok(())
+    Ok(reader.warnings.into_values().collect())
 }
+
+/// The most warnings for one file. Each has a masked copy of its text.
+const WARNINGS: usize = 20;
 
 /// The limit in bytes for how much interpolation may lengthen the values of a file in total.
 /// Without a limit, variables that refer to each other grow exponentially.
@@ -58,6 +77,8 @@ struct DotenvParser<'a> {
     source: &'a Arc<Source>,
     /// The length that interpolation has added so far, in bytes.
     grown: usize,
+    /// By the name of the unset variable.
+    warnings: IndexMap<String, Diagnostic>,
     position: usize,
     variables: &'a mut Variables,
     lookup: &'a Lookup<'a>,
@@ -194,7 +215,22 @@ impl DotenvParser<'_> {
     }
 
     fn expand(&mut self, value: &str, start: usize, length: usize) -> Result<String, Box<Diagnostic>> {
-        match interpolate::substitute(value, &|name| self.outside(name), &mut |_| {}) {
+        let mut unset = Vec::new();
+        let result = interpolate::substitute(value, &|name| self.outside(name), &mut |name| {
+            unset.push(name.to_owned())
+        });
+        for name in unset {
+            if self.warnings.len() < WARNINGS && !self.warnings.contains_key(&name) {
+                let message = format!("the variable `{name}` is not set: defaulting to a blank string");
+                let found = Diagnostic {
+                    severity: Severity::Warning,
+                    ..self.error(message, start, length)
+                };
+                let hint = "if the `$` belongs to the value, put the value in single quotes";
+                self.warnings.insert(name, found.hint(hint));
+            }
+        }
+        match result {
             Ok(long) => {
                 self.grown += long.len().saturating_sub(value.len());
                 if self.grown > GROWTH {

@@ -8,6 +8,7 @@ use std::path::Path;
 
 use super::dotenv::{self, Lookup, Variables};
 use super::findings::Findings;
+use super::limits;
 use super::request::FileReader;
 use super::source::{Diagnostic, Place};
 use super::tree::{Mapping, Node, Put, Value};
@@ -183,7 +184,7 @@ impl EnvironmentSources<'_> {
     /// Returns the text of a file, or `None` if it cannot be read. Missing files are an error only
     /// if there is a `hint`; optional files have none.
     fn text(&self, path: &Node, what: &str, hint: Option<&str>, findings: &mut Findings) -> Option<String> {
-        let name = path.as_text()?;
+        let name = path.as_text().filter(|_| !findings.is_too_large)?;
         match (self.read)(Path::new(name)) {
             Ok(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
             Err(error) if error.kind() == ErrorKind::NotFound && hint.is_none() => None,
@@ -211,10 +212,21 @@ impl EnvironmentSources<'_> {
         findings: &mut Findings,
     ) {
         let name = path.as_text().unwrap_or_default();
-        let read = if raw { dotenv::parse_raw } else { dotenv::parse };
+        if !limits::count_bytes(
+            text.len() + limits::VALUE_BYTES * text.lines().count(),
+            &path.place,
+            findings,
+        ) {
+            return;
+        }
         let mut found = known.clone();
-        match read(name, text, lookup, &mut found) {
-            Ok(()) => {
+        let parsed = match raw {
+            true => dotenv::parse_raw(name, text, lookup, &mut found).map(|()| Vec::new()),
+            false => dotenv::parse_with_warnings(name, text, lookup, &mut found),
+        };
+        match parsed {
+            Ok(warnings) => {
+                warnings.into_iter().for_each(|warning| findings.push(warning));
                 for (variable, value) in &found {
                     if known.get(variable) != Some(value) || !merged.contains_key(variable) {
                         merged.put(variable, Node::text(value.clone(), &path.place));

@@ -12,7 +12,7 @@ use super::assemble::{Assembler, SetMerger};
 use super::reset::Resets;
 use super::source::Place;
 use super::tree::{Mapping, Node, Value};
-use super::{merge, nearest, paths};
+use super::{limits, merge, nearest, paths};
 
 /// A file that services extend: its services in long form, and the resets of its last document.
 pub struct Extended {
@@ -47,6 +47,9 @@ pub fn apply(document: &mut Node, resets: &Resets, work: &mut SetMerger<'_>, ass
     }
     let mut finished: HashMap<String, Node> = HashMap::new();
     for (name, entry) in services {
+        if assembler.findings.is_too_large {
+            return;
+        }
         let mut chain = ExtendsResolver {
             services,
             resets,
@@ -156,14 +159,17 @@ impl ExtendsResolver<'_, '_, '_> {
         if merged.is_invalid() {
             return merged;
         }
+        if !limits::count(&merged, &link.service.place, self.assembler.findings) {
+            return broken(&link.service);
+        }
         // An empty base service adds nothing. docker compose keeps `extends` in this case.
         if merged.is_null() {
             return link.service;
         }
         let resets = link.file.as_ref().map_or(self.resets, |file| &file.resets);
-        resets.apply_to_service(&link.name, &mut merged);
+        resets.apply_to_definition("services", &link.name, &mut merged);
         let key = link.service.place.clone();
-        merge::extend(&mut merged, link.service, self.assembler.findings);
+        merge::definition("services", &mut merged, link.service, self.assembler.findings);
         merged.place = key;
         if let Some(service) = merged.as_map_mut() {
             service.shift_remove("extends");

@@ -11,6 +11,10 @@ pub struct Findings {
     pub warnings: Vec<Diagnostic>,
     /// Features that Hoist cannot run: errors for commands that deploy, warnings for all others.
     pub refused: Vec<Diagnostic>,
+    /// The bytes that the stages have produced so far: see [`crate::limits`].
+    pub expanded: usize,
+    /// A limit is exceeded and reported, so the stages must not go on.
+    pub is_too_large: bool,
     seen: HashSet<FindingKey>,
 }
 

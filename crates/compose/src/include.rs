@@ -2,24 +2,30 @@
 //! *include*).
 //!
 //! Each entry is a separate set of files with its own directory and variables. The set is merged
-//! and checked by itself. If the document and the set define the same name, both definitions must
-//! be equal; they are not merged.
+//! and checked by itself. If the document and the set define the same name, the document's
+//! definition is merged over the included one.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::assemble::{Assembler, ComposeFile, FileSet};
-use super::findings::Findings;
+use super::reset::Resets;
 use super::source::{Diagnostic, Place};
-use super::tree::{Mapping, Node, Put, Value};
-use super::{dotenv, nearest, paths, schema};
+use super::tree::{Node, Value};
+use super::{dotenv, merge, nearest, paths};
 
 /// The sections that an included set adds to the project.
 const KINDS: [&str; 6] = ["services", "volumes", "networks", "secrets", "configs", "models"];
 
 /// Adds the included definitions to the document and removes `include`.
-pub fn apply(document: &mut Node, set: &FileSet, including: &[PathBuf], assembler: &mut Assembler<'_>) {
+pub fn apply(
+    document: &mut Node,
+    resets: &Resets,
+    set: &FileSet,
+    including: &[PathBuf],
+    assembler: &mut Assembler<'_>,
+) {
     let Some(root) = document.as_map_mut() else { return };
     let Some(include) = root.shift_remove("include") else {
         return;
@@ -43,7 +49,7 @@ pub fn apply(document: &mut Node, set: &FileSet, including: &[PathBuf], assemble
             assembler,
         };
         if let Some(included) = joining.load(&entry) {
-            joining.join(document, included, &entry.place);
+            joining.join(document, resets, included, &entry.place);
         }
     }
 }
@@ -248,11 +254,13 @@ impl IncludeResolver<'_, '_> {
                 return None;
             };
             let known = |name: &str| self.set.variables.get(name).cloned();
-            if let Err(found) = dotenv::parse(&shown, &text, &known, &mut own) {
-                self.assembler.findings.push(Diagnostic {
-                    trail: vec![("referenced here".to_owned(), place.clone())],
-                    ..*found
-                });
+            let parsed = dotenv::parse_with_warnings(&shown, &text, &known, &mut own);
+            let has_failed = parsed.is_err();
+            for found in parsed.unwrap_or_else(|found| vec![*found]) {
+                let trail = vec![("referenced here".to_owned(), place.clone())];
+                self.assembler.findings.push(Diagnostic { trail, ..found });
+            }
+            if has_failed {
                 return None;
             }
         }
@@ -270,11 +278,9 @@ impl IncludeResolver<'_, '_> {
         self.assembler.findings.error(message, &named.place);
     }
 
-    /// Adds the included definitions to the document. Reports a definition that differs from the
-    /// document's own.
-    fn join(&mut self, document: &mut Node, mut included: Node, place: &Place) {
+    /// Adds the included definitions to the document. Its own ones take precedence.
+    fn join(&mut self, document: &mut Node, resets: &Resets, mut included: Node, place: &Place) {
         self.warn_of_ignored_keys(&included);
-        let cast = self.assembler.request.stages.interpolation;
         let Some(root) = document.as_map_mut() else { return };
         for kind in KINDS {
             let Some(from) = included.get_mut(kind).and_then(Node::as_map_mut) else {
@@ -286,21 +292,14 @@ impl IncludeResolver<'_, '_> {
                 value: Node::empty_map(place),
             });
             let Some(to) = to.value.as_map_mut() else { continue };
-            for (name, definition) in from {
-                match to.get(&name) {
-                    None => {
-                        to.insert(name, definition);
-                    }
-                    Some(own) if same(kind, &name, own, &definition.value, cast) => {}
+            for (name, mut definition) in from {
+                match to.get_mut(&name) {
+                    None => drop(to.insert(name, definition)),
+                    Some(own) if resets.replaces(kind, &name) || own.value.is_invalid() => {}
                     Some(own) => {
-                        let kind = kind.trim_end_matches('s');
-                        let message =
-                            format!("the {kind} `{name}` conflicts with a different definition in an included file");
-                        let hint = "remove one definition, or change the included one in an override file";
-                        self.assembler.findings.push(Diagnostic {
-                            trail: vec![("other definition".to_owned(), definition.key)],
-                            ..Diagnostic::error(message, Some(own.key.clone())).hint(hint)
-                        });
+                        resets.apply_to_definition(kind, &name, &mut definition.value);
+                        let over = std::mem::replace(&mut own.value, definition.value);
+                        merge::definition(kind, &mut own.value, over, self.assembler.findings);
                     }
                 }
             }
@@ -325,44 +324,6 @@ impl IncludeResolver<'_, '_> {
 fn join(folder: &Path, named: &Node) -> PathBuf {
     let joined = folder.join(named.as_text().unwrap_or_default());
     PathBuf::from(paths::normal(&joined.display().to_string()))
-}
-
-/// Returns whether a definition of the document equals an included one.
-///
-/// The included definition has passed the schema check, which converts strings to numbers and
-/// booleans. The document's definition therefore takes the same check before the comparison.
-fn same(kind: &str, name: &str, own: &super::tree::Entry, included: &Node, cast: bool) -> bool {
-    if equal(&own.value, included) {
-        return true;
-    }
-    let mut file = Mapping::default();
-    let definitions = Mapping::from_iter([(name.to_owned(), own.clone())]);
-    file.put(kind, Node::new(Value::map(definitions), own.key.clone()));
-    let mut file = Node::new(Value::map(file), own.key.clone());
-    schema::check(&mut file, cast, &mut Findings::default());
-    let checked = file.get(kind).and_then(|definitions| definitions.get(name));
-    checked.is_some_and(|checked| equal(checked, included))
-}
-
-/// Compares two definitions as data. A value that is already reported as invalid equals any value.
-fn equal(left: &Node, right: &Node) -> bool {
-    match (&left.value, &right.value) {
-        (Value::Invalid, _) | (_, Value::Invalid) | (Value::Null, Value::Null) => true,
-        (Value::Bool(left), Value::Bool(right)) => left == right,
-        (Value::Integer(left), Value::Integer(right)) => left == right,
-        (Value::Float(left), Value::Float(right)) => left.to_bits() == right.to_bits(),
-        (Value::Text(left), Value::Text(right)) | (Value::Timestamp(left), Value::Timestamp(right)) => left == right,
-        (Value::List(left), Value::List(right)) => {
-            left.len() == right.len() && left.iter().zip(right).all(|(left, right)| equal(left, right))
-        }
-        (Value::Map(left), Value::Map(right)) => {
-            let same = |(key, entry): (&String, &super::tree::Entry)| {
-                right.get(key).is_some_and(|other| equal(&entry.value, &other.value))
-            };
-            left.len() == right.len() && left.iter().all(same)
-        }
-        _ => false,
-    }
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@
 //!
 //! An expression ends where docker compose ends it. After `${NAME` and an operator, the parser
 //! searches for the last `}` of the line. The first balanced part up to there is the expression,
-//! and the rest is text. An unused default must be valid, but unset variables in it cause no
-//! warning.
+//! and the rest is text. An unused default is not evaluated.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -192,22 +191,10 @@ fn braced(
     let there = value.clone().filter(|value| !(strict && value.is_empty()));
     let mut characters = operation.chars();
     let operator = characters.next();
-    // An unused word is expanded too, to find errors in it.
-    let taken = matches!((operator, &there), (Some('-' | '?'), None) | (Some('+'), Some(_)));
-    let mut missed = Vec::new();
-    let word = expand(
-        characters.as_str(),
-        lookup,
-        &mut |name| missed.push(name.to_owned()),
-        depth + 1,
-    )?;
-    if taken {
-        missed.iter().for_each(|name| unset(name));
-    }
-    match (operator, taken) {
-        (Some('?'), true) => Err(required(name, strict, characters.as_str(), expression)),
-        (_, true) => Ok(word),
-        (_, false) => Ok(value.unwrap_or_default()),
+    match (operator, there) {
+        (Some('?'), None) => Err(required(name, strict, characters.as_str(), expression)),
+        (Some('-'), None) | (Some('+'), Some(_)) => expand(characters.as_str(), lookup, unset, depth + 1),
+        _ => Ok(value.unwrap_or_default()),
     }
 }
 
@@ -423,17 +410,12 @@ mod tests {
     }
 
     #[test]
-    fn unused_default_must_be_valid_but_causes_no_warning() {
+    fn unused_default_causes_no_warning() {
         let mut missed = Vec::new();
         let text = "${A:-$B${C}} ${D} $D ${E-$F} ${NO+$F}";
         let result = substitute(text, &lookup, &mut |name| missed.push(name.to_owned()));
         assert_eq!(result.as_deref(), Ok("aval    "));
         assert_eq!(missed, ["D", "D"]);
-        assert_eq!(
-            failure("${A:-${NO:?gone}}").message,
-            "the required variable `NO` is not set or empty: gone"
-        );
-        assert!(failure("${A:?${}}").message.contains("is not a valid interpolation"));
     }
 
     #[test]

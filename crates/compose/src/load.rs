@@ -12,8 +12,8 @@ use super::support::{self, UsedAttribute};
 use super::tree::{Mapping, Node, Put, Value};
 use super::typed::ProjectContext;
 use super::{
-    checks, defaults, environment, interpolate, names, output, parse, paths, profiles, reserved_labels, selection,
-    typed, values,
+    checks, defaults, environment, interpolate, limits, names, output, parse, paths, profiles, reserved_labels,
+    selection, typed, values,
 };
 
 pub use super::request::{FileReader, LoadRequest, Stages};
@@ -248,7 +248,9 @@ fn run(
         files: request.files.iter().map(|(file, _)| file.clone()).collect(),
         variables: &variables,
     };
-    let mut project = typed::project(Arc::new(tree), &disabled, frame, findings, unusable);
+    let tree = Arc::new(tree);
+    let mut project = typed::project(Arc::clone(&tree), &disabled, frame, findings, unusable);
+    limits::check_replicas(&project, &tree, findings);
     for source in relative_sources {
         let relative = paths::relative(&project.directory, &source);
         if relative.starts_with("..") && !project.hosts.is_empty() {

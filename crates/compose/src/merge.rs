@@ -8,6 +8,8 @@
 mod normalize;
 mod pools;
 
+use std::collections::HashSet;
+
 use super::findings::Findings;
 use super::tree::{Mapping, Node, Value};
 
@@ -16,19 +18,21 @@ pub fn merge(base: &mut Node, over: Node, findings: &mut Findings) {
     Merger { findings }.at(base, over, &mut Vec::new());
 }
 
-/// Merges a service over the one that it extends.
-pub fn extend(base: &mut Node, over: Node, findings: &mut Findings) {
-    let mut path = vec!["services".to_owned(), String::new()];
+/// Merges a service or resource over an extended or included one. `kind` is its section.
+pub fn definition(kind: &str, base: &mut Node, over: Node, findings: &mut Findings) {
+    let mut path = vec![kind.to_owned(), String::new()];
     Merger { findings }.at(base, over, &mut path);
 }
 
 /// How two values of an attribute merge.
 #[derive(Clone, Copy)]
 enum MergeRule {
-    /// Mappings merge, lists append, scalars are replaced.
+    /// Mappings merge, lists get the entries that they lack, scalars are replaced.
     Usual,
     /// The later value replaces the earlier one, even if it is null.
     Replace,
+    /// Two mappings merge. Otherwise as [`MergeRule::Replace`].
+    Limit,
     /// Both values become lists of strings, and the later list is appended.
     Sequence,
     /// As [`MergeRule::Sequence`], without duplicates.
@@ -54,9 +58,8 @@ fn rule(path: &[String]) -> MergeRule {
         *part = name;
     }
     match parts[..path.len()] {
-        ["services", _, "command" | "entrypoint"]
-        | ["services", _, "healthcheck", "test"]
-        | ["services", _, "ulimits", _] => MergeRule::Replace,
+        ["services", _, "command" | "entrypoint"] | ["services", _, "healthcheck", "test"] => MergeRule::Replace,
+        ["services", _, "ulimits", _] => MergeRule::Limit,
         [
             "services",
             _,
@@ -77,6 +80,16 @@ fn rule(path: &[String]) -> MergeRule {
     }
 }
 
+fn append_new(base: &mut Vec<Node>, over: Vec<Node>) {
+    let data = |node: &Node| {
+        let mut data = node.to_json();
+        data.sort_all_objects();
+        data.to_string()
+    };
+    let mut present: HashSet<String> = base.iter().map(data).collect();
+    base.extend(over.into_iter().filter(|node| present.insert(data(node))));
+}
+
 struct Merger<'a> {
     findings: &'a mut Findings,
 }
@@ -88,7 +101,8 @@ impl Merger<'_> {
         }
         match rule(path) {
             MergeRule::Usual => self.usual(base, over, path),
-            MergeRule::Replace => *base = over,
+            MergeRule::Limit if base.as_map().is_some() && over.as_map().is_some() => self.usual(base, over, path),
+            MergeRule::Replace | MergeRule::Limit => *base = over,
             MergeRule::Sequence => self.sequences(base, over, path, false),
             MergeRule::Hosts => self.sequences(base, over, path, true),
             MergeRule::Names => self.mappings_of(base, over, path, |node| normalize::names(node, Node::null)),
@@ -111,7 +125,7 @@ impl Merger<'_> {
         match (&mut base.value, over.value) {
             (_, Value::Null) => {}
             (Value::Map(base), Value::Map(over)) => self.mappings(base, *over, path),
-            (Value::List(base), Value::List(over)) => base.extend(over),
+            (Value::List(base), Value::List(over)) => append_new(base, over),
             (Value::Map(_) | Value::List(_), value) => {
                 let over = Node { value, ..over };
                 self.refuse(base, &over, path);

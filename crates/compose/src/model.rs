@@ -24,7 +24,7 @@ use serde_json::Value;
 pub use affinity::{Affinity, AffinityRule, AffinityTarget};
 pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
-pub use hook::Hook;
+pub use hook::{Hook, PreStart};
 pub use hosts::{
     DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, ImagePruning,
     LocalHosts, Pool, PoolNetworks, SshHost,
@@ -158,6 +158,8 @@ pub struct Service {
     /// The targets of the bind mounts with `x-shared`: the source is the same on all hosts, or need
     /// not be kept.
     pub shared_mounts: Vec<String>,
+    /// The options of those entries of `tmpfs` that a mount cannot express, by target.
+    pub tmpfs_options: IndexMap<String, String>,
     /// Services and containers whose volumes the containers also mount.
     pub volumes_from: Vec<VolumesFrom>,
     /// The configs that the containers get as files.
@@ -180,6 +182,8 @@ pub struct Service {
     pub stop_grace_period: Option<Duration>,
     /// Commands to run in a container after it starts, in this order.
     pub post_start: Vec<Hook>,
+    /// Containers that run to their end, in order, before the first replica of a new version.
+    pub pre_start: Vec<PreStart>,
     /// Commands to run in a container before it stops, in this order.
     pub pre_stop: Vec<Hook>,
     /// `develop.watch`.

@@ -4,6 +4,8 @@
 
 use std::path::Path;
 
+use sha2::{Digest, Sha256};
+
 /// Returns whether a project name is valid without changes.
 pub fn is_project_name(name: &str) -> bool {
     let mut characters = name.chars();
@@ -35,6 +37,22 @@ pub fn is_resource_name(name: &str) -> bool {
         && name
             .chars()
             .all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-'))
+}
+
+/// Returns the name of a service or network in a cluster. If Swarm would refuse it (swarmkit,
+/// `validateAnnotations`), this is a similar one that ends with a digest, so names stay distinct.
+pub fn in_cluster(name: &str) -> String {
+    let is_other = |c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_';
+    let plain = name.replace(is_other, "-");
+    let plain = plain.trim_matches(['-', '_']);
+    if plain == name && name.len() <= 63 {
+        return name.to_owned();
+    }
+    let digest: String = Sha256::digest(name)[..4]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect();
+    format!("{plain:.54}-{digest}").trim_start_matches('-').to_owned()
 }
 
 /// Returns whether a name of a host group or pool is valid. It becomes a part of host names.
@@ -74,5 +92,21 @@ mod tests {
         for name in ["", "Web", "-a", "a-", "a_b", "a.b"] {
             assert!(!is_group_name(name), "{name}");
         }
+    }
+
+    #[test]
+    fn names_that_swarm_refuses_stay_distinct() {
+        for name in ["shop_web-1", "a", &"a".repeat(63)] {
+            assert_eq!(in_cluster(name), name);
+        }
+        assert_eq!(in_cluster("meet.jitsi"), "meet-jitsi-36458617");
+        let refused = ["a.b", "a b", "a_", "-a", "_", "grün", &"a".repeat(64), &"a".repeat(65)];
+        let derived = std::collections::BTreeSet::from(refused.map(in_cluster));
+        assert_eq!(derived.len(), refused.len());
+        assert!(
+            derived
+                .iter()
+                .all(|name| in_cluster(name) == *name && !refused.contains(&name.as_str()))
+        );
     }
 }

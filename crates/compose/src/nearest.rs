@@ -26,7 +26,7 @@ pub(crate) fn hint<'a>(typed: &str, names: impl IntoIterator<Item = &'a str> + C
 }
 
 /// Returns the number of edits without regard to case. Swapped adjacent characters count as one.
-fn distance(left: &str, right: &str) -> usize {
+pub(crate) fn distance(left: &str, right: &str) -> usize {
     strsim::osa_distance(&left.to_lowercase(), &right.to_lowercase())
 }
 

@@ -352,15 +352,12 @@ impl CanonicalWriter {
     /// Converts an environment file to its path only, if the file is required.
     fn env_file(self, node: &Node) -> Json {
         let path = node.get("path").map_or(Json::Null, |path| self.plain(path));
-        if node.get("required").is_none_or(Node::is_true) {
-            return path;
-        }
         let mut entry = Map::new();
         entry.insert("path".to_owned(), path);
-        entry.insert("required".to_owned(), Json::Bool(false));
-        if let Some(format) = node.get("format").and_then(Node::as_text)
-            && self.format == CanonicalFormat::Json
-        {
+        if !node.get("required").is_none_or(Node::is_true) {
+            entry.insert("required".to_owned(), Json::Bool(false));
+        }
+        if let Some(format) = node.get("format").and_then(Node::as_text) {
             entry.insert("format".to_owned(), format.into());
         }
         Json::Object(entry)

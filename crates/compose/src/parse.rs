@@ -11,6 +11,7 @@ mod decode;
 mod graph;
 mod scalar;
 mod syntax_error;
+mod tabs;
 mod tags;
 mod timestamp;
 mod unfinished;
@@ -80,8 +81,9 @@ fn documents(
     overridden: &mut Vec<Overridden>,
 ) -> Result<Vec<Node>, Box<Diagnostic>> {
     let graph = graph::graph(source)?;
+    let mut expanded = decode::Expanded::default();
     let documents = graph.documents.iter().map(|root| {
-        let document = decode::document(&graph, *root, source, keys, overridden)?;
+        let document = decode::document(&graph, *root, source, keys, overridden, &mut expanded)?;
         match document.value {
             Value::Map(_) => Ok(Some(document)),
             Value::Null if keys == KeyTypes::Scalars => Ok(None),

@@ -25,16 +25,21 @@ impl Resets {
         }
     }
 
-    /// Removes the reset attributes of a service from the service that it extends.
-    pub fn apply_to_service(&self, name: &str, extended: &mut Node) {
+    /// Removes the reset attributes of a service or resource from the one that it is merged over.
+    pub fn apply_to_definition(&self, kind: &str, name: &str, under: &mut Node) {
         for path in &self.0 {
-            if let [services, service, rest @ ..] = &path[..]
-                && services == "services"
-                && matches(service, name)
+            if let [section, key, rest @ ..] = &path[..]
+                && section == kind
+                && matches(key, name)
             {
-                remove(extended, rest);
+                remove(under, rest);
             }
         }
+    }
+
+    /// Returns whether a service or resource has `!override` as a whole.
+    pub fn replaces(&self, kind: &str, name: &str) -> bool {
+        self.0.iter().any(|path| *path == [kind, name])
     }
 }
 

@@ -19,6 +19,7 @@ mod hosts;
 mod ingress;
 mod lifecycle;
 mod limits;
+mod misspelled;
 mod openstack;
 mod resources;
 mod scalar;

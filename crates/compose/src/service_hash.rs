@@ -16,6 +16,26 @@ const LEFT_OUT: [&str; 5] = ["build", "pull_policy", "scale", "depends_on", "pro
 /// Returns the hash of a service. `platform` is the default platform of builds. It applies to
 /// services with `build` that do not set `platform`.
 pub fn hash(service: &Value, platform: Option<&str>) -> String {
+    hash_by(service, platform, Generation::Two)
+}
+
+/// The major versions of docker compose, whose hashes differ for bind mounts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Generation {
+    Two,
+    Five,
+}
+
+/// Leaves out `create_host_path` if it has the default of this generation.
+fn spell_bind_options(mounts: &mut Value, generation: Generation) {
+    for mount in mounts.as_array_mut().into_iter().flatten() {
+        if let Some(Value::Object(bind)) = mount.get_mut("bind") {
+            bind.retain(|key, value| key != "create_host_path" || *value != (generation == Generation::Five));
+        }
+    }
+}
+
+fn hash_by(service: &Value, platform: Option<&str>, generation: Generation) -> String {
     let mut counted = Map::new();
     let built = service.get("build").is_some() && service.get("platform").is_none();
     let mut platform = platform.filter(|_| built);
@@ -34,6 +54,9 @@ pub fn hash(service: &Value, platform: Option<&str>) -> String {
         {
             deploy.shift_remove("replicas");
         }
+        if key == "volumes" {
+            spell_bind_options(&mut value, generation);
+        }
         counted.insert(key.clone(), value);
     }
     if let Some(platform) = platform {
@@ -45,6 +68,24 @@ pub fn hash(service: &Value, platform: Option<&str>) -> String {
 /// Returns the hash of a service's containers. It includes the ids of the containers that share
 /// their namespaces or volumes, which `container_of` returns by service.
 pub fn of_container(project: &Project, service: &str, container_of: impl Fn(&str) -> Option<String>) -> Option<String> {
+    Some(hash(&with_partners(project, service, container_of)?, None))
+}
+
+/// Returns whether docker compose 2 or 5 gives this hash to the containers of a service.
+pub fn is_of_container(
+    found: &str,
+    project: &Project,
+    service: &str,
+    container_of: impl Fn(&str) -> Option<String>,
+) -> bool {
+    with_partners(project, service, container_of).is_some_and(|service| {
+        [Generation::Two, Generation::Five]
+            .into_iter()
+            .any(|generation| hash_by(&service, None, generation) == found)
+    })
+}
+
+fn with_partners(project: &Project, service: &str, container_of: impl Fn(&str) -> Option<String>) -> Option<Value> {
     let mut service = project.canonical.service(service)?;
     for key in ["network_mode", "pid", "ipc"] {
         if let Some(partner) = service[key].as_str().and_then(|mode| mode.strip_prefix("service:")) {
@@ -59,7 +100,7 @@ pub fn of_container(project: &Project, service: &str, container_of: impl Fn(&str
             partner => container_of(partner)?.into(),
         };
     }
-    Some(hash(&service, None))
+    Some(service)
 }
 
 /// Returns the hash of the network with this key.

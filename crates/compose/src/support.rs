@@ -8,6 +8,8 @@ mod page;
 #[cfg(test)]
 pub(crate) mod table;
 
+use std::collections::HashSet;
+
 pub use super::schema::{Implementer, Support};
 
 use super::schema::{ROOT, SERVICE, Syntax};
@@ -195,6 +197,9 @@ impl AttributeCollector {
         let Some(syntax) = syntax.alternative(&node.value) else {
             return;
         };
+        if at.attribute.starts_with("services.*.tmpfs") && !self.containers {
+            self.tmpfs_option(node, at);
+        }
         match (&node.value, syntax) {
             (Value::List(list), Syntax::List(item) | Syntax::Set(item)) => {
                 for (index, node) in list.iter().enumerate() {
@@ -202,11 +207,13 @@ impl AttributeCollector {
                 }
             }
             (Value::Map(mapping), Syntax::Map(names, syntax)) => {
+                let services = mapping
+                    .values()
+                    .take_while(|_| self.on_pool && at.attribute == "services");
+                let shared: HashSet<&str> = services.flat_map(|entry| partners(&entry.value)).collect();
                 for (name, entry) in mapping.iter().filter(|(name, _)| (names.fits)(name)) {
                     if at.attribute == "services" {
-                        self.containers = !self.on_pool
-                            || is_placed(&entry.value)
-                            || mapping.values().any(|other| shares_with(&other.value, name));
+                        self.containers = !self.on_pool || is_placed(&entry.value) || shared.contains(name.as_str());
                     }
                     at.at_key(name, "*", |at| self.node(&entry.value, syntax, at, inherited));
                 }
@@ -242,6 +249,21 @@ impl AttributeCollector {
 }
 
 impl AttributeCollector {
+    fn tmpfs_option(&mut self, entry: &Node, at: &AttributePath) {
+        if let Some(option) = entry.as_text().and_then(crate::typed::option_beyond_mounts) {
+            self.uses.push(UsedAttribute {
+                path: at.path.clone(),
+                attribute: at.attribute.clone(),
+                place: entry.place.clone(),
+                support: Support::Containers("their tmpfs has only a `mode` and a `size` in bytes"),
+                name: option.to_owned(),
+                own: true,
+                containers: false,
+                hint: None,
+            });
+        }
+    }
+
     /// Records a mount of type `volume` without a source. The schema has no key for this case.
     fn anonymous_volume(&mut self, mount: &Node, at: &AttributePath) {
         let text = |key| mount.get(key).and_then(Node::as_text).filter(|text| !text.is_empty());
@@ -273,14 +295,13 @@ fn is_placed(service: &Node) -> bool {
     by_word == Some("container") || asks_for_placing(service, &Syntax::Object(&SERVICE))
 }
 
-/// Returns whether a service uses the namespaces or volumes of the service `name`, which then runs
-/// as containers too.
-fn shares_with(service: &Node, name: &str) -> bool {
+/// Returns the services whose namespaces or volumes a service uses. They run as containers too.
+fn partners(service: &Node) -> impl Iterator<Item = &str> {
     let modes = ["network_mode", "pid", "ipc"].into_iter();
     let modes = modes.filter_map(|key| service.get(key)?.as_text()?.strip_prefix("service:"));
     let sources = service.get("volumes_from").and_then(Node::as_list).unwrap_or_default();
     let sources = sources.iter().filter_map(|source| source.as_text()?.split(':').next());
-    modes.chain(sources).any(|other| other == name)
+    modes.chain(sources)
 }
 
 /// Returns whether a value contains an attribute that only containers support, at any depth.

@@ -27,6 +27,8 @@ use super::profiles::Disabled;
 use super::tree::Node;
 use super::{hosts, output};
 
+pub use mounts::option_beyond_mounts;
+
 /// The properties of the project that are not in the tree.
 pub struct ProjectContext<'a> {
     pub name: String,
@@ -60,7 +62,14 @@ pub fn project(
         service.depends_on.retain(|name, _| names.contains(name));
         service.separator = crate::Separator::of(frame.variables);
     }
-    let networks = section("networks").map(|(key, entry)| (key.clone(), resources::network(&entry.value)));
+    let on_pool = section("x-hosts").next().is_some();
+    let networks = section("networks").map(|(key, entry)| {
+        let mut network = resources::network(&entry.value);
+        if on_pool && !network.external && matches!(network.driver.as_deref(), None | Some("overlay" | "bridge")) {
+            network.name = crate::names::in_cluster(&network.name);
+        }
+        (key.clone(), network)
+    });
     let volumes = section("volumes").map(|(key, entry)| (key.clone(), resources::volume(&entry.value)));
     let objects = |kind| {
         section(kind)

@@ -152,6 +152,10 @@ pub enum ResourceProgress {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum ServiceProgress {
+    /// The hook at this position of `pre_start` runs.
+    PreStart {
+        index: usize,
+    },
     /// The service waits for these services.
     Waiting {
         services: Vec<String>,

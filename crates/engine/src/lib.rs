@@ -45,3 +45,6 @@ pub use transport::connection::{Engine, EngineVersion, Engines};
 pub use transport::endpoint::{ClientIdentity, Endpoint};
 pub use transport::retry::{RetryPolicy, retry};
 pub use wait::{Progress, WaitError, gather, wait_until};
+
+/// The options of the log driver `json-file` for engines and services that Hoist sets up.
+pub const LOG_ROTATION: [(&str, &str); 2] = [("max-size", "20m"), ("max-file", "5")];

@@ -9,6 +9,9 @@ pub enum HostError {
     /// The local provider needs a Docker Engine on this machine.
     #[error("local hosts need a Docker Engine on this machine")]
     NoLocalEngine(#[source] EngineError),
+    /// The operator's engine has its networks elsewhere.
+    #[error("local hosts are containers, and this machine cannot reach their addresses: {reason}")]
+    ContainersUnreachable { reason: &'static str },
     /// A call to the local engine failed while a host was created or removed.
     #[error("host `{host}`: {action} failed")]
     Local {
@@ -77,6 +80,11 @@ impl HostError {
             HostError::Unrecorded { .. } => Some(
                 "if an operator of the pool created these resources, run `hoist --adopt hosts trust`, or `hoist \
                  --adopt pki migrate` for a pool of an older version; otherwise remove them with `docker`"
+                    .into(),
+            ),
+            HostError::ContainersUnreachable { .. } => Some(
+                "run Hoist on a Linux machine with an engine of its own, use `ssh:` instead of `local:`, or remove \
+                 `x-hosts` to run on this engine alone"
                     .into(),
             ),
             HostError::NoLocalEngine(_) => {

@@ -16,6 +16,7 @@ mod image;
 mod keys;
 mod network;
 mod ownership;
+mod reach;
 mod resources;
 mod subnets;
 
@@ -23,7 +24,7 @@ use std::path::PathBuf;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready, try_join_all};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, OnceCell};
 
 use super::groups::sort_hosts;
 use super::key_pair::KeyPair;
@@ -59,6 +60,8 @@ pub struct LocalProvider {
     client_keys: Mutex<()>,
     /// The privilege that this machine allows; `None` until the first host was created.
     privilege: Mutex<Option<Privilege>>,
+    /// Why this machine cannot reach the hosts.
+    obstacle: OnceCell<Option<&'static str>>,
 }
 
 impl LocalProvider {
@@ -74,6 +77,7 @@ impl LocalProvider {
             addresses: Addresses::default(),
             client_keys: Mutex::default(),
             privilege: Mutex::default(),
+            obstacle: OnceCell::new(),
         }
     }
 
@@ -125,6 +129,7 @@ impl LocalProvider {
         match found {
             Some(found) => self.resume(&found, request, progress).await?,
             None => {
+                self.check_reach(request, progress).await?;
                 // Get the image first, so that nothing is created if it is unavailable.
                 let images = &self.images;
                 let image = images
@@ -150,6 +155,25 @@ impl LocalProvider {
                     message: "the container no longer exists, or lacks Hoist's labels".into(),
                 }),
             })
+    }
+
+    /// Fails before the image is built if this machine could not log in to the hosts.
+    async fn check_reach(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<(), HostError> {
+        let find = async || {
+            let Some(reason) = reach::doubt(&self.engine).await else {
+                return Ok(None);
+            };
+            if reach::reaches(self.network(request, progress).await?.subnet.gateway()).await {
+                return Ok(None);
+            }
+            if self.sorted_containers(&request.pool).await?.0.is_empty() {
+                let removed = network::remove(&self.engine, &request.pool).await;
+                removed.map_err(|source| pool_failed(&request.pool, "removing its network", source))?;
+            }
+            Ok::<_, HostError>(Some(reason))
+        };
+        let obstacle = self.obstacle.get_or_try_init(find).await?;
+        obstacle.map_or(Ok(()), |reason| Err(HostError::ContainersUnreachable { reason }))
     }
 
     /// Starts a stopped host or unpauses a paused one. Does nothing if the host is running.

@@ -4,8 +4,10 @@
 //! If a source names no first affected release, all older releases count as affected.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 pub use super::preflight::engine_versions::attributes::Release;
+use hoist_engine::observation::ObservedNode;
 
 /// The oldest major version that the Moby project maintains.
 pub const OLDEST_MAINTAINED: u32 = 29;
@@ -15,6 +17,20 @@ pub const SUPPORT_SOURCE: &str = "https://github.com/moby/moby/blob/master/proje
 pub const RECOMMENDED: Release = Release(29, 9, 0);
 
 const ANY: Release = Release(0, 0, 0);
+
+/// Releases that derive other ids for their IPsec associations. They exchange encrypted traffic only
+/// among themselves.
+const OTHER_ENCRYPTION: &[(Release, Release)] = &[
+    (Release(25, 0, 13), Release(25, 0, 15)),
+    (Release(28, 2, 2), Release(28, 3, 0)),
+    (Release(29, 0, 0), Release(29, 2, 1)),
+];
+
+/// The bytes above which a leader splits a snapshot.
+pub const LARGEST_SAFE_SNAPSHOT: usize = 4 << 20;
+
+/// The releases that corrupt a snapshot when they split it.
+const CORRUPT_SNAPSHOTS: Range<Release> = Release(29, 1, 0)..Release(29, 5, 0);
 
 /// A bug that loses, misroutes or exposes traffic between containers.
 #[derive(Debug, PartialEq, Eq)]
@@ -114,9 +130,71 @@ impl Assessment {
             1 => Some("has 1 known networking bug".to_owned()),
             count => Some(format!("has {count} known networking bugs")),
         };
-        let all: Vec<String> = support.into_iter().chain(bugs).collect();
+        let snapshots = CORRUPT_SNAPSHOTS
+            .contains(&self.release)
+            .then(|| "corrupts large Raft snapshots".to_owned());
+        let all: Vec<String> = support.into_iter().chain(bugs).chain(snapshots).collect();
         (!all.is_empty()).then(|| all.join(" and "))
     }
+}
+
+/// Returns whether a manager corrupts snapshots of more than [`LARGEST_SAFE_SNAPSHOT`] bytes.
+pub fn corrupts_snapshots(version: &str) -> bool {
+    Release::parse(version).is_some_and(|release| CORRUPT_SNAPSHOTS.contains(&release))
+}
+
+fn has_other_encryption(release: Release) -> bool {
+    OTHER_ENCRYPTION
+        .iter()
+        .any(|(first, fixed)| (*first..*fixed).contains(&release))
+}
+
+/// Describes two hosts between which encrypted networks pass nothing. Takes names with versions.
+pub fn encryption_conflict<'a>(hosts: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
+    let mut sides = [None, None];
+    for (host, version) in hosts {
+        if let Some(release) = newest_of(version) {
+            sides[usize::from(has_other_encryption(release))].get_or_insert_with(|| format!("{version} on {host}"));
+        }
+    }
+    let [usual, other] = sides;
+    Some(format!(
+        "Docker {} exchanges no encrypted traffic with {}",
+        other?, usual?
+    ))
+}
+
+/// Describes the conflict that begins when one host gets the engine `version`. A cluster that has
+/// one already can only gain.
+pub fn conflict_of_update(nodes: &[ObservedNode], host: &str, version: &str) -> Option<String> {
+    let now = || {
+        nodes
+            .iter()
+            .map(|node| (node.host_name(), node.engine_version.as_str()))
+    };
+    let then = now().map(|(name, own)| (name, if name == host { version } else { own }));
+    encryption_conflict(then).filter(|_| encryption_conflict(now()).is_none())
+}
+
+/// Returns the last release that a version such as `29.1` or `28.*` can stand for.
+fn newest_of(version: &str) -> Option<Release> {
+    let Release(major, minor, patch) = Release::parse(version)?;
+    let numbers = version
+        .split('.')
+        .take_while(|part| part.starts_with(|c: char| c.is_ascii_digit()));
+    Some(match numbers.count() {
+        1 => Release(major, u32::MAX, 0),
+        2 => Release(major, minor, u32::MAX),
+        _ => Release(major, minor, patch),
+    })
+}
+
+/// Returns the hint for a conflict of encryption.
+pub fn one_version() -> String {
+    format!(
+        "give all hosts the same engine: set `x-pool.docker.version`, best to \"{RECOMMENDED}\", and run \
+         `hoist up --all-at-once`, which interrupts all services"
+    )
 }
 
 /// Returns one warning for each release with problems. `versions` has one entry for each host.
@@ -182,6 +260,17 @@ mod tests {
             for (_, fixed) in bug.affected {
                 assert!(row.contains(&fixed.to_string()), "{row}");
             }
+        }
+    }
+
+    #[test]
+    fn some_releases_encrypt_only_among_themselves() {
+        let conflict = |one, other| encryption_conflict([("a", one), ("b", other)]).is_some();
+        for version in ["25.0.13", "25.0.14", "28.2.2", "29.0.0", "29.1", "29.2.0"] {
+            assert!(conflict(version, "29.2.1") && !conflict(version, "29.1.3"), "{version}");
+        }
+        for version in ["20.10.24+dfsg1", "25.0.12", "28.2.1", "28.5.2", "29", "29.2"] {
+            assert!(!conflict(version, "29.2.1") && conflict(version, "29.1.3"), "{version}");
         }
     }
 }

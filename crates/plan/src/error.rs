@@ -55,6 +55,9 @@ pub enum PlanError {
     /// An overlay network must be encrypted, but hosts cannot do that. `path` is the attribute.
     #[error("overlay networks cannot be encrypted: the kernel of {} has no ESP", hosts.join(", "))]
     NoEsp { hosts: Vec<String>, path: String },
+    /// A new network would be encrypted, but the engines disagree on how.
+    #[error("overlay networks cannot be encrypted: {conflict}")]
+    EngineMix { conflict: String },
     /// The service's volumes are on different hosts.
     #[error("service `{service}`: its volumes are on different hosts: {}", volumes.iter().map(|(volume, host)| format!("`{volume}` on {host}")).collect::<Vec<_>>().join(", "))]
     VolumesApart {
@@ -172,6 +175,7 @@ impl PlanError {
             PlanError::DependencyCycle { path } => (path.first()?, "depends_on"),
             PlanError::PartnerMissing { service, attribute, .. } => (service, *attribute),
             PlanError::ForeignNetwork { key, .. } => return Some(format!("networks.{key}")),
+            PlanError::EngineMix { .. } => return Some("x-hosts".to_owned()),
             PlanError::NoEsp { path, .. } => return Some(path.clone()),
             PlanError::ExternalMissing { kind, key, .. } => return Some(format!("{kind}s.{key}")),
             PlanError::Ingress(error) => (error.service()?, "x-ingress"),
@@ -197,6 +201,7 @@ impl PlanError {
             PlanError::GlobalScaled { .. } => {
                 "add or remove hosts, or change `deploy.mode` to `replicated` and run `hoist up`".into()
             }
+            PlanError::EngineMix { .. } => crate::engine_releases::one_version(),
             PlanError::NoEsp { .. } => "use a kernel with the module `esp4`, or allow unencrypted traffic: set \
                 `x-pool.encrypt: false` and remove `encrypted` from `driver_opts`".into(),
             PlanError::VolumesApart { .. } => "run `hoist volumes move VOLUME HOST` to move all of them to one host".into(),

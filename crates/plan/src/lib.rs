@@ -19,6 +19,7 @@ pub mod operations;
 pub mod order;
 pub mod placement;
 mod plan_builder;
+pub mod pre_start;
 pub mod preflight;
 pub mod registry_mirror;
 pub mod replacement;
@@ -197,6 +198,10 @@ pub enum Action {
         object: ObjectPlan,
         id: String,
     },
+    /// Runs one `pre_start` hook to its end.
+    PreStart {
+        hook: Box<pre_start::HookPlan>,
+    },
     CreateService {
         service: Box<ServicePlan>,
     },
@@ -307,6 +312,7 @@ impl Action {
             Action::CreateService { service }
             | Action::UpdateService { service, .. }
             | Action::AwaitService { service, .. } => Some(&service.service),
+            Action::PreStart { hook } => Some(&hook.service),
             Action::CreateContainer { container } => Some(&container.service),
             Action::ReplaceContainers { service, .. }
             | Action::StartContainer { service, .. }

@@ -44,7 +44,7 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec
         }
         let mut found: Vec<PlanError> = external::check(builder, service, as_containers);
         let others = [
-            names::check(builder, service, as_containers),
+            names::check(service),
             networks::check(builder, service, as_containers),
             placeholders::check(builder, service, as_containers),
             ports::check(builder, service, as_containers),

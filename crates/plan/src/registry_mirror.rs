@@ -125,6 +125,7 @@ fn service(
     let mut all = own_labels();
     all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&spec));
     spec.labels = Some(all);
+    crate::engine_types::rotate_logs(&mut spec);
     ServicePlan {
         service: name,
         image: ImageName::parse(image),

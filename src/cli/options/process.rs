@@ -9,6 +9,7 @@ use indexmap::IndexMap;
 use crate::cli::error::CliError;
 use crate::cli::settings::Settings;
 use crate::cli::{discovery, project};
+use crate::ui::diagnostics;
 use hoist_compose::dotenv;
 
 /// The streams and the environment of the process.
@@ -56,8 +57,9 @@ impl ProcessOptions {
         let lookup = |name: &str| known.get(name).cloned();
         for file in files {
             let (_, text) = project::read(&settings.environment.directory, file)?;
-            dotenv::parse(&file.display().to_string(), &text, &lookup, &mut variables)
+            let warnings = dotenv::parse_with_warnings(&file.display().to_string(), &text, &lookup, &mut variables)
                 .map_err(|found| CliError::Compose(vec![*found]))?;
+            diagnostics::report(&settings.output(), &warnings);
         }
         variables.extend(self.environment.iter().filter_map(|entry| match entry.split_once('=') {
             Some((name, value)) => Some((name.to_owned(), value.to_owned())),

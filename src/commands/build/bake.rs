@@ -78,6 +78,7 @@ fn target(project: &Project, service: &Service, build: &Build, push: bool) -> Va
         "shm-size": build.shm_size.map(|bytes| bytes.to_string()),
         "ulimits": Value::from_iter(limits),
         "no-cache": build.no_cache,
+        "no-cache-filter": build.no_cache_filter,
         "pull": build.pull,
         "output": [if is_pushed { "type=registry" } else { "type=docker" }],
     });

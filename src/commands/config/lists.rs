@@ -83,7 +83,8 @@ pub fn images(project: &Project, separator: &str) -> String {
         Some(image) if !image.is_empty() => image.clone(),
         _ => format!("{}{separator}{}", project.name, service.name),
     });
-    lines(images)
+    let hooks = project.services.values().flat_map(|service| &service.pre_start);
+    lines(images.chain(hooks.filter_map(|hook| hook.image.clone())))
 }
 
 /// Returns the variables for interpolation, including the project's name.

@@ -68,6 +68,7 @@ pub enum Check {
     Engine,
     Updates,
     Orphan,
+    Logs,
 }
 
 impl Check {
@@ -91,6 +92,7 @@ impl Check {
             Check::Engine => "engine",
             Check::Updates => "updates",
             Check::Orphan => "orphan",
+            Check::Logs => "logs",
         }
     }
 }
@@ -234,7 +236,7 @@ pub fn cure(findings: &[Finding]) -> Result<Option<&Cure>, &Finding> {
             finding.severity == Severity::Error
         }
         Check::Overlay | Check::Dns | Check::VirtualIp | Check::Ingress => false,
-        Check::Data | Check::Task | Check::Engine | Check::Updates | Check::Orphan => false,
+        Check::Data | Check::Task | Check::Engine | Check::Updates | Check::Logs | Check::Orphan => false,
     };
     findings.iter().find(blocks).map_or(Ok(Some(cure)), Err)
 }

@@ -212,6 +212,13 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
         Action::RelabelObject { object, .. } => {
             resource(Effect::Change, "relabel_object", object_kind(object.kind), &object.name)
         }
+        Action::PreStart { hook } => {
+            let name = format!("{}.pre_start[{}]", hook.service, hook.index);
+            PlanLine {
+                service: Some(hook.service.clone()),
+                ..of(PlanSection::Services, Effect::Create, "pre_start", "hook", &name)
+            }
+        }
         Action::CreateService { service: plan } => service(Effect::Create, "create_service", plan),
         Action::UpdateService { service: plan, .. } => service(Effect::Change, "update_service", plan),
         Action::AwaitService { service: plan, .. } => service(Effect::Change, "await_service", plan),

@@ -9,6 +9,7 @@ mod data;
 mod doctor;
 mod down;
 mod drill;
+mod engines;
 mod handover;
 mod host_checks;
 mod jobs;
@@ -146,6 +147,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                         .collect();
                     format!("replace container {}", names.join(", "))
                 }
+                Action::PreStart { hook } => format!("hook {} of {}", hook.index, hook.service),
                 Action::AwaitDependency { service, name, .. } => format!("{service} awaits {name}"),
                 Action::StartContainer { name, .. } => format!("start container {name}"),
                 Action::RemoveContainer { name, .. } => format!("remove container {name}"),

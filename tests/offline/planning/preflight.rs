@@ -271,8 +271,6 @@ networks: {{my.net: {{}}}}
     );
     let found = errors(&text, &cluster(2));
     let expected = [
-        "3:3 the cluster does not accept the service name `shop_web.1`: it may contain only",
-        "4:3 the cluster does not accept the service name `shop_aaaa",
         "5:33 service `named`: `hostname` has 120 characters",
         "6:12 the cluster does not accept the network name `shop_my.net`",
     ];

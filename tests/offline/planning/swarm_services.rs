@@ -76,9 +76,9 @@ fn default_encryption_recreates_no_network() {
 
 #[test]
 fn attributes_ignored_by_swarm_are_noted() {
-    let text = "services:\n  web:\n    image: web\n    container_name: page\n    platform: linux/amd64\n";
+    let text = "services:\n  web:\n    image: web\n    domainname: page\n    platform: linux/amd64\n";
     let plan = up(&project(text), &cluster(2));
-    for (attribute, line_column) in [("container_name", (4, 21)), ("platform", (5, 15))] {
+    for (attribute, line_column) in [("domainname", (4, 17)), ("platform", (5, 15))] {
         let note = plan.notes.iter().find(|note| note.message.contains(attribute));
         let place = note.and_then(|note| note.place.as_ref());
         assert_eq!(

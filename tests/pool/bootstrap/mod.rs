@@ -8,4 +8,4 @@ mod api;
 mod cluster;
 mod faults;
 mod first_container;
-mod test_pool;
+pub mod test_pool;

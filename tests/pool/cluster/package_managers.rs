@@ -100,6 +100,9 @@ fn scripts_work_with_apt_dnf_and_zypper() {
         let host = PackageHost::start(&image, manager, &cleanup);
         distribution_is_used_without_dockers_repository(&host, engine);
         os_updates_leave_the_engine(&host, engine);
+        if manager == "dnf" {
+            modules_of_the_running_kernel_are_installed(&host);
+        }
         if manager != "zypper" {
             installed_engine_keeps_its_source(host, engine);
             dockers_repository_is_preferred(PackageHost::start(&image, manager, &cleanup), engine);
@@ -113,6 +116,27 @@ fn distribution_is_used_without_dockers_repository(host: &PackageHost, engine: &
     host.installs(Install::Auto, Some("25"), &format!("25.0.3 {engine}"));
     let refused = host.install(Install::Distro, Some("27"));
     assert!(refused.exits(3).stdout.contains("27 is not available"), "{refused}");
+}
+
+fn modules_of_the_running_kernel_are_installed(host: &PackageHost) {
+    let uname = r#"[ "$1" = -r ] && echo 6.12.0-55.noarch || /bin/uname "$@""#;
+    inside(
+        &host.id,
+        &format!("cd /usr/local/bin; echo '{uname}' >uname; chmod +x uname; mkdir -p /lib/modules/$(uname -r)"),
+    );
+    host.prepare("publish kernel-modules-extra 6.12.0 99");
+    let refused = host.install(Install::Auto, Some("25"));
+    assert!(
+        refused.exits(3).stdout.contains("update the kernel, and reboot"),
+        "{refused}"
+    );
+    host.prepare("publish kernel-modules-extra 6.12.0 55; dnf clean all");
+    host.install(Install::Auto, Some("25")).succeeds();
+    assert_eq!(
+        inside(&host.id, "rpm -q kernel-modules-extra"),
+        "kernel-modules-extra-6.12.0-55.noarch"
+    );
+    inside(&host.id, "rm /usr/local/bin/uname; rpm --erase kernel-modules-extra");
 }
 
 fn os_updates_leave_the_engine(host: &PackageHost, engine: &str) {

@@ -146,3 +146,23 @@ fn rate_limit_is_named(project: &Project, registry: &Registry) {
     // This service has its digest already, so Swarm is the first to pull.
     project.run(&["scale", "idle=1"]).fails(30, &expected);
 }
+
+#[test]
+fn replica_moves_after_the_registry_has_stopped_serving() {
+    let mut project = empty_project("expired");
+    let registry = Registry::start(&project.name, 41, true);
+    project.set(
+        "DOCKER_AUTH_CONFIG",
+        &registry.login().replace(&registry.address, &registry.loopback),
+    );
+    push(&project, &registry, "app", 1);
+    project.set("DOCKER_AUTH_CONFIG", &registry.login());
+    project.compose(&compose(&registry, "missing", "").replace("{local:", "{count: 2, local:"));
+    project.hoist(&["up", "app"]);
+
+    registry.reach_limit();
+    let mut hosts = project.hosts();
+    hosts.sort_by_key(|host| host.running("app").len());
+    project.hoist(&["hosts", "drain", &hosts[1].name]);
+    assert_eq!(version(&hosts[0]), "app1");
+}

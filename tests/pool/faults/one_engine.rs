@@ -353,3 +353,28 @@ fn interrupted_commands_list_unfinished_steps() {
     let filter = format!("label=com.docker.compose.project={}", project.name);
     assert_eq!(docker(&["network", "ls", "--quiet", "--filter", &filter]), "");
 }
+
+#[test]
+fn local_hosts_fail_at_once_if_their_network_is_elsewhere() {
+    let project = project("elsewhere");
+    project.compose("x-hosts: {lab: {count: 2, local: {}}}\nservices: {web: {image: busybox}}");
+    let hoist = project.command(&["up"]);
+    let mut apart = std::process::Command::new("unshare");
+    apart.args([
+        "--map-root-user",
+        "--net",
+        "--uts",
+        "sh",
+        "-c",
+        r#"hostname laptop && exec "$0" "$@""#,
+    ]);
+    apart
+        .arg(hoist.get_program())
+        .args(hoist.get_args())
+        .current_dir(project.folder());
+    apart
+        .env_clear()
+        .envs(hoist.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    hoist_test_support::run(&mut apart).fails(27, &["cannot reach their addresses", "use `ssh:`"]);
+    assert_eq!(hoist_test_support::pool_resources(project.pool()), [""; 0]);
+}

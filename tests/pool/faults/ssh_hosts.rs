@@ -97,6 +97,13 @@ async fn ssh_host_faults_are_reported_and_fixed_by_next_up() {
     let known = std::fs::read_to_string(project.path("known_hosts")).unwrap();
     assert!(known.contains(address(0)), "{known}");
 
+    compose(&project, &[(address(0), key)]);
+    inside(&hosts[0].id, "mkdir -p /snap/docker/current");
+    project
+        .run(&["up"])
+        .fails(28, &["its Docker is a snap", "snap remove docker"]);
+    inside(&hosts[0].id, "rm -r /snap && ! command -v dockerd");
+
     // If `sudo` asks for a password, Hoist reports it at once.
     compose(&project, &[(address(0), key)]);
     inside(&hosts[0].id, "echo 'debian ALL=(ALL) ALL' >/etc/sudoers.d/debian");
@@ -208,4 +215,53 @@ async fn ssh_host_faults_are_reported_and_fixed_by_next_up() {
         inside(&hosts[0].id, "docker info --format '{{.Swarm.LocalNodeState}}'"),
         "inactive"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jump_hosts_and_talkative_logins_work() {
+    let (cleanup, other_pool) = (Cleanup::default(), format!("t-jump-{}", std::process::id()));
+    cleanup.pool(&other_pool);
+    let project = operator("logins");
+    let provider = bare_hosts::provider(&project.path("machines"));
+    let names = [("gate", "hoist-test-host"), ("inner", "hoist-test-host")];
+    let [gate, inner] = &bare_hosts::create(&provider, &other_pool, &names).await[..] else {
+        panic!()
+    };
+    let config = std::fs::read_to_string(project.path("ssh_config")).unwrap();
+    let key = gate.login.identity_file.as_ref().unwrap().display();
+    project.write(
+        "ssh_config",
+        &format!(
+            "{config}StrictHostKeyChecking accept-new\nUser debian\nIdentityFile {key}
+        Host inner\nHostName {}\nProxyJump {}\nRequestTTY force\nRemoteCommand tmux attach\n",
+            inner.login.address, gate.login.address
+        ),
+    );
+    project.compose(
+        "x-hosts: {site: {ssh: [inner]}}\nx-pool: {docker: {api: ssh}}
+services: {web: {image: busybox, init: true, command: httpd -f, ports: ['8080:80']}}",
+    );
+    let up = || project.run(&["--accept-new-host-keys", "up"]);
+
+    let forced =
+        r#"sed -i.free 's/^/command="echo Please login as the user admin.; exit 142" /' ~debian/.ssh/authorized_keys"#;
+    inside(&inner.id, forced);
+    up().fails(28, &["Please login as the user admin.", "set `user`"]);
+    inside(&inner.id, "cd ~debian/.ssh && mv authorized_keys.free authorized_keys");
+
+    inside(
+        &inner.id,
+        "echo 'echo pending=yes; echo .; printf docker_version=1' >~debian/.bashrc",
+    );
+    let output = up().succeeds().output();
+    let address = format!("{}:8080", inner.login.address);
+    assert!(output.contains(&address) && !output.contains("inner:8080"), "{output}");
+    assert_eq!(project.hoist(&["port", "web", "80"]).trim(), address);
+    assert!(up().succeeds().stderr.contains("nothing to change"));
+    assert!(
+        project
+            .hoist(&["hosts", "ssh", "site-1", "--", "hostname"])
+            .contains("inner")
+    );
+    project.hoist(&["doctor"]);
 }

@@ -54,18 +54,39 @@ pub(crate) struct MergedConfig {
 }
 
 impl MergedConfig {
-    /// Sets the MTU of the default bridge, unless the file has one. The record does not list it, so
-    /// later merges keep it.
+    /// Sets the MTU of the default bridge, unless the file has one.
     pub fn add_mtu(&mut self, existing: Option<&str>, mtu: u32) {
+        self.add_default(existing, "mtu", |_| Some(mtu.into()));
+    }
+
+    /// Lets logs rotate, unless the file has options for them or another driver.
+    pub fn add_log_rotation(&mut self, existing: Option<&str>) {
+        self.add_default(existing, "log-opts", |settings| {
+            logs_to_files(settings).then(log_rotation)
+        });
+    }
+
+    /// The record does not list such a setting, so later merges keep it.
+    fn add_default(&mut self, existing: Option<&str>, key: &str, value: impl Fn(&Map<String, Value>) -> Option<Value>) {
         let text = self.text.as_deref().or(existing).unwrap_or_default();
         // `merge` has refused invalid text, so only an empty one fails here.
         let mut settings: Map<String, Value> = serde_json::from_str(text).unwrap_or_default();
-        if !settings.contains_key("mtu") {
-            settings.insert("mtu".to_owned(), mtu.into());
+        if let Some(value) = value(&settings).filter(|_| !settings.contains_key(key)) {
+            settings.insert(key.to_owned(), value);
             self.text = Some(format!("{:#}\n", Value::Object(settings)));
             self.reloadable = false;
         }
     }
+}
+
+fn log_rotation() -> Value {
+    hoist_engine::LOG_ROTATION.into_iter().collect()
+}
+
+fn logs_to_files(settings: &Map<String, Value>) -> bool {
+    settings
+        .get("log-driver")
+        .is_none_or(|driver| driver == "json-file" || driver == "local")
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -99,6 +120,10 @@ pub(crate) fn merge(
         return Err(ConfigConflict::Hosts {
             by_settings: settings.contains_key("hosts"),
         });
+    }
+    // An engine does not start with options that its driver does not know.
+    if !logs_to_files(&after) && after.get("log-opts") == Some(&log_rotation()) {
+        after.shift_remove("log-opts");
     }
     let mut notes = Vec::new();
     set_tls(&mut after, api, &mut notes);
@@ -342,5 +367,21 @@ mod tests {
             merge(None, None, &settings(existing), Api::Tls),
             Err(ConfigConflict::Hosts { by_settings: true })
         );
+    }
+
+    #[test]
+    fn logs_rotate_unless_they_have_other_settings() {
+        let first = |own: &str| {
+            let mut config = merged("{}", own, Api::Tls);
+            config.add_log_rotation(None);
+            config.text.unwrap()
+        };
+        let options = |text: &str| settings(text).get("log-opts").map(Value::to_string);
+        assert_eq!(options(&first("{}")).unwrap(), r#"{"max-size":"20m","max-file":"5"}"#);
+        assert_eq!(options(&first(r#"{"log-opts": {}}"#)).unwrap(), "{}");
+        assert_eq!(merged(&first("{}"), "{}", Api::Tls).text, None);
+        let journal = r#"{"log-driver": "journald"}"#;
+        assert_eq!(options(&first(journal)), None);
+        assert_eq!(options(&merged(&first("{}"), journal, Api::Tls).text.unwrap()), None);
     }
 }

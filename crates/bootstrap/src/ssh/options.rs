@@ -31,6 +31,10 @@ pub fn interactive(
         words.push("-t".into());
     }
     words.extend(login_options(host, known_hosts.as_deref()));
+    if !command.is_empty() {
+        // `ssh` refuses a command if its configuration has one too.
+        words.extend(["-o".into(), "RemoteCommand=none".into()]);
+    }
     words.push("--".into());
     words.push(host.login.address.clone().into());
     match command {
@@ -52,25 +56,37 @@ pub async fn real_address(host: &Host) -> String {
     if login.address.parse::<std::net::IpAddr>().is_ok() {
         return login.address.clone();
     }
-    let response = tokio::process::Command::new("ssh")
-        .arg("-G")
+    route(host).await.address
+}
+
+/// The way to a host, by the SSH configuration.
+pub struct Route {
+    /// The name or address that an alias stands for.
+    pub address: String,
+    /// Whether SSH goes through another host or a program. This machine may then neither resolve
+    /// nor reach the address.
+    pub is_indirect: bool,
+}
+
+/// Asks the SSH configuration (`ssh -G`). Assumes a direct way if that fails.
+pub async fn route(host: &Host) -> Route {
+    let mut ssh = tokio::process::Command::new("ssh");
+    ssh.arg("-G")
+        .args(login_options(host, None))
         .arg("--")
-        .arg(&login.address)
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output()
-        .await;
-    let response = response.map(|output| String::from_utf8_lossy(&output.stdout).into_owned());
-    response
-        .ok()
-        .and_then(|text| {
-            Some(
-                text.lines()
-                    .find_map(|line| line.strip_prefix("hostname "))?
-                    .to_string(),
-            )
-        })
-        .unwrap_or_else(|| login.address.clone())
+        .arg(&host.login.address);
+    let output = match hoist_engine::in_memory::current() {
+        Some(_) => None,
+        None => ssh.stdin(Stdio::null()).kill_on_drop(true).output().await.ok(),
+    };
+    let text = output
+        .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
+        .unwrap_or_default();
+    let setting = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+    Route {
+        address: setting("hostname ").unwrap_or(&host.login.address).to_owned(),
+        is_indirect: setting("proxyjump ").or(setting("proxycommand ")).is_some(),
+    }
 }
 
 /// Returns the options for the login and the host key check.

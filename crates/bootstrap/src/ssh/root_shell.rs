@@ -8,7 +8,7 @@ use std::sync::Arc;
 use openssh::{ChildStdin, ChildStdout, Stdio};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
-use super::session::{BECOME_ROOT, SshSession};
+use super::session::{BECOME_ROOT, BEGIN, SshSession};
 use crate::BootstrapError;
 use hoist_engine::error::cause_chain;
 
@@ -40,13 +40,19 @@ impl SshSession {
         let (Some(input), Some(output)) = (process.stdin().take(), process.stdout().take()) else {
             return Err(failed(&self, step, "the shell has no input".to_owned()));
         };
-        Ok(RootShell {
+        let mut shell = RootShell {
             input,
             output: BufReader::new(output),
             step,
             _process: process,
             session: self,
-        })
+        };
+        // Skips what the login shell prints, which may end without a line break.
+        let mut lines = shell.run(&format!("echo {BEGIN}")).await?;
+        while !lines.last().is_some_and(|line| line.ends_with(BEGIN)) {
+            lines = shell.ask("").await?;
+        }
+        Ok(shell)
     }
 }
 

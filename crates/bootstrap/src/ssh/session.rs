@@ -53,6 +53,9 @@ const LONGEST_CONTROL_DIRECTORY: usize = 60;
 /// Starts a shell of root that reads its commands from stdin.
 pub(super) const BECOME_ROOT: &str = "if [ \"$(id -u)\" = 0 ]; then exec sh -s; else exec sudo -n sh -s; fi";
 
+/// The line that separates what a login shell prints from the output of a script.
+pub(super) const BEGIN: &str = "hoist-output-begins";
+
 /// A connection to one host. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct SshSession {
@@ -260,7 +263,7 @@ impl SshSession {
         let started = Instant::now();
         let mut child = master
             .session
-            .shell(command)
+            .shell(format!("echo {BEGIN}; echo {BEGIN} >&2; {command}"))
             .stdin(openssh::Stdio::piped())
             .stdout(openssh::Stdio::piped())
             .stderr(openssh::Stdio::piped())
@@ -283,13 +286,27 @@ impl SshSession {
         let (_, output) = tokio::join!(feed, child.wait_with_output());
         let exit_code = output.as_ref().ok().and_then(|output| output.status.code());
         tracing::debug!(exit_code, took = %format_args!("{:.0?}", started.elapsed()), "ended");
-        match output {
-            Ok(output) => Ok(ScriptOutput {
-                status: output.status.code(),
-                stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-                stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        let output = output.map_err(|error| lost(&error))?;
+        let whole = ScriptOutput {
+            status: output.status.code(),
+            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        };
+        let own = |text: &str| Some(text.split_once(&format!("{BEGIN}\n"))?.1.to_owned());
+        match own(&whole.stdout) {
+            Some(stdout) => Ok(ScriptOutput {
+                status: whole.status,
+                stdout,
+                stderr: own(&whole.stderr).unwrap_or_default(),
             }),
-            Err(error) => Err(lost(&error)),
+            None => Err(BootstrapError::Obstacle {
+                host: self.host.clone(),
+                reason: match whole.last_lines(3).join(" ") {
+                    answer if answer.is_empty() => "its login runs no commands".to_owned(),
+                    answer => format!("its login runs no commands, and answers: {answer}"),
+                },
+                hint: "set `user` in `x-hosts` to a user who has a shell and no forced command".to_owned(),
+            }),
         }
     }
 }
@@ -344,6 +361,7 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
         .args(["-o", &format!("ConnectTimeout={}", left.as_secs().max(1))])
         .args(["-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=4"])
         .args(["-o", "StreamLocalBindUnlink=yes", "-o", "ClearAllForwardings=yes"])
+        .args(["-o", "RemoteCommand=none"])
         .args(login_options(host, known_hosts.as_deref()))
         .arg("--")
         .arg(&host.login.address);

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use crate::findings::Findings;
+use crate::limits;
 use crate::source::Place;
 use crate::tree::{Node, Put, Value};
 
@@ -19,9 +20,16 @@ pub fn canonical(node: &mut Node, written: bool, findings: &mut Findings) {
     }
     let mut ports = Vec::new();
     for item in std::mem::take(list) {
+        if findings.is_too_large {
+            break;
+        }
         if let Some(text) = item.scalar_text() {
             match short(&text, &item.place) {
-                Ok(spread) => ports.extend(spread),
+                Ok(spread) => ports.extend(
+                    spread
+                        .into_iter()
+                        .filter(|port| limits::count(port, &item.place, findings)),
+                ),
                 Err(why) => {
                     let message = format!("invalid port `{text}`: {why}");
                     let hint = match text.rsplit_once(':') {

@@ -18,18 +18,6 @@ fn error_in_included_file_lists_its_references() {
 }
 
 #[test]
-fn conflict_is_reported_with_both_definitions() {
-    let text = "include: [a.yaml]\nservices:\n  web: {image: x}\n";
-    let found = load_with_files(&[text], &[("a.yaml", "services:\n  web: {image: y}\n")]).expect_err("must not load");
-    let expected = [
-        "compose.yaml:3:3",
-        "other definition a.yaml:2:3",
-        "included from compose.yaml:1:11",
-    ];
-    assert_eq!(trail(&found[0]), expected);
-}
-
-#[test]
 fn invalid_variable_is_reported_in_included_env_file() {
     let text = "include: [one/a.yaml]\n";
     let others = [

@@ -1,4 +1,4 @@
-//! Defines the commands that run in a container after it starts and before it stops.
+//! Defines the commands that run around the start and the stop of containers.
 
 use indexmap::IndexMap;
 
@@ -15,4 +15,13 @@ pub struct Hook {
     pub working_dir: Option<String>,
     /// Added to the environment of the container. `None` is a variable without a value.
     pub environment: IndexMap<String, Option<String>>,
+}
+
+/// An entry of `pre_start`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PreStart {
+    /// `None`: the image of the service.
+    pub image: Option<String>,
+    /// An empty command is that of the image.
+    pub hook: Hook,
 }

@@ -32,6 +32,8 @@ pub struct Build {
     pub tags: Vec<String>,
     /// Whether the builder ignores its cache.
     pub no_cache: bool,
+    /// The stages that are built without the cache.
+    pub no_cache_filter: Vec<String>,
     /// Whether the builder pulls base images that it already has.
     pub pull: bool,
     /// The size of `/dev/shm` for `RUN` instructions, in bytes. `None`: the default of the builder.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use super::graph::{Content, Graph, Id, RawNode, place};
 use super::scalar::{self, MERGE};
 use super::{DEPTH, KeyTypes, Overridden};
+use crate::limits;
 use crate::source::{Diagnostic, Place, Source};
 use crate::tree::{Entry, Mapping, Node, Tag, Value};
 
@@ -30,12 +31,13 @@ pub fn document(
     source: &Arc<Source>,
     keys: KeyTypes,
     overridden: &mut Vec<Overridden>,
+    expanded: &mut Expanded,
 ) -> Decoded<Node> {
     let mut decoder = Decoder {
         graph,
         source: Arc::clone(source),
         keys,
-        node_count: 0,
+        expanded,
         path: Vec::new(),
         followed: HashMap::new(),
         open: Vec::new(),
@@ -44,6 +46,13 @@ pub fn document(
         overridden,
     };
     decoder.node(root)
+}
+
+/// What all documents of a file have been decoded to so far.
+#[derive(Default)]
+pub struct Expanded {
+    nodes: usize,
+    bytes: usize,
 }
 
 /// The paths at which aliases of an anchor are used, and all parents of these paths.
@@ -58,8 +67,7 @@ struct Decoder<'g> {
     /// The file. Inside an alias, it refers to the alias, so that findings show both places.
     source: Arc<Source>,
     keys: KeyTypes,
-    /// The number of nodes decoded so far.
-    node_count: usize,
+    expanded: &'g mut Expanded,
     /// The keys and indexes from the root to the current node, without merge keys.
     path: Vec<String>,
     followed: HashMap<Id, Followed>,
@@ -84,13 +92,28 @@ impl<'g> Decoder<'g> {
 
     /// Counts a node and adds it to `open`.
     fn enter(&mut self, id: Id, raw: &RawNode) -> Decoded<()> {
-        self.node_count += 1;
-        if self.node_count > NODES + 10 * self.graph.nodes.len() || self.open.len() > 2 * DEPTH {
+        self.expanded.nodes += 1;
+        if self.expanded.nodes > NODES + 10 * self.graph.nodes.len() || self.open.len() > 2 * DEPTH {
             let message = "the file is too large or too deeply nested after its aliases are expanded";
             return Err(self.error(message, raw).into());
         }
+        self.expanded.bytes += match &self.graph.nodes[id].content {
+            Content::Scalar(text) => text.len(),
+            Content::Map(entries) => entries.iter().map(|(key, _)| self.key_length(*key)).sum(),
+            Content::List(_) | Content::Alias(..) => 0,
+        };
+        if self.expanded.bytes + self.expanded.nodes * limits::VALUE_BYTES > limits::EXPANDED_BYTES {
+            return Err(limits::too_large(self.place(raw)).into());
+        }
         self.open.push(id);
         Ok(())
+    }
+
+    fn key_length(&self, key: Id) -> usize {
+        match self.graph.nodes[key].content {
+            Content::Alias(_, target) => self.written(target).len(),
+            _ => self.written(key).len(),
+        }
     }
 
     fn inside(&mut self, id: Id, raw: &'g RawNode) -> Decoded<Node> {

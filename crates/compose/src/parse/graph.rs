@@ -8,14 +8,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use libyaml_safer::{Event, EventData, MappingStyle, Mark, Parser, ScalarStyle, SequenceStyle};
+use libyaml_safer::{Event, EventData, Mark, Parser, ScalarStyle};
 
 use super::DEPTH;
 use super::colons::Colons;
 use super::scalar::{MERGE, STRING};
 use super::syntax_error::SyntaxError;
-use super::tags;
 use super::unfinished::{as_unfinished, finished};
+use super::{tabs, tags};
+use crate::limits;
 use crate::nearest::nearest;
 use crate::source::{Diagnostic, Place, SAVE_AS_UTF_8, Source, has_wide_characters};
 
@@ -68,7 +69,8 @@ pub fn graph(source: &Arc<Source>) -> Result<Graph, Box<Diagnostic>> {
         let message = format!("not valid YAML: the control character U+{code:04X} is not allowed");
         return Err(syntax(source, message, at, character.len_utf8()));
     }
-    let finished = finished(text);
+    let mut finished = finished(text);
+    let mut comments = 0;
     let mut colons = Colons::default();
     loop {
         let hidden = colons.hidden(&finished);
@@ -84,7 +86,6 @@ pub fn graph(source: &Arc<Source>) -> Result<Graph, Box<Diagnostic>> {
             graph: Graph::default(),
             anchors: HashMap::new(),
             open: Vec::new(),
-            flow: 0,
         };
         match builder.read() {
             Ok(()) => return Ok(builder.graph),
@@ -92,7 +93,13 @@ pub fn graph(source: &Arc<Source>) -> Result<Graph, Box<Diagnostic>> {
             Err(StopReason::Library(error)) => {
                 let found = builder.no_yaml(&error);
                 let at = error.problem_mark().and_then(|mark| usize::try_from(mark.index).ok());
-                if !at.is_some_and(|at| colons.take(&finished, at, error.problem())) {
+                if let Some(text) = at
+                    .and_then(|at| tabs::hidden(&finished, at))
+                    .filter(|_| comments < tabs::MOST)
+                {
+                    finished = text.into();
+                    comments += 1;
+                } else if !at.is_some_and(|at| colons.take(&finished, at, error.problem())) {
                     return Err(found);
                 }
             }
@@ -122,8 +129,6 @@ struct GraphBuilder<'s> {
     /// Anchors are valid until the end of the file, also in later documents, as in docker compose.
     anchors: HashMap<String, Id>,
     open: Vec<OpenCollection>,
-    /// The number of open brackets and braces.
-    flow: usize,
 }
 
 impl GraphBuilder<'_> {
@@ -142,6 +147,9 @@ impl GraphBuilder<'_> {
 
     fn take(&mut self, event: Event) -> Result<(), Box<Diagnostic>> {
         let (start, end) = (self.byte(event.start_mark), self.byte(event.end_mark));
+        if self.graph.nodes.len() * limits::VALUE_BYTES > limits::EXPANDED_BYTES {
+            return Err(limits::too_large(place(self.source, start, end)).into());
+        }
         match event.data {
             EventData::Scalar {
                 anchor,
@@ -158,6 +166,8 @@ impl GraphBuilder<'_> {
                     false => value,
                 };
                 self.check_dialect(style, start, end)?;
+                // A single `!` makes a string.
+                let plain = plain && tag.is_none();
                 let tag = short(tag).or_else(|| match (plain, value.as_str()) {
                     (false, _) => Some(STRING.to_owned()),
                     (true, "<<") => Some(MERGE.to_owned()),
@@ -180,17 +190,13 @@ impl GraphBuilder<'_> {
                 let id = self.node(Content::Alias(anchor, target), None, start, end);
                 self.place(id, None);
             }
-            EventData::SequenceStart { anchor, tag, style, .. } => {
-                self.flow += usize::from(matches!(style, SequenceStyle::Flow));
+            EventData::SequenceStart { anchor, tag, .. } => {
                 self.begin(Content::List(Vec::new()), anchor, tag, start)?;
             }
-            EventData::MappingStart { anchor, tag, style, .. } => {
-                self.flow += usize::from(matches!(style, MappingStyle::Flow));
+            EventData::MappingStart { anchor, tag, .. } => {
                 self.begin(Content::Map(Vec::new()), anchor, tag, start)?;
             }
             EventData::SequenceEnd | EventData::MappingEnd => {
-                // All collections inside a flow collection are flow collections.
-                self.flow = self.flow.saturating_sub(1);
                 if let Some(closed) = self.open.pop() {
                     self.graph.nodes[closed.id].end = end.max(start);
                 }
@@ -220,20 +226,16 @@ impl GraphBuilder<'_> {
     /// Reports syntax that this library accepts, but the older port in docker compose does not.
     fn check_dialect(&self, style: ScalarStyle, start: usize, end: usize) -> Result<(), Box<Diagnostic>> {
         let text = self.source.text.get(start..end).unwrap_or_default();
-        let wrong = match style {
-            ScalarStyle::DoubleQuoted => unknown_escape(text).map(|at| (at, 2, "unknown escape `\\/`")),
-            ScalarStyle::Plain if self.flow > 0 => {
-                let message = "a `?` inside brackets or braces must be in quotes";
-                let value = text.len() - without_properties(text).len();
-                text[value..].find('?').map(|at| (value + at, 1, message))
-            }
-            _ => None,
-        };
-        match wrong {
-            Some((at, width, message)) => {
-                let message = format!("not valid YAML: {message}");
-                Err(syntax(self.source, message, start + at, width))
-            }
+        match matches!(style, ScalarStyle::DoubleQuoted)
+            .then(|| unknown_escape(text))
+            .flatten()
+        {
+            Some(at) => Err(syntax(
+                self.source,
+                "not valid YAML: unknown escape `\\/`".to_owned(),
+                start + at,
+                2,
+            )),
             None => Ok(()),
         }
     }

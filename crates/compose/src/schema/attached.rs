@@ -63,7 +63,7 @@ const MOUNT_BIND: Object = object(&[
     key("selinux", choice(&["z", "Z"]))
         .approximated("has no effect: Hoist does not relabel files; relabel them on hosts with SELinux"),
     key("propagation", TEXT),
-    key("create_host_path", BOOLEAN),
+    key("create_host_path", BOOLEAN).printed(Printed::Stated),
     key("recursive", choice(&["enabled", "disabled", "writable", "readonly"])).by(Implementer::Placed),
 ]);
 

@@ -99,7 +99,7 @@ pub enum Type {
     SshKeys,
     /// A mapping of names to a number, or to `soft` and `hard`.
     Ulimits,
-    /// A list of paths with `required` and `format`. Required files are printed as the path only.
+    /// A list of paths with `required` and `format`.
     EnvFiles(&'static Object),
     Object(&'static Object),
     List(&'static Object),

@@ -3,7 +3,9 @@
 use super::attached::EXTRA_HOSTS;
 use super::attribute::{Object, Printed, Syntax, Type, key, object};
 use super::limits::BUILD_ULIMITS;
-use super::syntax::{BOOLEAN, DISTINCT_OR_MAP, FILE_MODE, LIST_OR_MAP, TEXT, TEXT_OR_BOOLEAN, TEXTS, WHOLE_BYTES};
+use super::syntax::{
+    BOOLEAN, DISTINCT_OR_MAP, FILE_MODE, LIST_OR_MAP, TEXT, TEXT_OR_BOOLEAN, TEXT_OR_LIST, TEXTS, WHOLE_BYTES,
+};
 use Syntax::{Either, List, Object as In};
 
 pub const BUILD: Object = object(&[
@@ -19,6 +21,7 @@ pub const BUILD: Object = object(&[
     key("cache_from", TEXTS),
     key("cache_to", TEXTS),
     key("no_cache", BOOLEAN),
+    key("no_cache_filter", TEXT_OR_LIST),
     key("additional_contexts", LIST_OR_MAP),
     key("pull", BOOLEAN),
     EXTRA_HOSTS,

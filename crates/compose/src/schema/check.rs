@@ -3,7 +3,7 @@
 use super::attribute::{AdditionalKeys, KeyPattern, Object, Syntax};
 use super::resources::ROOT;
 use super::scalar::{Scalar, ScalarRule};
-use super::{advice, convert, whole};
+use super::{advice, convert, misspelled, whole};
 use crate::findings::Findings;
 use crate::nearest;
 use crate::tree::{Mapping, Node, Tag, Value};
@@ -137,6 +137,8 @@ impl Checker<'_> {
                     let message = format!("unknown key `{name}`");
                     self.findings.error_hint(message, &entry.key, hint);
                     entry.value.value = Value::Invalid;
+                } else if let Some(found) = misspelled::warning(name, entry, object) {
+                    self.findings.push(found);
                 }
                 continue;
             };

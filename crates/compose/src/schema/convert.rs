@@ -152,7 +152,7 @@ fn bytes(value: &Value) -> Option<Value> {
     let bytes = match value {
         Value::Integer(bytes) => i64::try_from(*bytes).ok()?,
         Value::Float(_) => 0,
-        Value::Text(text) => units::parse_bytes(text)?,
+        Value::Text(text) => text.parse().ok().or_else(|| units::parse_bytes(text))?,
         _ => return None,
     };
     Some(Value::Text(bytes.to_string()))

@@ -21,7 +21,9 @@ pub const DEPENDENCY: Object = object(&[
         choice(&["service_started", "service_healthy", "service_completed_successfully"]),
     ),
     key("restart", BOOLEAN),
-    key("required", STRICT_BOOLEAN).printed(Always).by(Implementer::Loader),
+    key("required", BOOLEAN.at_once())
+        .printed(Always)
+        .by(Implementer::Loader),
 ])
 .requires(&["condition"]);
 
@@ -44,6 +46,17 @@ pub const HOOK: Object = object(&[
     key("environment", DISTINCT_OR_MAP).loaded_as(Type::Environment),
 ])
 .requires(&["command"]);
+
+/// An entry of `pre_start`.
+pub const PRE_START: Object = object(&[
+    command("command"),
+    key("image", TEXT),
+    key("user", TEXT),
+    key("privileged", BOOLEAN).by(Implementer::Placed),
+    key("working_dir", TEXT),
+    key("environment", DISTINCT_OR_MAP).loaded_as(Type::Environment),
+    key("per_replica", BOOLEAN).by(Implementer::Loader),
+]);
 
 pub const DEVELOP: Object = object(&[key("watch", List(&In(&WATCH)))]);
 

@@ -64,8 +64,7 @@ const IPAM: Object = object(&[
     key("driver", TEXT),
     key("config", List(&In(&IPAM_POOL))),
     key("options", Map(&NOT_EMPTY, &TEXT))
-        .printed(Never)
-        .approximated("has no effect, as in docker compose"),
+        .approximated("has no effect: Hoist passes no options to the driver of addresses"),
 ]);
 
 const IPAM_POOL: Object = object(&[

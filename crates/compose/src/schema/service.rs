@@ -2,7 +2,7 @@
 
 use super::attached::{CONFIG_USE, EXTRA_HOSTS, GPUS, MODEL_USE, MOUNT, PORT, SERVICE_NETWORK};
 use super::attribute::{Implementer, Key, Object, Printed, Syntax, Type, extension, key, object};
-use super::lifecycle::{DEPENDENCY, DEVELOP, ENV_FILE, EXTENDS, HEALTHCHECK, HOOK, PROVIDER, command};
+use super::lifecycle::{DEPENDENCY, DEVELOP, ENV_FILE, EXTENDS, HEALTHCHECK, HOOK, PRE_START, PROVIDER, command};
 use super::limits::{BLKIO, CREDENTIAL_SPEC, DEVICE, LOGGING, ULIMITS};
 use super::scalar::{Scalar, ScalarKinds, ScalarRule, TargetType};
 use super::syntax::{
@@ -38,8 +38,7 @@ const SERVICE_KEYS: &[Key] = &[
     key("cpu_shares", WHOLE.at_once()).by(Implementer::Placed),
     command("command"),
     key("configs", List(&CONFIG_USE)),
-    key("container_name", pattern(is_container_name, CONTAINER_NAME_WORDS))
-        .containers("Swarm chooses the container names"),
+    key("container_name", pattern(is_container_name, CONTAINER_NAME_WORDS)),
     key("credential_spec", In(&CREDENTIAL_SPEC)).refused("it applies only to Windows, which Hoist does not support"),
     key("depends_on", Either(&[DISTINCT_TEXTS, Map(&PLAIN, &In(&DEPENDENCY))])),
     key("deploy", Optional(&In(&deploy::DEPLOY))),
@@ -121,6 +120,7 @@ const SERVICE_KEYS: &[Key] = &[
     key("volumes", List(&Either(&[TEXT, In(&MOUNT)]))),
     key("volumes_from", DISTINCT_TEXTS).by(Implementer::Placed),
     key("working_dir", TEXT),
+    key("pre_start", List(&In(&PRE_START))),
     key("post_start", List(&In(&HOOK))).by(Implementer::Placed),
     key("pre_stop", List(&In(&HOOK))).by(Implementer::Placed),
     extension("x-build", super::hosts::BUILDER).by(Implementer::Loader),

@@ -79,7 +79,6 @@ services:
         "7:15 `z` has no effect",
         "7:26 unknown mount option `what`: it has no effect",
         "8:18 `pull_policy: refresh` works like `missing` without `pull_refresh_after`",
-        "10:12 the tmpfs option `noexec` has no effect",
     ];
     assert_eq!(warnings(text), expected);
 }

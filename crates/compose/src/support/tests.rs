@@ -155,7 +155,7 @@ fn refused_attributes_load_but_cannot_be_deployed() {
 #[test]
 fn warnings_depend_on_runtime_of_service() {
     let services = "services:
-  a: {image: x, container_name: one, deploy: {rollback_config: {order: start-first}, endpoint_mode: dnsrr}}
+  a: {image: x, domainname: example, deploy: {rollback_config: {order: start-first}, endpoint_mode: dnsrr}}
 ";
     let containers = [
         "2:65 `order` has no effect on containers: a rollback stops the new container first, because the previous one needs its name",
@@ -164,10 +164,12 @@ fn warnings_depend_on_runtime_of_service() {
     assert_eq!(warnings(services), containers);
     let cluster = "x-hosts: {lab: {local: {}}}\n".to_owned() + services;
     let expected = [
-        "3:17 `container_name` has no effect on Swarm services: Swarm chooses the container names \
+        "3:17 `domainname` has no effect on Swarm services: Swarm services have no domain name; include it in `hostname` \
          [set `x-runtime: container` to run the service as containers that Hoist places]",
     ];
     assert_eq!(warnings(&cluster), expected);
+    let tmpfs = warnings("x-hosts: {lab: {local: {}}}\nservices: {a: {image: x, tmpfs: '/run:mode=700,uid=1'}}");
+    assert!(tmpfs[0].contains("`uid` has no effect on Swarm services"), "{tmpfs:?}");
     let placed = [
         "x-runtime: container",
         "privileged: true",

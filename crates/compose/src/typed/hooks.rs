@@ -1,12 +1,27 @@
-//! Reads `post_start`, `pre_stop` and `develop.watch`.
+//! Reads `pre_start`, `post_start`, `pre_stop` and `develop.watch`.
 
 use super::read::{flag, list, optional_text_map, text, texts};
 use crate::findings::Findings;
-use crate::model::{Hook, WatchAction, WatchRule};
+use crate::model::{Hook, PreStart, WatchAction, WatchRule};
 use crate::tree::Node;
 
 pub fn hooks(service: &Node, key: &str) -> Vec<Hook> {
     list(service, key).iter().map(hook).collect()
+}
+
+pub fn pre_start(service: &Node, findings: &mut Findings) -> Vec<PreStart> {
+    let own = text(service, "image");
+    let read = |item: &Node| {
+        if let Some(node) = item.get("per_replica").filter(|node| node.is_true()) {
+            let message = "`per_replica` is not supported, as in docker compose: remove it, or use the `entrypoint`";
+            findings.refuse(message, &node.place);
+        }
+        PreStart {
+            image: text(item, "image").filter(|image| Some(image) != own.as_ref()),
+            hook: hook(item),
+        }
+    };
+    list(service, "pre_start").iter().map(read).collect()
 }
 
 fn hook(item: &Node) -> Hook {

@@ -1,6 +1,8 @@
 //! Converts `volumes` and `tmpfs` of a service to mounts.
 
-use super::read::{flag, mode, text, unsigned_bytes};
+use indexmap::IndexMap;
+
+use super::read::{flag, mode, text, texts, unsigned_bytes};
 use crate::findings::Findings;
 use crate::model::{Mount, MountKind, Recursive};
 use crate::tree::Node;
@@ -59,9 +61,7 @@ fn mount(item: &Node, findings: &mut Findings) -> Option<Mount> {
         },
         ("bind", Some(source)) => MountKind::Bind {
             source,
-            // The default of `create_host_path` is `false` if there are `bind` options, and `true`
-            // otherwise.
-            create_host_path: item.get("bind").is_none_or(Node::is_null) || flag(part("bind"), "create_host_path"),
+            create_host_path: part("bind").get("create_host_path").is_none_or(Node::is_true),
             propagation: text(part("bind"), "propagation"),
             recursive: match text(part("bind"), "recursive").as_deref() {
                 Some("disabled") => Some(Recursive::Disabled),
@@ -94,7 +94,27 @@ fn mount(item: &Node, findings: &mut Findings) -> Option<Mount> {
     })
 }
 
-/// Parses `TARGET[:OPTIONS]`. The supported options are `size=`, `mode=`, `ro` and `rw`.
+/// Returns the first option of an entry of `tmpfs` that a mount of the Engine API cannot express.
+pub fn option_beyond_mounts(entry: &str) -> Option<&str> {
+    let mut options = entry.split_once(':')?.1.split(',');
+    options.find(|option| match option.split_once('=') {
+        Some(("size", size)) => size.ends_with('%'),
+        Some((name, _)) => name != "mode",
+        // The last three are the defaults.
+        None => !["", "ro", "rw", "noexec", "nosuid", "nodev"].contains(option),
+    })
+}
+
+pub fn tmpfs_options(service: &Node) -> IndexMap<String, String> {
+    let entries = texts(service, "tmpfs");
+    let special = entries.iter().filter(|entry| option_beyond_mounts(entry).is_some());
+    let parts = special.filter_map(|entry| entry.split_once(':'));
+    parts
+        .map(|(target, options)| (target.to_owned(), options.to_owned()))
+        .collect()
+}
+
+/// Parses `TARGET[:OPTIONS]`. The engine checks the options that are not read here.
 fn tmpfs(item: &Node, findings: &mut Findings) -> Option<Mount> {
     let line = item.as_text()?;
     let (target, options) = line.split_once(':').unwrap_or((line, ""));
@@ -102,6 +122,10 @@ fn tmpfs(item: &Node, findings: &mut Findings) -> Option<Mount> {
     for option in options.split(',').filter(|option| !option.is_empty()) {
         let (name, value) = option.split_once('=').unwrap_or((option, ""));
         match name {
+            "size"
+                if value
+                    .strip_suffix('%')
+                    .is_some_and(|share| share.parse::<u16>().is_ok()) => {}
             "size" => {
                 size = units::parse_bytes(value).and_then(|bytes| u64::try_from(bytes).ok());
                 if size.is_none() {
@@ -119,10 +143,7 @@ fn tmpfs(item: &Node, findings: &mut Findings) -> Option<Mount> {
             }
             "ro" => read_only = true,
             "rw" => read_only = false,
-            _ => {
-                let message = format!("the tmpfs option `{name}` has no effect");
-                findings.warning(message, &item.place);
-            }
+            _ => {}
         }
     }
     Some(Mount {

@@ -68,6 +68,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         dns_search: texts(node, "dns_search"),
         dns_opt: texts(node, "dns_opt"),
         mounts: mounts::mounts(node, findings),
+        tmpfs_options: mounts::tmpfs_options(node),
         shared_mounts: mounts::shared(node, findings),
         volumes_from: attached::volumes_from(node),
         configs: list(node, "configs")
@@ -85,6 +86,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         restart: restart(node, findings),
         stop_signal: text(node, "stop_signal"),
         stop_grace_period: duration(node, "stop_grace_period"),
+        pre_start: hooks::pre_start(node, findings),
         post_start: hooks::hooks(node, "post_start"),
         pre_stop: hooks::hooks(node, "pre_stop"),
         watch: hooks::watch_rules(node, findings),
@@ -161,6 +163,7 @@ fn build(node: &Node, findings: &mut Findings) -> Build {
         extra_hosts: extra_hosts(node),
         tags: texts(node, "tags"),
         no_cache: flag(node, "no_cache"),
+        no_cache_filter: texts(node, "no_cache_filter"),
         pull: flag(node, "pull"),
         shm_size: unsigned_bytes(node, "shm_size"),
         platforms: texts(node, "platforms"),

@@ -64,7 +64,8 @@ async fn read_replicas(
         if survey.quorum.is_leaderless() {
             let own = format!("{}={}", labels::PROJECT, project.name);
             let (containers, _) = observe::containers_by_engine(&survey.engines, &[&own]).await;
-            let rows = selected(ps::replicas_by_engine(&containers, &survey.difference.keep));
+            let hosts = without_aliases(&survey.difference.keep).await;
+            let rows = selected(ps::replicas_by_engine(&containers, &hosts));
             return Ok((rows, Some(survey.not_ready(project))));
         }
         stopped.extend(survey.existing.iter().filter(|host| !host.running).cloned());
@@ -82,7 +83,7 @@ async fn read_replicas(
     selection.check_services(&pool, &observed.containers).await?;
     let mesh = mesh_ports(&pool.engines, &observed).await?;
     let silent = (!silent.is_empty()).then_some(DeployError::Silent { silent });
-    let rows = selected(ps::replicas(&observed, &pool.hosts, &mesh));
+    let rows = selected(ps::replicas(&observed, &without_aliases(&pool.hosts).await, &mesh));
     if let Some(survey) = &surveyed {
         data::warn_of_lost(project, operator, survey, observed);
     }
@@ -249,4 +250,13 @@ pub async fn host(project: &Project, operator: &Operator, name: &str) -> Result<
             pool: project.pool.name.clone(),
             known,
         })
+}
+
+/// Only SSH knows the aliases of its configuration, so they are no addresses of published ports.
+async fn without_aliases(hosts: &[Host]) -> Vec<Host> {
+    let resolved = hosts.iter().cloned().map(async |mut host| {
+        host.login.address = hoist_bootstrap::real_address(&host).await;
+        host
+    });
+    futures_util::future::join_all(resolved).await
 }

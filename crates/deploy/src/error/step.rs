@@ -33,6 +33,14 @@ pub enum StepError {
         reason: String,
         log: Vec<String>,
     },
+    /// A hook has failed before the first replica of a new version.
+    #[error("service `{service}`: `pre_start[{index}]` failed: {reason}")]
+    PreStartFailed {
+        service: String,
+        index: usize,
+        reason: String,
+        log: Vec<String>,
+    },
     /// A service does not meet the condition that another one has in `depends_on`.
     #[error("dependency failed to start: {reason}")]
     DependencyFailed {
@@ -205,6 +213,7 @@ impl StepError {
             StepError::ServiceFailed { reason, .. }
             | StepError::Unhealthy { reason, .. }
             | StepError::RouteFailed { reason, .. } => reason.clone(),
+            StepError::PreStartFailed { index, reason, .. } => format!("`pre_start[{index}]` failed: {reason}"),
             StepError::NotCompleted { reason, .. } => format!("did not complete: {reason}"),
             StepError::PortTaken { host, .. } => format!("a published port is already in use{}", on(host.as_deref())),
             StepError::NoAddress { .. } => "no address left".to_owned(),
@@ -239,6 +248,7 @@ impl StepError {
         match self {
             StepError::ServiceFailed { log, .. }
             | StepError::NotCompleted { log, .. }
+            | StepError::PreStartFailed { log, .. }
             | StepError::DependencyFailed { log, .. }
             | StepError::Unhealthy { log, .. }
             | StepError::RouteFailed { log, .. }
@@ -271,6 +281,9 @@ impl StepError {
             StepError::Engine(error) => return error.hint(),
             StepError::ServiceFailed { service, .. } => {
                 format!("see `hoist logs {service}`, fix the service, and run `hoist up` again to continue")
+            }
+            StepError::PreStartFailed { .. } => {
+                "the new version was not started; fix the hook, and run the same command again".to_owned()
             }
             StepError::NotCompleted { service, .. } => {
                 format!("see `hoist logs {service}`, fix the service, and run `hoist up` to run it again")

@@ -54,7 +54,7 @@ impl Baseline {
                 false => Vec::new(),
             };
             missing_globals.push((node.id.clone(), lacks));
-            let address = &host.login.address;
+            let address = &hoist_bootstrap::real_address(host).await;
             ports.push((
                 node.id.clone(),
                 address.clone(),

@@ -6,12 +6,13 @@ mod unreached;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hoist_plan::resources::encryption;
 use indexmap::IndexMap;
 use tracing::Instrument;
 
 use super::pool::{Pool, PoolSurvey};
 use super::settings::settings;
-use super::{firewall, protection};
+use super::{engine_mix, firewall, paths, protection};
 use crate::data::guard::DataAdmission;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
@@ -22,7 +23,7 @@ use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
-use hoist_engine::{Engine, EngineError, Engines};
+use hoist_engine::{Engine, EngineError, Engines, SwarmState};
 use hoist_hosts::providers::Providers;
 use hoist_hosts::{CreateProgress, Host, HostRequest};
 use hoist_plan::operations::host_updates;
@@ -138,6 +139,7 @@ impl<'a> HostChangeContext<'a> {
         let absent: Vec<Host> = (self.existing.iter()).filter(|host| !is_ready(host)).cloned().collect();
         let members: Vec<&Host> = ready.iter().map(|ready| &ready.host).chain(&absent).collect();
         firewall::admit(project, operator, &members, &ready).await;
+        Box::pin(self.check_newcomers(&ready)).await?;
         let on_progress = |host: &str, progress| report_progress(operator, host, progress);
         let absent = AbsentHosts {
             hosts: &absent,
@@ -198,6 +200,37 @@ impl<'a> HostChangeContext<'a> {
         };
         signing::attach(&project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         Ok(Connected { pool, deferred })
+    }
+
+    /// Fails before a host joins with which the cluster would not work.
+    async fn check_newcomers(&self, ready: &[ReadyHost]) -> Result<(), DeployError> {
+        let unknown = ready
+            .iter()
+            .filter(|ready| ObservedNode::of_host(self.nodes, &ready.host.name).is_none() || ready.changed);
+        // Without a leader, the nodes are unknown. A replaced machine has the name of its predecessor.
+        let joining = join_all(unknown.map(async |ready| {
+            matches!(ready.engine.swarm_state().await, Ok(SwarmState::Inactive)).then_some(ready.host.name.as_str())
+        }));
+        let joining: Vec<&str> = joining.await.into_iter().flatten().collect();
+        let leader = self.nodes.iter().find(|node| node.leader);
+        let leader = leader.and_then(|node| ready.iter().find(|ready| ready.host.name == node.host_name()));
+        let leader = leader.map(|ready| &ready.engine);
+        if let Some(leader) = leader {
+            engine_mix::before_promotion(leader, self.nodes, self.managers, &joining).await?;
+        }
+        if joining.is_empty() {
+            return Ok(());
+        }
+        let by_file = encryption::is_on(self.project, self.nodes) && ready.iter().all(|ready| ready.facts.esp);
+        let encrypts = match leader {
+            // With `false`, this command may be about to recreate the networks.
+            Some(leader) if !by_file && self.project.pool.encrypt.is_none() => engine_mix::encrypts(leader).await?,
+            _ => by_file,
+        };
+        if encrypts {
+            engine_mix::before_join(ready, &joining)?;
+        }
+        paths::before_join(self.operator, ready, &joining, encrypts).await
     }
 
     /// Lists the volumes of the hosts before any of them joins.

@@ -9,9 +9,8 @@ use hoist_plan::engine_releases::{self, RECOMMENDED};
 pub fn warn(operator: &Operator, nodes: &[ObservedNode]) {
     for message in engine_releases::warnings(nodes.iter().map(|node| node.engine_version.as_str())) {
         let hint = format!(
-            "update to {RECOMMENDED} or later with `hoist hosts patch --engine {}`; \
-             docs/reference/engines.md lists the bugs",
-            RECOMMENDED.0
+            "update to {RECOMMENDED} or later with `hoist hosts patch --engine {RECOMMENDED}`; \
+             docs/reference/engines.md lists the bugs"
         );
         let hint = Some(hint);
         operator.events.emit(Event::Warning { message, hint });

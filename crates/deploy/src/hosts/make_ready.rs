@@ -114,7 +114,7 @@ async fn change_with_lock(
         lock.take_if_led(&survey.engines, &survey.tunnels).await?;
         change_with_lock(project, operator, &survey, options, lock).await
     };
-    let has_work = |survey: &PoolSurvey| options.examine_all || !survey.is_settled(options.replace);
+    let has_work = |survey: &PoolSurvey| options.examine_all || options.rejoin || !survey.is_settled(options.replace);
     if has_work(survey) && lock.take_if_led(&survey.engines, &survey.tunnels).await? == Acquisition::AfterWaiting {
         return Box::pin(start_again()).await;
     }

@@ -17,14 +17,14 @@ use super::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use super::drain_host::{self, Purpose};
 use super::pool::Pool;
 use super::serving;
-use super::{outages, patch_host};
+use super::{engine_mix, outages, patch_host};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::hosts::patch_host::HostPatch;
 use crate::operator::Operator;
 use crate::state::signing;
 use crate::wait::polling::interruptible;
-use hoist_bootstrap::ReadyHost;
+use hoist_bootstrap::{ReadyHost, is_version};
 use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, ObservedService};
 use hoist_engine::wait::{Progress as Waiting, wait_until};
@@ -62,6 +62,15 @@ pub async fn update_with_patches(
     }
     let pace = &work.project.pool.host_updates;
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+    for host in &names {
+        let patched = patches.get(*host).and_then(|patch| patch.install.as_ref());
+        if let Some(version) = patched.or(work.project.pool.docker.version.as_ref()) {
+            let node = ObservedNode::of_host(&pool.nodes, host);
+            if patched.is_some() || node.is_some_and(|node| !is_version(&node.engine_version, Some(version))) {
+                engine_mix::before_update(&manager_for(&[], pool)?, &pool.nodes, host, version).await?;
+            }
+        }
+    }
     let effects = outages::of_drains(&names, &pool.engines, &manager_for(&[], pool)?, false).await?;
     let of_hosts = names.iter().zip(&effects);
     let outages: Vec<String> = of_hosts

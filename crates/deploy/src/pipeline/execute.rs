@@ -2,6 +2,7 @@
 
 use super::{Planned, Planner, Run};
 use crate::error::DeployError;
+use crate::hosts::paths;
 use crate::session::Session;
 use crate::steps::execute::execute;
 use hoist_engine::Observation;
@@ -17,6 +18,7 @@ impl Run<'_> {
         observed: Observation,
     ) -> Result<Observation, DeployError> {
         let (operator, plan) = (&self.operator, &planned.plan);
+        Box::pin(paths::before_new_networks(operator, &session.pool, plan)).await?;
         operator.announce_outages(&planned.outages).await?;
         self.has_begun = true;
         self.waits = super::verify::waits(planner.intent(), &observed);

@@ -97,7 +97,7 @@ impl Run<'_> {
     /// OpenStack: each run checks the cloud's resources there.
     fn may_prepare_nothing(&self, survey: Option<&PoolSurvey>, options: &HostOptions) -> bool {
         let cloud = |group: &HostGroup| matches!(group.provider, GroupProvider::Openstack(_));
-        survey.is_none_or(|survey| survey.is_settled(options.replace))
+        survey.is_none_or(|survey| survey.is_settled(options.replace) && !options.rejoin)
             && !self.project.hosts.values().any(cloud)
             && self.project.services.values().all(|service| service.build.is_none())
     }

@@ -9,6 +9,7 @@ use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::ServiceProgress;
 use crate::session::Session;
 use crate::step_context::StepContext;
+use crate::steps::images::private;
 use crate::wait::address_probe::ProbeOutcome;
 use crate::wait::{failure_log, routes, running};
 use hoist_engine::observation::ObservedService;
@@ -45,6 +46,11 @@ impl Run<'_> {
             services.extend(&session.unrecorded(&observed).await & &planned.covered);
             let verifying = all_serve(&context, &observed, &services, &planned.routes);
             events.phase("verify", verifying).await?;
+        }
+        if !services.is_empty() || session.pool.changed > 0 {
+            let pulling = Box::pin(private::pull_on_eligible_hosts(&context, &observed));
+            // The change is complete, so an interruption must not keep it from being recorded.
+            let _interrupted = context.unless_interrupted(pulling).await;
         }
         if self.waits && planner.reports_addresses() {
             addresses = events

@@ -1,14 +1,30 @@
 //! Reports which published addresses of a project answer this machine.
 
+use futures_util::future::join_all;
+
 use super::Session;
 use crate::event::Event;
 use crate::wait::address_probe::{self, NO_ANSWER, ProbeOutcome};
 use crate::wait::published;
 use hoist_engine::Observation;
+use hoist_hosts::ProviderKind;
 
 impl Session {
     pub(crate) async fn probe_addresses(&self, observed: &Observation) -> Vec<(String, ProbeOutcome)> {
-        address_probe::run(published::addresses(&self.project, observed, &self.pool.hosts)).await
+        let mut hosts = self.pool.hosts.clone();
+        let of_ssh = hosts.iter_mut().filter(|host| host.provider == ProviderKind::Ssh);
+        let indirect = join_all(of_ssh.map(async |host| {
+            let route = hoist_bootstrap::route(host).await;
+            host.login.address.clone_from(&route.address);
+            route.is_indirect.then_some(route.address)
+        }));
+        let indirect: Vec<String> = indirect.await.into_iter().flatten().collect();
+        let mut services = published::addresses(&self.project, observed, &hosts);
+        for address in services.iter_mut().flat_map(|(_, addresses)| addresses) {
+            // Behind a jump host, silence towards this machine says nothing.
+            address.probe.take_if(|probe| indirect.contains(&probe.host));
+        }
+        address_probe::run(services).await
     }
 
     /// Reports the addresses that answer, and warns about the others.

@@ -267,6 +267,7 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
             resource(kind, &object.name, ResourceProgress::Changed);
             Ok(())
         }
+        Action::PreStart { hook } => super::pre_start::run(context, &hook).await,
         Action::CreateService { service } => services::create(context, &service).await,
         Action::UpdateService { service, id, .. } => trial::update(context, &service, &id, &reason).await,
         Action::AwaitService { service, id } => services::wait_for(context, &service, &id).await,

@@ -8,6 +8,7 @@ pub(crate) mod aliases;
 pub(crate) mod from_hosts;
 pub(crate) mod glance;
 pub(crate) mod origin;
+pub(crate) mod private;
 pub mod pruning;
 
 use futures_util::future::try_join_all;

@@ -17,6 +17,7 @@ pub mod mirror;
 pub(crate) mod named_locks;
 pub(crate) mod networks;
 pub(crate) mod object_ids;
+mod pre_start;
 pub(crate) mod previous_containers;
 pub(crate) mod previous_version;
 mod registry_mirror;

@@ -89,10 +89,18 @@ async fn update_behind_trial(context: &StepContext, planned: &ServicePlan, id: &
 
 /// Creates a trial replica, and returns the id of its Swarm service.
 async fn start(context: &StepContext, planned: &ServicePlan, serves: bool) -> Result<String, StepError> {
-    let manager = context.manager()?;
     let spec = services::with_image(context, planned);
-    let mut spec: models::ServiceSpec = trial::specification(&context.project, &planned.service, spec, serves);
-    object_ids::fill_in(manager, &planned.service, &mut spec).await?;
+    let spec = trial::specification(&context.project, &planned.service, spec, serves);
+    create(context, &planned.service, spec).await
+}
+
+pub(super) async fn create(
+    context: &StepContext,
+    service: &str,
+    mut spec: models::ServiceSpec,
+) -> Result<String, StepError> {
+    let manager = context.manager()?;
+    object_ids::fill_in(manager, service, &mut spec).await?;
     let credentials = context.credentials.for_service(&spec).await;
     context.check_interrupt()?;
     let name = spec.name.clone().unwrap_or_default();
@@ -103,7 +111,7 @@ async fn start(context: &StepContext, planned: &ServicePlan, serves: bool) -> Re
     }
 }
 
-async fn remove(context: &StepContext, service: &str, trial: &str) -> Result<(), StepError> {
+pub(super) async fn remove(context: &StepContext, service: &str, trial: &str) -> Result<(), StepError> {
     unless_missing(context.manager()?.remove_service(trial).await)?;
     context.wait_for_tasks(service, at_most(trial, 0)).await
 }

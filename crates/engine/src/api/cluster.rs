@@ -8,6 +8,7 @@ use bollard::query_parameters::{LeaveSwarmOptions, UpdateSwarmOptions};
 use crate::error::EngineError;
 use crate::models;
 use crate::transport::connection::Engine;
+use crate::transport::request::RequestTarget;
 use crate::transport::retry::{CHANGED_MEANWHILE, retry};
 
 /// Time limit for creating or joining a cluster. The engine itself stops waiting for a manager
@@ -285,6 +286,19 @@ impl Engine {
                 .map_err(self.failed("update the cluster's settings"))
         };
         retry(CHANGED_MEANWHILE, EngineError::is_out_of_sequence, modify).await
+    }
+
+    /// Estimates the size of the cluster's state from its objects as JSON. That is more than they
+    /// take in a snapshot, but lacks the contents of secrets.
+    pub async fn cluster_state_bytes(&self) -> Result<usize, EngineError> {
+        let mut bytes = 0;
+        for path in ["/configs", "/secrets", "/services", "/tasks"] {
+            bytes += self
+                .get_body("list the objects of the cluster", RequestTarget::new(path))
+                .await?
+                .len();
+        }
+        Ok(bytes)
     }
 
     async fn inspect_cluster(&self) -> Result<models::Swarm, EngineError> {

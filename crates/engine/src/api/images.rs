@@ -15,6 +15,7 @@ use crate::error::EngineError;
 use crate::models;
 use crate::state::observation::ObservedImage;
 use crate::transport::connection::Engine;
+use crate::transport::request::RequestTarget;
 use crate::transport::request::filters;
 
 /// Time limit for the first message of a pull. Registries may take long to respond.
@@ -55,13 +56,35 @@ impl Engine {
         // The containerd image store describes only one of the platforms of an index.
         let media_type = found.descriptor.and_then(|descriptor| descriptor.media_type);
         let is_index = media_type.is_some_and(|name| name.contains(".index.") || name.contains(".list."));
+        let platforms = match is_index {
+            true => self.available_platforms(name.as_str()).await?,
+            false => platform(found.os, found.architecture).into_iter().collect(),
+        };
         Ok(ImageProperties {
-            platforms: platform(found.os, found.architecture)
-                .filter(|_| !is_index)
-                .into_iter()
-                .collect(),
+            platforms,
             size: found.size.and_then(|size| u64::try_from(size).ok()),
         })
+    }
+
+    /// Returns the platforms of an index whose content the containerd image store has.
+    async fn available_platforms(&self, name: &str) -> Result<BTreeSet<String>, EngineError> {
+        let manifests = self.available_manifests(name).await?;
+        let platforms = manifests.iter().filter_map(|manifest| {
+            let part = |key: &str| manifest["ImageData"]["Platform"][key].as_str().map(str::to_owned);
+            platform(part("os"), part("architecture"))
+        });
+        Ok(platforms.collect())
+    }
+
+    /// Returns the manifests of an image that are no attestations, and whose content the engine has.
+    pub(crate) async fn available_manifests(&self, name: &str) -> Result<Vec<serde_json::Value>, EngineError> {
+        let target = RequestTarget::new(format!("/images/{name}/json")).with_flag("manifests", true);
+        let image: serde_json::Value = self.get_json("inspect an image", target).await?;
+        let manifests = image["Manifests"].as_array().into_iter().flatten();
+        Ok(manifests
+            .filter(|manifest| manifest["Kind"] == "image" && manifest["Available"] == true)
+            .cloned()
+            .collect())
     }
 
     /// Returns the platforms of an image in its registry. Pulls nothing.

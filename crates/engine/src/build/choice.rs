@@ -187,6 +187,7 @@ fn needs_buildkit(build: &Build) -> Option<&'static str> {
     first(&[
         (!build.secrets.is_empty(), "`secrets`"),
         (!build.ssh.is_empty(), "`ssh`"),
+        (!build.no_cache_filter.is_empty(), "`no_cache_filter`"),
         (
             // The classic builder allows the network of the host anyway.
             build.entitlements.iter().any(|name| name != "network.host"),

@@ -30,6 +30,11 @@ impl FromIterator<(String, DockerCredentials)> for Credentials {
 }
 
 impl Credentials {
+    /// Returns whether there is no login.
+    pub fn is_empty(&self) -> bool {
+        self.by_registry.is_empty()
+    }
+
     /// Returns the credentials for the registry of an image.
     pub(crate) fn for_image(&self, image: &ImageName) -> Option<DockerCredentials> {
         self.by_registry.get(image.registry()?).cloned()

@@ -2,7 +2,7 @@
 //! credential helpers that this file names.
 //!
 //! For each registry, a helper in `credHelpers` precedes the one in `credsStore`, and both precede
-//! the entries in `auths`.
+//! the entries in `auths`. The variable `DOCKER_AUTH_CONFIG` precedes the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -30,6 +30,8 @@ pub struct Logins {
     search_path: Option<OsString>,
     warn: Box<dyn Fn(LoginProblem) + Send + Sync>,
     config: OnceCell<RegistryConfig>,
+    /// The content of `DOCKER_AUTH_CONFIG`, or why it is invalid.
+    variable: Result<RegistryConfig, String>,
     found: Mutex<BTreeMap<String, Arc<RegistryLogin>>>,
     /// The credentials for builds.
     all: OnceCell<Credentials>,
@@ -54,6 +56,12 @@ pub enum LoginProblem {
         /// What is wrong with it. Does not quote it.
         reason: String,
     },
+    /// `DOCKER_AUTH_CONFIG` is unreadable.
+    #[error("`DOCKER_AUTH_CONFIG` is ignored: {reason}")]
+    Variable {
+        /// What is wrong with it. Does not quote it.
+        reason: String,
+    },
     /// A credential helper did not answer.
     #[error("no credentials for registry `{registry}`: `{helper}` {reason}; {} names it in `{setting}`", file.display())]
     Helper {
@@ -75,6 +83,7 @@ impl LoginProblem {
     pub fn hint(&self) -> String {
         match self {
             LoginProblem::File { .. } => "correct the file, or log in again with `docker login`".to_owned(),
+            LoginProblem::Variable { .. } => r#"set it to `{"auths": {"REGISTRY": {"auth": "BASE64"}}}`"#.to_owned(),
             LoginProblem::Helper { registry, setting, .. } => format!(
                 "repair or install the credential helper, or remove it from `{setting}` and run `docker login {registry}`"
             ),
@@ -95,9 +104,17 @@ impl Logins {
             search_path,
             warn: Box::new(warn),
             config: OnceCell::new(),
+            variable: Ok(RegistryConfig::default()),
             found: Mutex::default(),
             all: OnceCell::new(),
         }
+    }
+
+    /// Adds the `auths` of the variable `DOCKER_AUTH_CONFIG`.
+    pub fn with_variable(self, text: Option<&str>) -> Logins {
+        let text = text.filter(|text| !text.trim().is_empty()).unwrap_or("{}");
+        let variable = RegistryConfig::parse(text.as_bytes());
+        Logins { variable, ..self }
     }
 
     /// Returns the credentials for the registry of an image.
@@ -128,7 +145,12 @@ impl Logins {
     pub async fn for_build(&self) -> Credentials {
         let find = || async {
             let config = self.config().await;
-            let mut registries: BTreeSet<String> = config.registries().map(str::to_owned).collect();
+            let known = self
+                .variable
+                .iter()
+                .chain([config])
+                .flat_map(RegistryConfig::registries);
+            let mut registries: BTreeSet<String> = known.map(str::to_owned).collect();
             if let Some(store) = config.store() {
                 match self.helper(store).list().await {
                     Ok(listed) => registries.extend(listed.iter().map(|key| host_of(key).to_owned())),
@@ -153,6 +175,9 @@ impl Logins {
 
     async fn find(&self, registry: &str, problem: &Mutex<Option<LoginProblem>>) -> Option<DockerCredentials> {
         let config = self.config().await;
+        if let Some(found) = self.variable.iter().find_map(|given| given.stored(registry)) {
+            return Some(found);
+        }
         if let Some((name, setting)) = config.helper(registry) {
             let helper = self.helper(name);
             match helper.get(key_of(registry)).await {
@@ -179,11 +204,13 @@ impl Logins {
     /// Returns the configuration. As in the Docker client, a missing file means no credentials.
     async fn config(&self) -> &RegistryConfig {
         let read = || async {
+            if let Err(reason) = &self.variable {
+                (self.warn)(LoginProblem::Variable { reason: reason.clone() });
+            }
             let reason = match tokio::fs::read(&self.file).await {
-                Ok(text) => match serde_json::from_slice(&text) {
+                Ok(text) => match RegistryConfig::parse(&text) {
                     Ok(config) => return config,
-                    // The parser's own message quotes the text, which may contain secrets.
-                    Err(error) => format!("invalid at line {}, column {}", error.line(), error.column()),
+                    Err(reason) => reason,
                 },
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => return RegistryConfig::default(),
                 Err(error) => error.to_string(),
@@ -210,6 +237,12 @@ struct RegistryConfig {
 }
 
 impl RegistryConfig {
+    fn parse(text: &[u8]) -> Result<RegistryConfig, String> {
+        // The parser's own message quotes the text, which may contain secrets.
+        serde_json::from_slice(text)
+            .map_err(|error| format!("invalid at line {}, column {}", error.line(), error.column()))
+    }
+
     /// Returns the helper for a registry and the setting that names it. As in the Docker client, an
     /// empty name in `credHelpers` means that the registry uses no helper.
     fn helper(&self, registry: &str) -> Option<(&str, &'static str)> {

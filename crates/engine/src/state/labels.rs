@@ -121,7 +121,9 @@ pub const MOVED_TO: &str = "dev.hoist.moved-volume.to";
 pub const OFF_HOST: &str = "dev.hoist.off-host";
 /// On a service: its ingress routes, in the format that the ingress routers read.
 pub const INGRESS: &str = "dev.hoist.ingress";
-/// On the Swarm service of a trial replica: the service whose new version it runs.
+/// On a Swarm service: the digest of its `pre_start` hooks, if they have run for this version.
+pub const PRE_START: &str = "dev.hoist.pre-start";
+/// On the Swarm service of a trial replica or a hook: the service whose new version it runs.
 pub const TRIAL: &str = "dev.hoist.trial";
 /// On every resource that Hoist itself runs on a pool for all projects.
 pub const SYSTEM: &str = "dev.hoist.system";

@@ -2,9 +2,8 @@
 //!
 //! Connections are pooled. Hoist never falls back to another endpoint.
 //!
-//! No call contains an API version: bollard 0.21.1 drops the `/v1.NN` prefix, and Hoist's own
-//! requests omit it. Each engine therefore answers in its newest version, and engines of different
-//! versions can share a cluster. Fields that only some versions have are optional in the models.
+//! Each engine has its own negotiated API version, so engines of different versions can share a
+//! cluster. Fields that only some versions have are optional in the models.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

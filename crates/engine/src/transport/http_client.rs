@@ -27,6 +27,7 @@ use tokio_rustls::TlsConnector;
 use tower_service::Service;
 use tracing::Instrument;
 
+use super::api_version::ApiVersion;
 use super::endpoint::Endpoint;
 use super::in_memory::{self, Connect};
 use super::read_ahead::ReadAhead;
@@ -66,6 +67,7 @@ pub(super) struct HttpClient {
     /// Hoist's name for the engine's host, for the log.
     host: Arc<str>,
     read_ahead: Arc<OnceLock<ReadAhead>>,
+    version: Arc<ApiVersion>,
 }
 
 impl HttpClient {
@@ -90,6 +92,7 @@ impl HttpClient {
             attachments: client(None),
             host: host.into(),
             read_ahead: Arc::default(),
+            version: Arc::default(),
         })
     }
 
@@ -129,13 +132,32 @@ impl HttpClient {
         let span = tracing::debug_span!("call", %host, %method, %path);
         let started = Instant::now();
         let took = move || format!("{:.0?}", started.elapsed());
-        let sent = match request.body() {
-            _ if request.headers().contains_key(http::header::UPGRADE) => self.attachments.request(request),
-            Either::Left(_) => self.client.request(request),
-            Either::Right(_) => self.streams.request(request),
+        let client = match request.body() {
+            _ if request.headers().contains_key(http::header::UPGRADE) => self.attachments.clone(),
+            Either::Left(_) => self.client.clone(),
+            Either::Right(_) => self.streams.clone(),
         };
+        let (head, body) = request.into_parts();
+        let copy = match &body {
+            Either::Left(whole) => Some(Request::from_parts(head.clone(), Either::Left(whole.clone()))),
+            Either::Right(_) => None,
+        };
+        let (method, version) = (head.method.clone(), Arc::clone(&self.version));
+        let mut request = Request::from_parts(head, body);
+        let sent = version.apply(&mut request);
+        let (first, repetition) = (client.request(request), copy.map(|copy| Box::new((client, copy))));
         let answered = async move {
-            let answer = sent.await.map_err(SendError::Connection)?;
+            let mut answer = first.await.map_err(SendError::Connection)?;
+            if version.learn(&method, sent, &answer)
+                && let Some(mut repetition) = repetition
+            {
+                version.apply(&mut repetition.1);
+                answer = repetition
+                    .0
+                    .request(repetition.1)
+                    .await
+                    .map_err(SendError::Connection)?;
+            }
             if is_success(answer.status()) {
                 tracing::trace!(status = answer.status().as_u16(), took = %took(), "answered");
                 return Ok(answer);

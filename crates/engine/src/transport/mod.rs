@@ -1,6 +1,7 @@
 //! Sends requests to engines: connections, time limits, retries and the choice of a manager.
 //! `registry` has the only requests that go to a registry instead.
 
+mod api_version;
 pub(crate) mod connection;
 pub(crate) mod endpoint;
 pub(crate) mod http_client;

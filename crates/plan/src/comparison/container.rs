@@ -108,6 +108,7 @@ const RULES: &[FieldRule] = &[
     ignored("HostConfig.VolumeDriver"),
     set("HostConfig.VolumesFrom", "volumes_from"),
     items("HostConfig.Mounts", "volumes", fields::mount_path, fields::MOUNT),
+    entries("HostConfig.Tmpfs", "tmpfs"),
     ignored("HostConfig.ConsoleSize"),
     entries("HostConfig.Annotations", "annotations"),
     set("HostConfig.CapAdd", "cap_add"),
@@ -147,6 +148,7 @@ const RULES: &[FieldRule] = &[
     ignored("Definition.set"),
     value("Definition.image", "image"),
     value("Definition.platform", "platform"),
+    value("Definition.pre_start", "pre_start").unit(FieldUnit::Digest),
     value("Definition.post_start", "post_start").unit(FieldUnit::Digest),
     value("Definition.pre_stop", "pre_stop").unit(FieldUnit::Digest),
 ];
@@ -205,7 +207,15 @@ const CHANGEABLE: [&str; 18] = [
 ];
 
 /// Settings that Hoist records in a label, because the engine does not report them.
-const UNREPORTED: [&str; 6] = ["image", "configs", "secrets", "platform", "post_start", "pre_stop"];
+const UNREPORTED: [&str; 7] = [
+    "image",
+    "configs",
+    "secrets",
+    "platform",
+    "pre_start",
+    "post_start",
+    "pre_stop",
+];
 
 fn port(binding: &Value) -> String {
     binding["Port"].as_str().unwrap_or_default().to_owned()

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::attributes::{Attributes, FieldRule, entries, ignored, numbered_items, value};
 use super::{Consequence, Difference};
-use hoist_engine::models;
+use hoist_engine::{labels, models};
 
 const RULES: &[FieldRule] = &[
     ignored("Name"),
@@ -38,7 +38,22 @@ pub(crate) fn differences(
     existing: &models::NetworkCreateRequest,
     wanted: &models::NetworkCreateRequest,
 ) -> Vec<Difference> {
-    read(existing).differences_to(&read(wanted), &|_| true)
+    let (mut old, new) = (read(existing), read(wanted));
+    // An engine adds its `default-network-opts`. Only the hash tells them from options that the file
+    // no longer has.
+    let hash = |network: &models::NetworkCreateRequest| network.labels.as_ref()?.get(labels::CONFIG_HASH).cloned();
+    let is_same_in_file = hash(existing).is_none_or(|found| Some(found) == hash(wanted));
+    let is_overlay = wanted.driver.as_deref() == Some("overlay");
+    let is_from_engine = |path: &str| match path.strip_prefix("driver_opts.") {
+        // Docker Desktop repeats these fields as options.
+        Some("com.docker.network.enable_ipv4" | "com.docker.network.enable_ipv6") => true,
+        // They come from `x-pool`, which the hash does not cover.
+        Some("encrypted" | "com.docker.network.driver.mtu") if is_overlay => false,
+        Some(_) => is_same_in_file,
+        None => is_same_in_file && path == "enable_ipv6",
+    };
+    old.retain(|path| new.value(path).is_some() || !is_from_engine(path));
+    old.differences_to(&new, &|_| true)
 }
 
 fn read(network: &models::NetworkCreateRequest) -> Attributes {

@@ -19,7 +19,8 @@ use crate::operations::revision::Digests;
 use crate::placement::{PlacementFailure, ReplicaCount, Reservation};
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::resources::anonymous_volumes;
-use crate::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement};
+use crate::running_service::RunningService;
+use crate::{Action, ContainerPlan, PlanError, Readiness, Reason, UpdatePace, affinity, placement, pre_start};
 use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{ObservedContainer, ObservedNode, Target};
 use hoist_engine::{Observation, labels};
@@ -139,6 +140,17 @@ fn replicas(
     let has_range = service.ports.iter().any(|port| port.last_published.is_some());
     let at_once = readiness(builder.project(), service) == Readiness::Completed
         || builder.detaches() && !is_paced(builder, service) && !has_range;
+    let is_new = |planned: &&ContainerPlan| {
+        let mut all = RunningService::of(builder.observed(), &service.name)
+            .containers
+            .into_iter();
+        !all.any(|found| replica::has_run_this_version(builder, planned, found))
+    };
+    let first_of_version = wanted
+        .first()
+        .filter(|_| !service.pre_start.is_empty())
+        .filter(is_new)
+        .cloned();
     let (mut starts, mut replacements, mut new) = (Vec::new(), Vec::new(), Vec::new());
     for planned in wanted {
         let found = existing.get(&planned.number).map_or(&[][..], Vec::as_slice);
@@ -180,6 +192,17 @@ fn replicas(
     });
     let changes = !starts.is_empty() || replace.is_some() || !new.is_empty();
     before.extend(dependencies::await_conditions(builder, service, changes));
+    if let Some(first) = first_of_version.filter(|_| changes) {
+        let project = builder.project();
+        let name = pre_start::container_name(project, service);
+        for left in builder.observed().containers.iter().filter(|found| found.name == name) {
+            before.extend(builder.remove_container(left, "left by an interrupted run"));
+        }
+        let hosts = [first.host.clone()];
+        pre_start::push(builder, service, &hosts, &mut before, |entry| {
+            pre_start::as_container(project, service, &first, entry)
+        });
+    }
     let mut steps: Vec<StepId> = Vec::new();
     for (action, reason) in starts.into_iter().chain(replace).chain(new) {
         let mut after = before.clone();

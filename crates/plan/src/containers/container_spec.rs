@@ -78,6 +78,7 @@ pub(crate) fn container(
     };
     let content: Vec<String> = (unreported::contents(service, digests).into_iter())
         .chain(hooks::digest(service))
+        .chain(crate::pre_start::digest(service))
         .collect();
     let digest = crate::digest::of(&(&body, &attachments, content));
     let mut all: HashMap<String, String> = body.labels.take().unwrap_or_default();
@@ -143,17 +144,26 @@ fn exposed(service: &Service) -> Vec<String> {
         .ports
         .iter()
         .map(|port| format!("{}/{}", port.target, port.protocol.as_str()));
-    let only_exposed = service.expose.iter().map(|port| {
-        if port.contains('/') {
-            port.clone()
-        } else {
-            format!("{port}/tcp")
-        }
-    });
+    let only_exposed = service.expose.iter().flat_map(|entry| single_ports(entry));
     let mut all: Vec<String> = published.chain(only_exposed).collect();
     all.sort();
     all.dedup();
     all
+}
+
+/// Returns the ports of an entry of `expose`. Engine 29 accepts neither a range nor `5432:5432`.
+fn single_ports(entry: &str) -> Vec<String> {
+    let (ports, protocol) = entry.split_once('/').unwrap_or((entry, "tcp"));
+    let ports = ports.rsplit(':').next().unwrap_or(ports);
+    match ports
+        .split_once('-')
+        .map(|(first, last)| (first.parse::<u16>(), last.parse::<u16>()))
+    {
+        Some((Ok(first), Ok(last))) if first <= last => {
+            (first..=last).map(|port| format!("{port}/{protocol}")).collect()
+        }
+        _ => vec![format!("{ports}/{protocol}")],
+    }
 }
 
 fn host_config(
@@ -179,13 +189,16 @@ fn host_config(
             .get_or_insert_with(Vec::new)
             .push(binding);
     }
+    let mut mounts = engine_types::mounts(project, service);
+    mounts.retain(|mount| (mount.target.as_ref()).is_none_or(|target| !service.tmpfs_options.contains_key(target)));
     models::HostConfig {
         network_mode: service
             .network_mode
             .clone()
             .or_else(|| first_network.map(str::to_owned)),
         port_bindings: (!bindings.is_empty()).then_some(bindings),
-        mounts: some_if_any(engine_types::mounts(project, service)),
+        mounts: some_if_any(mounts),
+        tmpfs: some_if_any_map(&service.tmpfs_options),
         restart_policy: Some(restart_policy(service, must_be)),
         log_config: service.logging.as_ref().map(|logging| models::HostConfigLogConfig {
             typ: logging.driver.clone(),

@@ -197,6 +197,7 @@ impl SystemService<'_> {
         let mut all = system_labels();
         all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&spec));
         spec.labels = Some(all);
+        crate::engine_types::rotate_logs(&mut spec);
         spec.update_config = Some(self.update_config(nodes));
         ServicePlan {
             service: self.name.clone(),

@@ -1,7 +1,7 @@
 //! Checks the networks of a cluster: whether it can create them, and whether existing ones reach
 //! the hosts of a service.
 
-use super::{PreflightError, names};
+use super::PreflightError;
 use crate::plan_builder::PlanBuilder;
 use hoist_compose::model::{Network, Service};
 use hoist_engine::observation::ObservedNetwork;
@@ -81,9 +81,10 @@ fn why_not_created(key: &str, network: &Network, on_one_host: bool) -> Option<Pr
     if network.enable_ipv4 == Some(false) {
         return Some(PreflightError::ClusterNeedsIpv4 { key: key.to_owned() });
     }
-    names::why_refused(&network.name).map(|reason| PreflightError::NetworkName {
+    // The loader derives a name only for overlay networks.
+    (hoist_compose::name_in_cluster(&network.name) != network.name).then(|| PreflightError::NetworkName {
         key: key.to_owned(),
         name: network.name.clone(),
-        reason,
+        reason: "it may have at most 63 letters and digits, with `-` or `_` between them",
     })
 }

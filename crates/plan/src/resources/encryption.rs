@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::PlanError;
 use crate::plan_builder::{PlanBuilder, StepId};
+use crate::{PlanError, engine_releases};
 use hoist_compose::Project;
 use hoist_engine::labels;
 use hoist_engine::models::NetworkCreateRequest;
@@ -30,7 +30,7 @@ pub fn is_on(project: &Project, nodes: &[ObservedNode]) -> bool {
     project.pool.encrypt.unwrap_or(by_default)
 }
 
-pub(super) fn is_encrypted(network: &NetworkCreateRequest) -> bool {
+pub fn is_encrypted(network: &NetworkCreateRequest) -> bool {
     network
         .options
         .as_ref()
@@ -42,7 +42,7 @@ pub(super) fn is_encrypted(network: &NetworkCreateRequest) -> bool {
 ///
 /// # Errors
 ///
-/// [`PlanError::NoEsp`] if a host cannot use an encrypted network.
+/// [`PlanError::NoEsp`] or [`PlanError::EngineMix`] if a host cannot use an encrypted network.
 pub(crate) fn check(builder: &mut PlanBuilder<'_>, removed: &BTreeMap<String, StepId>) -> Result<(), PlanError> {
     let (project, observed) = (builder.project(), builder.observed());
     let Some(cluster) = &observed.cluster else {
@@ -68,6 +68,24 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, removed: &BTreeMap<String, St
             None => return Ok(()),
         };
         return Err(PlanError::NoEsp { hosts, path });
+    }
+    let versions = cluster
+        .nodes
+        .iter()
+        .map(|node| (node.host_name(), node.engine_version.as_str()));
+    if let Some(conflict) = engine_releases::encryption_conflict(versions) {
+        let is_new = |name: &str| plain.iter().chain(&encrypted).all(|found| found.name != name);
+        let mut new = project
+            .networks
+            .values()
+            .filter(|network| !network.external && is_new(&network.name));
+        if new.any(|network| is_on(project, &cluster.nodes) || network.driver_opts.contains_key(OPTION)) {
+            return Err(PlanError::EngineMix { conflict });
+        }
+        // Other commands must still be able to move replicas away from such a host.
+        if !encrypted.is_empty() {
+            builder.note(format!("{conflict}; {}", engine_releases::one_version()), None);
+        }
     }
     for network in plain.iter().filter(|_| is_on(project, &cluster.nodes)) {
         let remedy = match project.pool.encrypt {

@@ -107,6 +107,10 @@ fn unsupported_by_swarm(service: &Service) -> Option<&'static str> {
             service.affinity.containers.iter().any(|rule| rule.hard),
             "affinity to containers",
         ),
+        (
+            service.pre_start.iter().any(|entry| entry.hook.privileged),
+            "pre_start.privileged",
+        ),
         (!service.post_start.is_empty(), "post_start"),
         (!service.pre_stop.is_empty(), "pre_stop"),
         // Swarm ignores `host_ip` and would publish the port on every address of the host.
@@ -134,7 +138,6 @@ pub(crate) fn ignored_attributes(service: &Service) -> Vec<&'static str> {
         .values()
         .any(|attachment| attachment.ipv4_address.is_some() || attachment.ipv6_address.is_some());
     let uses = [
-        (service.container_name.is_some(), "container_name"),
         (service.domainname.is_some(), "domainname"),
         (!service.annotations.is_empty(), "annotations"),
         (service.platform.is_some(), "platform"),

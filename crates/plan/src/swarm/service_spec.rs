@@ -47,7 +47,7 @@ pub(crate) struct ServiceInputs {
 
 /// Returns the name of a service in the cluster.
 pub fn name(project: &str, service: &str) -> String {
-    format!("{project}_{service}")
+    hoist_compose::name_in_cluster(&format!("{project}_{service}"))
 }
 
 /// Returns how a port is published: as in the file, or on the host if the routing mesh is not
@@ -97,7 +97,10 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
         networks: None,
         endpoint_spec: Some(endpoint(service, around)),
     };
-    let digest = crate::digest::of(&without_number(&spec));
+    let mut digest = crate::digest::of(&without_number(&spec));
+    if let Some(hooks) = crate::pre_start::digest(service) {
+        digest = crate::digest::of(&(digest, hooks));
+    }
     // Set after the digest: a changed number of hosts does not change the definition.
     let (update_config, rollback_config) = (spec.update_config.clone(), spec.rollback_config.clone());
     if around.apart.is_some() {
@@ -150,8 +153,15 @@ fn task_template(project: &Project, service: &Service, around: &ServiceInputs) -
                 spread_descriptor: Some(descriptor.clone()),
             }),
         });
+    // Swarm chooses the names of containers, but other services may ask for this one.
+    let names: Vec<String> = around
+        .answers_for
+        .iter()
+        .chain(&service.container_name)
+        .cloned()
+        .collect();
     let networks = service.networks.iter().map(|(key, attachment)| {
-        let (name, aliases) = engine_types::attachment(project, service, key, attachment, &around.answers_for);
+        let (name, aliases) = engine_types::attachment(project, service, key, attachment, &names);
         models::NetworkAttachmentConfig {
             target: Some(name),
             aliases: Some(aliases),

@@ -43,6 +43,11 @@ pub fn bootstraps() -> Vec<Sample> {
             user: "debian".into(),
             reason: "sudo asks for a password".into()
         },
+        Obstacle {
+            host: "web-2".into(),
+            reason: "4789/udp from web-1 does not arrive".into(),
+            hint: "allow 4789/udp between all hosts, in their own firewalls and in that of their provider".into()
+        },
         Unprotected {
             host: "web-2".into(),
             reason: "the new firewall rules lock this machine out, and were rolled back".into(),

@@ -15,6 +15,9 @@ pub fn providers() -> Vec<Sample> {
         HostError,
         |error| on_host(HostFailureCause::Provider(error)),
         NoLocalEngine(engine::not_running()),
+        ContainersUnreachable {
+            reason: "Docker Desktop runs them in a virtual machine"
+        },
         Local {
             host: "lab-1".into(),
             action: "creating its container".into(),

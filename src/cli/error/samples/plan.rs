@@ -50,6 +50,9 @@ pub fn plans() -> Vec<Sample> {
             replicas: 3,
             hosts: 1
         },
+        EngineMix {
+            conflict: "Docker 29.1.3 on web-1 exchanges no encrypted traffic with 29.9.0 on web-2".into()
+        },
         NoEsp {
             hosts: vec!["web-2".into()],
             path: "x-pool.encrypt".into()

@@ -39,6 +39,12 @@ pub fn steps() -> Vec<Sample> {
         NetworkNotAllocated {
             network: "shop_back".into()
         },
+        PreStartFailed {
+            service: "web".into(),
+            index: 0,
+            reason: "exited with code 1".into(),
+            log: log()
+        },
         NotCompleted {
             service: "migrate".into(),
             reason: "a replica on `lab-1` exited with code 1".into(),

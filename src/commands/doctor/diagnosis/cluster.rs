@@ -129,7 +129,7 @@ fn versions(state: &ClusterState) -> Vec<Finding> {
     let different: BTreeSet<&str> = versions().collect();
     causes
         .extend((different.len() > 1).then(|| format!("the engines have different versions: {}", some_of(different))));
-    let command = format!("hoist hosts patch --engine {}", engine_releases::RECOMMENDED.0);
+    let command = format!("hoist hosts patch --engine {}", engine_releases::RECOMMENDED);
     let note = |cause| Finding::new(Severity::Note, Check::Engine, "pool", cause, command.clone());
     causes.into_iter().map(note).collect()
 }

@@ -67,6 +67,8 @@ pub struct HostHealth {
     pub node_certificate: Option<i64>,
     /// Whether `unattended-upgrades` reboots the host after updates that require it.
     pub reboots_by_itself: bool,
+    /// Whether the engine keeps all logs of a container that has no `logging`.
+    pub keeps_all_logs: bool,
     /// Why the host cannot send probes.
     pub cannot_probe: Option<String>,
 }

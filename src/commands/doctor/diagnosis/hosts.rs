@@ -18,6 +18,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let wrong_clocks = findings.iter().filter(|clock| clock.severity == Severity::Error);
     let wrong_clocks: Vec<String> = wrong_clocks.map(|clock| clock.subject.clone()).collect();
     findings.extend(automatic_reboots(examined));
+    findings.extend(examined.hosts.iter().filter_map(unlimited_logs));
     if let Some((reason, hint)) = &examined.refusal {
         let cause = format!("{reason}; {hint}");
         let command = "hoist pki status".to_owned();
@@ -241,6 +242,21 @@ fn memory(host: &str, health: &HostHealth) -> Option<Finding> {
     );
     let command = on_host(host, "docker stats --no-stream");
     Some(Finding::new(severity, Check::Memory, host, cause, command))
+}
+
+fn unlimited_logs(host: &ExaminedHost) -> Option<Finding> {
+    let cause = "logs of containers do not rotate, and can fill its disk; set `x-pool.docker.daemon` to \
+                 `{log-opts: {max-size: 20m, max-file: \"5\"}}`, which restarts the engines in turns";
+    let finding = || {
+        Finding::new(
+            Severity::Note,
+            Check::Logs,
+            &host.name,
+            cause.to_owned(),
+            "hoist up".to_owned(),
+        )
+    };
+    host.health.as_ref().ok()?.keeps_all_logs.then(finding)
 }
 
 /// Reports hosts that reboot without a drain. All hosts get a new kernel on the same day, so several

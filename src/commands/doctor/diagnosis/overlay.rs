@@ -53,7 +53,7 @@ fn pings(examined: &Examination) -> Vec<Ping<'_>> {
 
 pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let mut blocked = paths::blocked(examined);
-    blocked.retain(|one| one.port == paths::VXLAN);
+    blocked.retain(|one| [paths::VXLAN, paths::ESP].contains(&one.port));
     let mut all = pings(examined);
     // The finding about the port explains these.
     all.retain(|ping| !blocked.iter().any(|one| ping.is_between(one.from, one.to)));

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::examination::{Examination, ExaminedHost, is_of_mesh};
 use super::probes::{Answer, Probe, ProbeKind, has_ipvs};
 use super::{Check, Finding, Severity, on_host, some_of};
+use hoist_bootstrap::prober::{GOSSIP, MANAGEMENT};
 use hoist_engine::observation::ObservedNetwork;
 use hoist_engine::quorum::QuorumAnswer;
+use hoist_plan::resources::encryption::is_encrypted;
 
-const MANAGEMENT: u16 = 2377;
-const GOSSIP: u16 = 7946;
-pub(super) const VXLAN: u16 = 4789;
+pub(super) use hoist_bootstrap::prober::{ESP, VXLAN};
+
 /// The size of a packet that fits through every path.
 const SMALL: u16 = 100;
 /// The MTUs of common tunnels and clouds.
@@ -44,6 +45,9 @@ pub(super) fn probes(examined: &Examination, measure: bool) -> Vec<Probe> {
     sizes.extend(COMMON_MTUS.iter().filter(|size| measure && **size < largest));
     let members = (examined.hosts.iter()).filter_map(|host| Some((host, examined.address(host)?)));
     let members: Vec<_> = members.collect();
+    let encrypts = networks(examined)
+        .iter()
+        .any(|network| is_encrypted(&network.definition));
     let mut probes = Vec::new();
     for (peer, address) in &members {
         let manages = peer.answer.as_ref().is_some_and(QuorumAnswer::manages)
@@ -64,6 +68,7 @@ pub(super) fn probes(examined: &Examination, measure: bool) -> Vec<Probe> {
             send(GOSSIP, vec![SMALL]),
             send(VXLAN, sizes.iter().copied().collect()),
         ];
+        kinds.extend(encrypts.then(|| send(ESP, vec![SMALL])));
         kinds.extend(manages.then(|| connect(MANAGEMENT)));
         for (host, _) in members.iter().filter(|(host, _)| host.name != peer.name) {
             probes.extend(kinds.iter().map(|kind| Probe {
@@ -169,11 +174,16 @@ fn port(examined: &Examination, all: &[Blocked]) -> Finding {
     let effect = match port {
         MANAGEMENT => "nodes reach this manager there",
         GOSSIP => "engines exchange DNS records and routes there",
+        ESP => "encrypted networks send their packets with it, and some providers cannot pass it",
         _ => "overlay networks send their packets there",
+    };
+    let (what, filter) = match port {
+        ESP => ("ESP".to_owned(), "esp".to_owned()),
+        _ => (format!("port {port}/{protocol}"), format!("{protocol} --dport {port}")),
     };
     let (senders, reasons) = (all.iter().map(|one| one.from), all.iter().map(|one| one.reason));
     let cause = format!(
-        "port {port}/{protocol} cannot be reached from {} ({}); {effect}",
+        "{what} cannot be reached from {} ({}); {effect}",
         some_of(senders),
         some_of(reasons)
     );
@@ -184,10 +194,7 @@ fn port(examined: &Examination, all: &[Blocked]) -> Finding {
         false => "ip6tables",
     };
     let sources: Vec<String> = sources.iter().map(ToString::to_string).collect();
-    let rule = format!(
-        "{program} -I INPUT -s {} -p {protocol} --dport {port} -j ACCEPT",
-        sources.join(",")
-    );
+    let rule = format!("{program} -I INPUT -s {} -p {filter} -j ACCEPT", sources.join(","));
     let finding = Finding::new(Severity::Error, Check::Port, to, cause, on_host(to, &rule));
     finding.with_evidence(all.iter().map(|one| format!("{} {port}/{protocol}", one.from)))
 }

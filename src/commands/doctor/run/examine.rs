@@ -7,10 +7,11 @@ use std::time::Duration;
 use futures_util::future::{OptionFuture, join_all};
 use futures_util::{StreamExt, stream};
 
-use super::host_probes::{self, Prober};
+use super::host_probes;
 use crate::commands::doctor::diagnosis::examination::{ClusterState, Examination, ExaminedHost, Replica};
 use crate::commands::doctor::diagnosis::probes;
 use hoist_bootstrap::pki::{self, TrustError};
+use hoist_bootstrap::prober::Prober;
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
 use hoist_deploy::data;

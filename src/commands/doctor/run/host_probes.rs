@@ -5,39 +5,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
 
 use base64::Engine;
 use futures_util::future::join_all;
 
 use crate::commands::doctor::diagnosis::examination::{Arrival, Examination, FileSystem, HostHealth};
 use crate::commands::doctor::diagnosis::probes::{Answer, ProbeKind, Request};
+use hoist_bootstrap::SshSession;
 use hoist_bootstrap::pki::Certificate;
-use hoist_bootstrap::{BootstrapError, RootShell, SshSession};
+use hoist_bootstrap::prober::{Prober, STEP_LIMIT, within};
 use hoist_deploy::operator::Operator;
-use hoist_engine::error::cause_chain;
 use hoist_hosts::Host;
 
 const HEALTH: &str = include_str!("../../../../provision/doctor/health.sh");
-const PROBES: &str = include_str!("../../../../provision/doctor/probes.pl");
-/// Time limit for a short step on a host.
-const STEP_LIMIT: Duration = Duration::from_secs(15);
-/// Time limit for all probes of a host.
-const PROBES_LIMIT: Duration = Duration::from_secs(90);
-
-/// The running probe program of a host.
-pub(super) struct Prober {
-    shell: RootShell,
-    /// The versions of IP for which it records datagrams: `ipv4`, `ipv6`.
-    records: Vec<String>,
-}
-
-async fn within<T>(limit: Duration, step: impl Future<Output = Result<T, BootstrapError>>) -> Result<T, String> {
-    match tokio::time::timeout(limit, step).await {
-        Ok(answer) => answer.map_err(|error| cause_chain(&error)),
-        Err(_) => Err(format!("no answer over SSH within {} s", limit.as_secs())),
-    }
-}
 
 /// Logs in to a host, reads its state, and starts to record datagrams that contain `token`.
 pub(super) async fn open(
@@ -61,15 +41,11 @@ pub(super) async fn open(
         true => within(operator.ssh_timeout + STEP_LIMIT, Box::pin(read)).await,
         false => Err("the machine is stopped".to_owned()),
     };
-    let (health, mut shell) = match read {
+    let (health, shell) = match read {
         Ok(read) => read,
         Err(reason) => return (Err(reason.clone()), Err(reason)),
     };
-    // The shell must read all of this before Perl reads the next request, so it is one command.
-    let program = PROBES.replace('\'', r"'\''");
-    let start = format!("export PROBES='{program}'; exec perl -e \"$PROBES\" listen {token}\n");
-    let records = within(STEP_LIMIT, shell.ask(&start)).await;
-    (Ok(health), records.map(|records| Prober { shell, records }))
+    (Ok(health), Prober::start(shell, token).await)
 }
 
 /// Runs the probes of an examination, and adds their answers. `probers`: one for each host.
@@ -86,43 +62,35 @@ pub(super) async fn run(examined: &mut Examination, mut probers: Vec<Result<Prob
     };
     let sent = (probers.iter_mut().zip(&examined.hosts).enumerate()).map(async |(sender, (prober, host))| {
         let own = (examined.probes.iter().enumerate()).filter(|(_, probe)| probe.host == host.name);
-        let line = |number, kind| Some(format!("{number} {}\n", request(examined, sender, kind)?));
-        let lines: String = own
-            .clone()
-            .filter_map(|(number, probe)| line(number, &probe.kind))
-            .collect();
+        let requests =
+            (own.clone()).filter_map(|(number, probe)| Some((number, request(examined, sender, &probe.kind)?)));
+        let requests = requests.collect();
         let printed = match prober {
-            Ok(prober) => within(PROBES_LIMIT, prober.shell.ask(&format!("probe {limit}\n{lines}\n"))).await,
+            Ok(prober) => prober.run(limit, requests).await,
             Err(reason) => Err(reason.clone()),
         };
-        let results = printed.iter().flatten().filter_map(|line| line.split_once(' '));
-        let results: BTreeMap<&str, &str> = results.collect();
         let answers = own.map(
-            |(number, probe)| match (&printed, results.get(number.to_string().as_str())) {
-                (Err(reason), _) => (number, Answer::NotRun(reason.clone())),
-                (_, None) => (number, Answer::NotRun(not_run(&probe.kind))),
-                (_, Some(result)) => (number, parse_answer(&probe.kind, result)),
+            |(number, probe)| match printed.as_ref().map(|results| results.get(&number)) {
+                Err(reason) => (number, Answer::NotRun(reason.clone())),
+                Ok(None) => (number, Answer::NotRun(not_run(&probe.kind))),
+                Ok(Some(result)) => (number, parse_answer(&probe.kind, result)),
             },
         );
         let answers: Vec<(usize, Answer)> = answers.collect();
         if let Err(reason) = printed {
-            // A late answer would be read as that of the next request.
             *prober = Err(reason);
         }
         answers
     });
     let answers: BTreeMap<usize, Answer> = join_all(sent).await.into_iter().flatten().collect();
     let received = probers.into_iter().zip(&examined.hosts).map(async |(prober, host)| {
-        let family = if examined.address(host)?.is_ipv4() {
-            "ipv4"
-        } else {
-            "ipv6"
+        let arrivals = prober.ok()?.arrivals(examined.address(host)?, travel).await.ok()?;
+        let arrival = |[sender, port, size]: [u16; 3]| Arrival {
+            sender: sender.into(),
+            port,
+            size,
         };
-        let mut prober = prober
-            .ok()
-            .filter(|prober| prober.records.iter().any(|own| own == family))?;
-        let lines = within(STEP_LIMIT, prober.shell.ask(&format!("arrivals {travel}\n\n"))).await;
-        Some(lines.ok()?.iter().filter_map(|line| parse_arrival(line)).collect())
+        Some(arrivals.into_iter().map(arrival).collect())
     });
     let received: Vec<Option<BTreeSet<Arrival>>> = join_all(received).await;
     (examined.hosts.iter_mut().zip(received)).for_each(|(host, arrivals)| host.arrivals = arrivals);
@@ -210,15 +178,6 @@ fn parse_answer(kind: &ProbeKind, result: &str) -> Answer {
     }
 }
 
-fn parse_arrival(line: &str) -> Option<Arrival> {
-    let mut numbers = line.split(' ').map(|number| number.parse::<u16>().ok());
-    Some(Arrival {
-        sender: numbers.next()??.into(),
-        port: numbers.next()??,
-        size: numbers.next()??,
-    })
-}
-
 /// Returns the expiry of the first certificate in a PEM file in Base64.
 fn expiry(encoded: &str) -> Option<i64> {
     let bytes = base64::engine::general_purpose::STANDARD.decode(encoded).ok()?;
@@ -251,6 +210,7 @@ fn parse_health(lines: &[String]) -> HostHealth {
             // A certificate that cannot be read is as useless as an expired one.
             ("certificate", _, Some(("engine", text))) => health.engine_certificate = Some(expiry(text).unwrap_or(0)),
             ("certificate", _, Some(("node", text))) => health.node_certificate = Some(expiry(text).unwrap_or(0)),
+            ("logs", ..) => health.keeps_all_logs = true,
             ("reboots", ..) => health.reboots_by_itself = true,
             ("no-perl", ..) => health.cannot_probe = Some(value.to_owned()),
             _ => {}

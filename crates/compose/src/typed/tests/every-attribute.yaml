@@ -17,6 +17,7 @@ services:
       ssh: [default]
       ulimits: {nofile: {soft: 100, hard: 200}}
       no_cache: true
+      no_cache_filter: [base]
       pull: true
       extra_hosts: [a=10.0.0.1]
       network: host
@@ -150,11 +151,12 @@ services:
         source: ./files
         target: /files
         read_only: true
-        bind: {propagation: rslave, create_host_path: true, recursive: disabled}
+        bind: {propagation: rslave, create_host_path: false, recursive: disabled}
       - {type: volume, source: data, target: /data, volume: {nocopy: true, subpath: web}}
       - {type: tmpfs, target: /cache, tmpfs: {size: 1m, mode: 0700}}
     volumes_from: [older]
     working_dir: /srv
+    pre_start: [{command: [migrate], image: tools, user: web, privileged: true, working_dir: /srv, environment: {A: b}, per_replica: false}]
     post_start: [&hook {command: [start], user: web, privileged: true, working_dir: /srv, environment: {A: b}}]
     pre_stop: [*hook]
     x-ingress: &route

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hoist_plan::resources::platforms;
 
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
@@ -57,6 +58,7 @@ async fn choose(context: &StepContext, refresh: bool) -> Result<ImageName, StepE
     if !refresh
         && let Some(builder) = &here
         && let Some(built) = builder.image(&own).await?
+        && mismatch(context, builder, &built.id).await?.is_none()
     {
         return Ok(ImageName::parse(&built.id));
     }
@@ -70,7 +72,27 @@ async fn choose(context: &StepContext, refresh: bool) -> Result<ImageName, StepE
         )));
     };
     let built = build(context, builder, &own, refresh).await?;
-    Ok(ImageName::parse(&built))
+    match mismatch(context, builder, &built).await? {
+        Some(mismatch) => Err(missing(&format!("{reason}; and {mismatch}"))),
+        None => Ok(ImageName::parse(&built)),
+    }
+}
+
+/// Returns why a host cannot run an image that was built on this machine.
+async fn mismatch(context: &StepContext, source: &Engine, id: &str) -> Result<Option<String>, StepError> {
+    let built = source.image_properties(&ImageName::parse(id)).await?.platforms;
+    let nodes = context.manager()?.nodes().await?;
+    let other = nodes.iter().filter(|node| !node.architecture.is_empty()).find(|node| {
+        let runnable = platforms::runnable(&node.operating_system, &node.architecture);
+        !runnable.iter().any(|platform| built.contains(platform))
+    });
+    Ok(other.zip(built.first()).map(|(node, built)| {
+        format!(
+            "this machine builds its replacement for {built}, but {} is {}",
+            node.host_name(),
+            platforms::of_node(node)
+        )
+    }))
 }
 
 /// Returns the official image with its current digest, or the reason why it is not available.

@@ -129,13 +129,14 @@ fn options(build: &Build, stores: &Stores) -> Options {
     };
     // Without `local`, the containerd image store asks the registry for images that it has.
     let resolve_mode = if build.pull { "pull" } else { "local" };
+    let uncached_stages = Some(build.no_cache_filter.join(",")).filter(|stages| !stages.is_empty());
     let network = build.network.clone();
     let settings = [
         ("filename", Some(filename)),
         ("dockerfilekey", is_inline.then(|| folders::DOCKERFILE.to_owned())),
         ("context", remote),
         ("target", build.target.clone()),
-        ("no-cache", build.no_cache.then(String::new)),
+        ("no-cache", build.no_cache.then(String::new).or(uncached_stages)),
         ("image-resolve-mode", Some(resolve_mode.to_owned())),
         (
             "force-network-mode",

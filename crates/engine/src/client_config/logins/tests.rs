@@ -191,3 +191,24 @@ async fn build_reports_no_problems_of_unused_registries() {
     let problems = fixture.problems();
     assert!(problems[0].contains("is not the name of a program"), "{problems:?}");
 }
+
+#[tokio::test]
+async fn variable_precedes_helpers_and_is_never_quoted() {
+    let with = |variable| {
+        let mut fixture = Fixture::new(r#"{"credsStore": "fake"}"#);
+        fixture.logins = fixture.logins.with_variable(Some(variable));
+        fixture
+    };
+    let valid = with(r#"{"auths": {"r.example": {"auth": "YW5uYTpwOnc="}}}"#);
+    assert_eq!(valid.password("r.example/a").await.as_deref(), Some("p:w"));
+    let invalid = with(r#"{"auths": "swordfish"}"#);
+    assert_eq!(
+        invalid.login("r.example/a").await.unwrap().username.as_deref(),
+        Some("ann")
+    );
+    let problems = invalid.problems().concat();
+    assert!(
+        problems.contains("`DOCKER_AUTH_CONFIG` is ignored") && !problems.contains("swordfish"),
+        "{problems}"
+    );
+}

@@ -140,10 +140,7 @@ impl Engine {
     /// an archive with missing layers even if it has them only unpacked. It could then run the
     /// image, but not export it.
     pub(super) async fn has_all_content(&self, id: &str) -> Result<bool, EngineError> {
-        let target = RequestTarget::new(format!("/images/{id}/json")).with_flag("manifests", true);
-        let image: Value = self.get_json("inspect an image", target).await?;
-        let mut manifests = image["Manifests"].as_array().into_iter().flatten();
-        Ok(manifests.any(|manifest| manifest["Kind"] == "image" && manifest["Available"] == true))
+        Ok(!self.available_manifests(id).await?.is_empty())
     }
 
     async fn image_history(&self, id: &str) -> Result<Vec<Value>, EngineError> {

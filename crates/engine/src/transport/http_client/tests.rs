@@ -53,3 +53,48 @@ async fn stream_survives_a_pause_of_the_engine() {
     // stream.
     assert!(short_limit.is_err());
 }
+
+/// Returns the paths that an engine sees if it gives these answers: a status and its version.
+async fn paths_of(calls: usize, answers: &[(u16, &str)]) -> Vec<String> {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let endpoint = Endpoint::Tcp {
+        address: "127.0.0.1".to_owned(),
+        port: listener.local_addr().unwrap().port(),
+    };
+    let limit = Duration::from_secs(20);
+    let client = HttpClient::with_limits("lab-1", &endpoint, limit, limit).unwrap();
+    let engine = async {
+        let mut paths = Vec::new();
+        for (status, version) in answers {
+            let ((mut connection, _), mut buffer) = (listener.accept().await.unwrap(), [0; 1024]);
+            let length = connection.read(&mut buffer).await.unwrap();
+            paths.push(
+                String::from_utf8_lossy(&buffer[..length])
+                    .split(' ')
+                    .nth(1)
+                    .unwrap()
+                    .to_owned(),
+            );
+            let answer = format!("HTTP/1.1 {status} -\r\napi-version: {version}\r\nconnection: close\r\n\r\n");
+            connection.write_all(answer.as_bytes()).await.unwrap();
+        }
+        paths
+    };
+    let calling = async {
+        for _ in 0..calls {
+            let request = Request::get("http://engine/info").body(Either::Left(Default::default()));
+            client.send(request.unwrap()).await.unwrap();
+        }
+    };
+    tokio::time::timeout(limit, async { tokio::join!(engine, calling).0 })
+        .await
+        .unwrap()
+}
+
+#[tokio::test]
+async fn calls_have_the_negotiated_version() {
+    assert_eq!(paths_of(2, &[(200, "1.41"); 2]).await, ["/info", "/v1.41/info"]);
+    assert_eq!(paths_of(1, &[(200, "1.99"); 2]).await, ["/info", "/v1.56/info"]);
+    let downgrade = [(200, "1.52"), (400, "1.41"), (200, "1.41")];
+    assert_eq!(paths_of(2, &downgrade).await, ["/info", "/v1.52/info", "/v1.41/info"]);
+}

@@ -20,8 +20,8 @@ pub(super) fn why_replace(builder: &PlanBuilder<'_>, found: &ObservedContainer) 
     let (project, observed) = (builder.project(), builder.observed());
     let service = project.services.get(found.service())?;
     let container_of = |partner: &str| Some(RunningService::of(observed, partner).first_container()?.id.clone());
-    let hash = service_hash::of_container(project, &service.name, container_of);
-    if found.labels.get(labels::CONFIG_HASH) != hash.as_ref() {
+    let hash = found.labels.get(labels::CONFIG_HASH);
+    if !hash.is_some_and(|hash| service_hash::is_of_container(hash, project, &service.name, container_of)) {
         return Some("definition changed since Docker Compose created it".to_owned());
     }
     // The hash has only the keys of networks and volumes, not their names.

@@ -238,6 +238,19 @@ pub(super) fn why_replace(
     }
 }
 
+/// Returns whether a replica has been started with the planned definition and image.
+pub(super) fn has_run_this_version(
+    builder: &PlanBuilder<'_>,
+    planned: &ContainerPlan,
+    found: &ObservedContainer,
+) -> bool {
+    let digest = planned.body.labels.as_ref().and_then(|own| own.get(labels::DIGEST));
+    let is_same = || found.digest() == digest && image_difference(builder, planned, found).is_none();
+    !found.is_one_off()
+        && found.state != "created"
+        && (builder.intent().keeps_definitions() || is_same() || why_replace(builder, planned, found).is_none())
+}
+
 /// Returns the differences between a container and the planned one. `None` if its settings are
 /// unknown.
 fn differences(

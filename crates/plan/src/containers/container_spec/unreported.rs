@@ -52,6 +52,7 @@ pub(super) fn definition(service: &Service, image: &ImageName, digests: Digests<
         ("configs", (!configs.is_empty()).then(|| configs.into())),
         ("secrets", (!secrets.is_empty()).then(|| secrets.into())),
         ("platform", service.platform.clone().map(Value::from)),
+        ("pre_start", crate::pre_start::digest(service).map(Value::from)),
         ("post_start", hooks(&service.post_start).map(Value::from)),
         ("pre_stop", hooks(&service.pre_stop).map(Value::from)),
     ];

@@ -7,7 +7,10 @@ use crate::resources::images;
 use crate::resources::objects::Objects;
 use crate::swarm::replicas;
 use crate::swarm::service_spec::{self, ServiceInputs, Specification};
-use crate::{Action, Difference, Readiness, Reason, ServicePlan, Step, comparison, ingress, replacement};
+use crate::{
+    Action, Consequence, Difference, Readiness, Reason, ServicePlan, Step, comparison, ingress, pre_start, replacement,
+};
+use hoist_base::difference::Values;
 use hoist_compose::model::Service;
 use hoist_engine::observation::{ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels};
@@ -98,6 +101,14 @@ fn differences(
     if let Some(service) = builder.project().services.get(&planned.service) {
         let ignored = engine_versions::ignored_attributes(builder, service, false);
         comparison::without_ignored(&mut found, &ignored);
+        let starts = planned.replicas != Some(0) && !builder.intent().has(|options| options.no_start);
+        if starts && running.labels.get(labels::PRE_START) != pre_start::digest(service).as_ref() {
+            found.push(Difference {
+                path: "pre_start".to_owned(),
+                values: Values::Hidden,
+                consequence: Consequence::ChangedInPlace,
+            });
+        }
     }
     let planned = planned.spec.labels.as_ref();
     found.extend(comparison::routes::differences(

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use super::{is_global, replicas_wanted};
 use crate::operations::rebalance;
-use crate::plan_builder::{PlanBuilder, readiness};
+use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::resources::{anonymous_volumes, host_paths, images};
 use crate::swarm::replicas::{self, Replicas};
 use crate::swarm::service_spec;
 use crate::swarm::{pin, runtime, stopped, update_order};
 use crate::{
     Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
+    pre_start,
 };
 use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
@@ -186,6 +187,10 @@ impl<'a> PlacedService<'a> {
         if change.is_some() {
             self.note_limits(builder, &planned);
         }
+        let mut before = builder.prerequisites(self.service);
+        if let Some(reason) = &change {
+            self.pre_start(builder, &mut planned, reason, &mut before);
+        }
         let no_start = builder.intent().has(|options| options.no_start);
         if no_start {
             planned.spec = stopped::without_replicas(planned.spec);
@@ -206,8 +211,42 @@ impl<'a> PlacedService<'a> {
             }
             (Some(_), None) => return builder.details_mut().unchanged.push(service.service),
         };
-        let step = builder.push(action, builder.prerequisites(self.service), reason);
+        let step = builder.push(action, before, reason);
         builder.set_steps_of(self.service, vec![step]);
+    }
+
+    /// Adds the steps of the hooks that are due, and labels a version whose hooks have run.
+    fn pre_start(
+        &self,
+        builder: &mut PlanBuilder<'_>,
+        planned: &mut ServicePlan,
+        reason: &Reason,
+        before: &mut Vec<StepId>,
+    ) {
+        let Some(digest) = pre_start::digest(self.service) else {
+            return;
+        };
+        let (project, intent) = (builder.project(), builder.intent());
+        let done = self.running.and_then(|running| running.labels.get(labels::PRE_START));
+        let has_started = self
+            .running
+            .is_some_and(|running| done.is_some() || running.replicas != Some(0));
+        if intent.keeps_definitions() && has_started {
+            return;
+        }
+        if done != Some(&digest) || comparison::replaces_replicas(&reason.differences) {
+            if self.count() == Some(0) {
+                return;
+            }
+            let hosts: Vec<String> = self.fitting.iter().map(|node| node.host_name().to_owned()).collect();
+            pre_start::push(builder, self.service, &hosts, before, |entry| {
+                pre_start::as_service(project, self.service, planned, entry)
+            });
+            if intent.has(|options| options.no_start) {
+                return;
+            }
+        }
+        (planned.spec.labels.get_or_insert_default()).insert(labels::PRE_START.to_owned(), digest);
     }
 
     fn note_limits(&self, builder: &mut PlanBuilder<'_>, planned: &ServicePlan) {

@@ -1,0 +1,120 @@
+//! Runs one `pre_start` hook to its end.
+//!
+//! After an interruption or at the time limit, the hook keeps running, because half a migration may
+//! be worse than a late one. The next command removes it, and runs it again.
+
+use tokio::time::Instant;
+
+use super::images::from_hosts;
+use super::{container_files, containers, networks, services, trial};
+use crate::error::StepError;
+use crate::event::ServiceProgress;
+use crate::step_context::StepContext;
+use crate::wait::failure_log;
+use crate::wait::failure_reason::why_replica_failed;
+use hoist_engine::error::unless_missing;
+use hoist_engine::observation::TaskState;
+use hoist_engine::{EngineError, ImageName, Progress};
+use hoist_plan::pre_start::{HookPlan, HookRuntime};
+use hoist_plan::{ContainerPlan, ServicePlan};
+
+/// The reason and the last output of a hook that has failed.
+type Failure = Option<(String, Vec<String>)>;
+
+pub(super) async fn run(context: &StepContext, hook: &HookPlan) -> Result<(), StepError> {
+    if let Some(image) = &hook.image {
+        provide(context, hook, image).await?;
+    }
+    let running = format!("`pre_start[{}]` is running", hook.index);
+    context.report_progress(&hook.service, ServiceProgress::PreStart { index: hook.index });
+    let failure = match &hook.runtime {
+        HookRuntime::Service(planned) => as_service(context, planned, &running).await?,
+        HookRuntime::Container(planned) => as_container(context, planned, &running).await?,
+    };
+    failure.map_or(Ok(()), |(reason, log)| {
+        Err(StepError::PreStartFailed {
+            service: hook.service.clone(),
+            index: hook.index,
+            reason,
+            log,
+        })
+    })
+}
+
+/// Brings the hook's own image to the hosts that lack it or have another build of it.
+async fn provide(context: &StepContext, hook: &HookPlan, image: &ImageName) -> Result<(), StepError> {
+    let here = match &context.builder {
+        Some(builder) => builder.image(image.as_str()).await?,
+        None => None,
+    };
+    let mut hosts = Vec::new();
+    for (host, engine) in context
+        .engines
+        .hosts
+        .iter()
+        .filter(|(host, _)| hook.hosts.contains(host))
+    {
+        let found = engine.image(image.as_str()).await?;
+        if found.is_none_or(|found| here.as_ref().is_some_and(|here| here.id != found.id)) {
+            hosts.push(host.clone());
+        }
+    }
+    if hosts.is_empty() {
+        return Ok(());
+    }
+    // With the name of the service, its `build` would count for this image too.
+    from_hosts::provide(context, image, &format!("{}.pre_start", hook.service), &hosts).await
+}
+
+async fn as_service(context: &StepContext, planned: &ServicePlan, running: &str) -> Result<Failure, StepError> {
+    let service = planned.service.as_str();
+    let id = trial::create(context, service, services::with_image(context, planned)).await?;
+    let ended = || async {
+        let tasks = context.tasks.since(Instant::now()).await?;
+        Ok(match tasks.iter().find(|task| task.service_id == id) {
+            Some(task) if task.state == TaskState::Complete => Progress::Ready(None),
+            Some(task) if task.state > TaskState::Running => Progress::Ready(Some((
+                why_replica_failed(context, task).await,
+                failure_log::of_task(context, task).await,
+            ))),
+            Some(task) if task.desired_state > TaskState::Running => {
+                Progress::Ready(Some(("it was stopped, or its host was lost".to_owned(), Vec::new())))
+            }
+            Some(task) if task.state == TaskState::Running => Progress::Pending(running.to_owned()),
+            _ => Progress::Pending("`pre_start` waits for a host or its image".to_owned()),
+        })
+    };
+    let failure = context.wait_for(service, ended).await?;
+    trial::remove(context, service, &id).await?;
+    Ok(failure)
+}
+
+async fn as_container(context: &StepContext, planned: &ContainerPlan, running: &str) -> Result<Failure, StepError> {
+    let engine = context.engine(&planned.host)?;
+    let id = containers::create_unstarted(context, engine, planned, &planned.name, None).await?;
+    let ended = || async {
+        let state = engine.inspect_container(&id).await?.state.unwrap_or_default();
+        Ok(match state.exit_code.filter(|_| containers::has_ended(&state)) {
+            None => Progress::Pending(running.to_owned()),
+            Some(0) => Progress::Ready(None),
+            Some(code) => Progress::Ready(Some((
+                format!("exited with code {code}"),
+                failure_log::of_container(engine, &id).await,
+            ))),
+        })
+    };
+    let failure = match networks::start_container(context, engine, &id).await {
+        Ok(()) => context.wait_for(&planned.service, ended).await?,
+        Err(EngineError::Call { message, .. }) => Some((failure_log::start_failure(&message).to_owned(), Vec::new())),
+        Err(error) => return Err(error.into()),
+    };
+    // Its anonymous volumes go with it.
+    let mounts = engine
+        .inspect_container(&id)
+        .await?
+        .host_config
+        .and_then(|host| host.mounts);
+    container_files::delete_unused_secrets(engine, &mounts.unwrap_or_default(), Some(&id)).await?;
+    unless_missing(engine.remove_container(&id, true, true).await)?;
+    Ok(failure)
+}

@@ -1,0 +1,46 @@
+//! Finds out whether this machine reaches the addresses of an engine's containers.
+
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, UdpSocket};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+
+use hoist_engine::Engine;
+
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Returns what kind of engine this is, if its networks are usually not those of this machine.
+pub async fn doubt(engine: &Engine) -> Option<&'static str> {
+    let info = engine.info().await.ok()?;
+    let own_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    if info
+        .operating_system
+        .is_some_and(|system| system.contains("Docker Desktop"))
+    {
+        Some("Docker Desktop runs them in a virtual machine")
+    } else if info
+        .security_options
+        .iter()
+        .flatten()
+        .any(|option| option.contains("rootless"))
+    {
+        Some("a rootless engine has a network namespace of its own")
+    } else {
+        (info.name.as_deref() != Some(own_name.trim())).then_some("the engine runs on another or a virtual machine")
+    }
+}
+
+/// Returns whether the gateway of a network is this machine, or answers it. Some virtual machines
+/// route their networks.
+pub async fn reaches(gateway: Ipv4Addr) -> bool {
+    // This only looks up the route.
+    let source = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))
+        .and_then(|socket| socket.connect((gateway, 22)).and_then(|()| socket.local_addr()));
+    source.is_ok_and(|source| source.ip() == gateway)
+        || match tokio::time::timeout(ANSWER_LIMIT, TcpStream::connect((gateway, 22))).await {
+            Ok(Ok(_)) => true,
+            Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
+            Err(_) => false,
+        }
+}
