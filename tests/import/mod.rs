@@ -16,6 +16,7 @@ use hoist_import::{Imported, InputKind};
 use hoist_test_support::sections;
 
 mod comparison;
+mod planned;
 mod typed;
 
 use comparison::VariableValues;
@@ -150,7 +151,10 @@ fn loaded(text: &str, environment: &str) -> Result<String, Box<dyn std::error::E
         ..request(&read)
     };
     match hoist_compose::load(&request) {
-        Ok(loaded) => Ok(typed::lines(&loaded.project)),
+        Ok(loaded) => match planned::refusals(&loaded).join("\n") {
+            refusals if refusals.is_empty() => Ok(typed::lines(&loaded.project)),
+            refusals => Err(format!("`plan` refuses the output: {refusals}").into()),
+        },
         Err(found) => Err(format!("the output does not load: {}\n{text}", lines(&found)).into()),
     }
 }

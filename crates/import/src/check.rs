@@ -3,6 +3,8 @@
 //! The module does not depend on the input format. It finds the location in the input by the keys
 //! of the path and by the text of the value.
 
+mod on_pools;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use std::sync::Arc;
 use crate::conversion::OutputPath;
 use hoist_compose::load::{self, FileReader, Stages};
 use hoist_compose::print::as_portable_yaml;
-use hoist_compose::source::{Diagnostic, Place, Severity, Source};
+use hoist_compose::source::{Diagnostic, Place, Source};
 use hoist_compose::tree::{Node, Value};
 use hoist_compose::{parse, variables};
 
@@ -75,13 +77,17 @@ impl OutputCheck<'_> {
             }
         };
         let mut faults: Vec<OutputError> = Vec::new();
-        for found in self.load_with_test_values(&output).1 {
-            let path = found.place.as_ref().map(|place| KeyPath::to(&output, place.start));
-            // The user chooses the value of this variable, so an error about the test value does
-            // not count.
-            if path.as_ref().is_some_and(KeyPath::ends_at_a_variable) {
-                continue;
-            }
+        let path_of = |found: &Diagnostic| found.place.as_ref().map(|place| KeyPath::to(&output, place.start));
+        let (environment, mut errors) = self.load_with_test_values(&output);
+        // The user chooses the value of a variable, so an error about the test value does not count.
+        errors.retain(|found| !path_of(found).is_some_and(|path| path.ends_at_a_variable()));
+        if errors.is_empty()
+            && let Ok(loaded) = self.loaded(environment)
+        {
+            errors = on_pools::errors(&loaded.project, &output);
+        }
+        for found in errors {
+            let path = path_of(&found);
             let found = moved(found, path.as_ref(), inputs);
             if !faults.iter().any(|fault| fault.found == found) {
                 let value = path.as_ref().and_then(|path| path.invalid(&output));
@@ -90,31 +96,6 @@ impl OutputCheck<'_> {
         }
         faults.sort_by_key(|fault| fault.found.place.as_ref().map(|place| place.start));
         faults
-    }
-
-    /// Returns warnings for the values that load, but that Hoist cannot deploy.
-    pub(crate) fn undeployable(&self, inputs: &[Node]) -> Vec<Diagnostic> {
-        let Ok(output) = self.tree() else { return Vec::new() };
-        let loaded = self.loaded(self.load_with_test_values(&output).0);
-        let warning = |found: Diagnostic| {
-            let path = KeyPath::to(&output, found.place.as_ref()?.start);
-            let message = format!(
-                "`hoist up` refuses `{}` of the output: {}",
-                path.keys.join("."),
-                found.message
-            );
-            let found = Diagnostic {
-                message,
-                severity: Severity::Warning,
-                ..found
-            };
-            unset(path.node).is_empty().then(|| moved(found, Some(&path), inputs))
-        };
-        loaded
-            .into_iter()
-            .flat_map(|loaded| loaded.refused)
-            .filter_map(warning)
-            .collect()
     }
 
     /// Returns the variables without which the output does not load.
@@ -168,8 +149,10 @@ impl OutputCheck<'_> {
         parse::parse(&source).map(|mut documents| documents.remove(0))
     }
 
+    /// Returns what keeps the output from being loaded or deployed.
     fn load(&self, environment: BTreeMap<String, String>) -> Vec<Diagnostic> {
-        self.loaded(environment).err().unwrap_or_default()
+        self.loaded(environment)
+            .map_or_else(|errors| errors, |loaded| loaded.refused)
     }
 
     fn loaded(&self, environment: BTreeMap<String, String>) -> Result<load::Loaded, Vec<Diagnostic>> {

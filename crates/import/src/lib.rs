@@ -103,9 +103,6 @@ pub fn import(request: &ImportRequest<'_>) -> Result<Imported, Vec<Diagnostic>> 
         leave_out(faults, &documents[0].place, &mut conversion);
         text = print(&conversion)?;
     }
-    conversion
-        .warnings
-        .extend(output(&text, request).undeployable(&documents));
     let needed = output(&text, request).needed_variables();
     if !needed.is_empty() {
         for document in &documents {

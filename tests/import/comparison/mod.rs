@@ -76,6 +76,11 @@ impl ImportComparison<'_> {
         }
     }
 
+    fn has_lost_routes(&self, service: &str) -> bool {
+        let start = format!("`x-ingress of {service}`");
+        self.warnings.iter().any(|warning| warning.message.starts_with(&start))
+    }
+
     fn is_named(&self, key: &Place, value: &Node) -> bool {
         let (first, last) = (line(key, 0), last_line(value));
         self.warnings

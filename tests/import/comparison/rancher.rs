@@ -316,7 +316,8 @@ impl ServiceComparison<'_> {
                 let holds = routes
                     .iter()
                     .any(|route| route_part(route, "listen").as_deref() == listen)
-                    || comparison.is_named(&port_node.place, port_node);
+                    || comparison.is_named(&port_node.place, port_node)
+                    || comparison.has_lost_routes(&link);
                 comparison.require(
                     holds,
                     &format!("port {port} of {} to {link}", self.name),

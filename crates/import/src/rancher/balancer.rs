@@ -15,7 +15,7 @@ use hoist_compose::tree::Node;
 
 use super::labels::{Label, placed};
 use super::service_links::missing;
-use super::stack::{ServiceKeys, ServiceRole, Stack, place_of, warn_if_variable};
+use super::stack::{ServiceKeys, ServiceRole, Stack, warn_if_variable};
 use super::{health, values};
 pub(crate) use ingress::write;
 
@@ -29,6 +29,8 @@ pub(crate) struct RouteSpec {
     protocol: Option<String>,
     certificate: Option<String>,
     sticky: bool,
+    /// The rule of the balancer.
+    place: Option<Place>,
 }
 
 impl RouteSpec {
@@ -132,22 +134,7 @@ pub(crate) fn translate(stack: &mut Stack, name: &str, links: &mut Links, conver
             }
         }
         (spec.certificate, spec.sticky) = (common.certificate.clone(), common.sticky);
-        let is_same =
-            |other: &RouteSpec| (&other.source, &other.host, &other.path) == (&spec.source, &spec.host, &spec.path);
-        // A selected service can add a host or a path of its own.
-        if route.rule.selector.is_none()
-            && let Some((other, _)) = stack
-                .specs
-                .iter()
-                .find(|(other, specs)| **other != route.service && specs.iter().any(is_same))
-        {
-            let text = format!(
-                "`{other}` and `{}` have the same ingress route, which `hoist up` refuses: give one of them another \
-                 `listen`, `host` or `path`",
-                route.service
-            );
-            conversion.warn(place_of(&route.service), &text, &route.rule.place);
-        }
+        spec.place = Some(route.rule.place);
         stack.specs.entry(route.service).or_default().push(spec);
     }
 }

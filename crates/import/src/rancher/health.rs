@@ -10,6 +10,9 @@ use hoist_compose::tree::Node;
 use super::stack::{ServiceKeys, place_of, warn_if_variable};
 use super::values;
 
+/// Without a start period, Swarm kills a replica that fails its first checks.
+const START_PERIOD: &str = "10m";
+
 const KEYS: [&str; 11] = [
     "port",
     "request_line",
@@ -43,6 +46,17 @@ pub(crate) fn translate(keys: &mut ServiceKeys, name: &str, conversion: &mut Con
         start_period: node.get("initializing_timeout").and_then(values::milliseconds),
         ..Healthcheck::default()
     };
+    if check
+        .start_period
+        .as_deref()
+        .is_none_or(|period| ["0s", "0ms"].contains(&period))
+    {
+        check.start_period = Some(START_PERIOD.to_owned());
+        conversion.add_comment(
+            at(["services", name, "healthcheck", "start_period"]),
+            "Rancher had no time limit for the start. The first success ends this period.",
+        );
+    }
     let here = at(["services", name, "healthcheck"]);
     conversion.add_comment(
         at(["services", name, "healthcheck", "test"]),

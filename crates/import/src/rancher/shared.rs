@@ -51,8 +51,13 @@ pub(crate) fn network_mode(conversion: &mut Conversion, stack: &Stack, name: &st
             conversion.not_converted_value(place_of(name), key, Some(mode), &why, &node.place);
             return true;
         }
-        // The project's network replaces Rancher's own network and the engine's default network.
-        None if mode.is_empty() || mode == "managed" || mode == "bridge" => return true,
+        // The project's network replaces Rancher's own network.
+        None if mode.is_empty() || mode == "managed" => return true,
+        None if mode == "bridge" => {
+            let why = "this service uses the project's network instead, where the other services can reach it";
+            conversion.not_converted_value(place_of(name), key, Some(mode), why, &node.place);
+            return true;
+        }
         None if mode == "ipsec"
             || mode == "vxlan"
             || stack.networks_of_drivers.iter().any(|network| network == mode) =>

@@ -23,6 +23,7 @@ pub(crate) fn write(stack: &mut Stack, conversion: &mut Conversion) {
             conversion.not_converted(place_of(service), &format!("lb_config of {service}"), why, place);
         }
     }
+    let mut taken: Vec<(&str, Mapping)> = Vec::new();
     for (service, given) in specs.iter().filter(|(key, _)| !key.starts_with(OWN)) {
         let own = specs.get(&format!("{OWN}{service}")).filter(|own| !own.is_empty());
         let mut all: Vec<RouteSpec> = Vec::new();
@@ -40,9 +41,23 @@ pub(crate) fn write(stack: &mut Stack, conversion: &mut Conversion) {
         let mut entries: Vec<Mapping> = Vec::new();
         for spec in all {
             let entry = entry(&spec, service, conversion);
-            if !entries.contains(&entry) {
-                entries.push(entry);
+            let rival = taken.iter().find(|(_, other)| conflict(other, &entry));
+            match rival.zip(spec.place.as_ref()) {
+                _ if entries.contains(&entry) => {}
+                Some(((other, _), place)) => {
+                    let why =
+                        format!("it conflicts with a route of `{other}`; give it another `listen`, `host` or `path`");
+                    let (what, value) = (format!("a route of {service}"), serde_json::to_string(&entry).ok());
+                    conversion.not_converted_value(place_of(service), &what, value.as_deref(), &why, place);
+                }
+                None => {
+                    taken.push((service, entry.clone()));
+                    entries.push(entry);
+                }
             }
+        }
+        if entries.is_empty() {
+            continue;
         }
         let mut entries: Vec<Yaml> = entries.into_iter().map(Yaml::Mapping).collect();
         let value = if entries.len() == 1 {
@@ -52,6 +67,13 @@ pub(crate) fn write(stack: &mut Stack, conversion: &mut Conversion) {
         };
         conversion.extension(Some(service), "x-ingress", value);
     }
+}
+
+/// Returns whether the ingress can serve only one of two routes.
+fn conflict(one: &Mapping, other: &Mapping) -> bool {
+    let same = |key: &str| one.get(key) == other.get(key);
+    let same_protocol = same("protocol") && one.contains_key("tls") == other.contains_key("tls");
+    same("listen") && (!same_protocol || (same("host") && same("path")))
 }
 
 fn entry(spec: &RouteSpec, service: &str, conversion: &mut Conversion) -> Mapping {
