@@ -15,13 +15,34 @@ mod mixed_pool;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hoist_test_support::{Project, get, wait_for};
+use hoist_test_support::{Part, Project, get, run_parts, wait_for};
 
 use machines::{Machine, Machines};
 
 const PUBLISHED: u16 = 8080;
 const ROUTED: u16 = 8081;
 const WAIT_LIMIT: Duration = Duration::from_secs(300);
+const WEB: &str = "virtual-machines_web";
+
+const PARTS: &[Part<(Machines, Project)>] = &[
+    ("kernel", |(machines, project)| {
+        containers_have_apparmor_profile(machines, WEB);
+        virtual_ips_and_routing_mesh_are_used(machines, WEB);
+        all_machines_answer(machines);
+        replicas_communicate_over_encrypted_network(machines, &project.name, WEB);
+        replicas_are_healthy(machines, WEB);
+        nothing_changes(project);
+    }),
+    ("reboot", |(machines, project)| {
+        replica_restarts_after_reboot(machines, project, WEB)
+    }),
+    ("parser", |(machines, project)| {
+        test_container_runs_on_existing_engine(machines, project)
+    }),
+    ("down", |(machines, project)| {
+        down_removes_all_resources(machines, project)
+    }),
+];
 
 fn compose(pool: &str, machines: &Machines) -> String {
     format!(
@@ -54,13 +75,15 @@ fn project_runs_on_bare_virtual_machines() {
     // With a fixed name and state, a run on reused machines continues the project of the failed run.
     let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "vm").on_pool("virtual-machines", &machines.state());
     project.name = "virtual-machines".to_owned();
-    let service = format!("{}_web", project.name);
     project.compose(&compose(&project.name, &machines));
 
     for machine in machines.all.iter().filter(|_| !machines.kept) {
         assert_eq!(machine.root("cat /sys/module/apparmor/parameters/enabled"), "Y");
         let installed = machine.root("command -v dockerd apparmor_parser iptables dbus-daemon || true");
         assert_eq!(installed, "", "{} is not bare", machine.name);
+    }
+    if !machines.kept {
+        blocked_module_is_no_esp(&machines.all[0]);
     }
     let hosts = project.run(&["--progress", "plain", "hosts", "up"]);
     println!("from bare to a cluster of three: {:.0?}", hosts.took);
@@ -72,23 +95,24 @@ fn project_runs_on_bare_virtual_machines() {
     println!("from the cluster to a running project: {:.0?}", up.took);
     up.succeeds();
 
-    containers_have_apparmor_profile(&machines, &service);
-    virtual_ips_and_routing_mesh_are_used(&machines, &service);
-    all_machines_answer(&machines);
-    replicas_communicate_over_encrypted_network(&machines, &project.name, &service);
-    replicas_are_healthy(&machines, &service);
+    run_parts(&(machines, project), PARTS);
+}
 
+fn nothing_changes(project: &Project) {
     let again = project.run(&["--progress", "plain", "up"]);
-    assert!(
-        again.succeeds().stderr.contains("nothing to change"),
-        "{}",
-        again.stderr
-    );
-    println!("nothing to change: {:.1?}", again.took);
+    assert!(again.succeeds().stderr.contains("nothing to change"), "{again}");
+}
 
-    replica_restarts_after_reboot(&machines, &project, &service);
-    test_container_runs_on_existing_engine(&machines, &project);
-    down_removes_all_resources(&machines, &project);
+fn blocked_module_is_no_esp(machine: &Machine) {
+    let facts = include_str!("../../provision/facts.sh");
+    for (rule, has_esp) in [
+        ("install esp4 /bin/false", false),
+        ("blacklist esp4", false),
+        ("", true),
+    ] {
+        let found = machine.root(&format!("echo {rule} >/etc/modprobe.d/esp.conf\n{facts}"));
+        assert_eq!(found.contains("\nesp=yes"), has_esp, "{rule}");
+    }
 }
 
 /// Raises the heartbeat period of the cluster. An emulated machine that starts a container does not
@@ -282,8 +306,7 @@ fn replica_restarts_after_reboot(machines: &Machines, project: &Project, service
     let nodes = manager(machines).root("docker node ls --format '{{.Status}}'");
     assert_eq!(nodes.lines().collect::<Vec<_>>(), ["Ready"; 3]);
     all_machines_answer(machines);
-    let up = project.run(&["--progress", "plain", "up"]);
-    assert!(up.succeeds().stderr.contains("nothing to change"), "{}", up.stderr);
+    nothing_changes(project);
     let confined = machine.containers(service).remove(0);
     let profile = machine.root(&format!(
         "docker inspect --format '{{{{.AppArmorProfile}}}}' {confined}"

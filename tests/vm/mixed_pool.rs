@@ -28,6 +28,7 @@ const PARTS: &[Part<Pool>] = &[
     ("crash", requests::routes_hide_a_crashed_replica),
     ("backends", host_faults::wrong_backends_are_named_and_healed),
     ("mesh", host_faults::broken_routing_mesh_is_named),
+    ("esp", host_faults::dropped_esp_is_named_and_stops_a_new_network),
     ("clock", host_faults::wrong_clock_is_named),
     ("disk", host_faults::full_disk_is_named_and_stops_an_update),
     ("unattended", updates::unattended_upgrades_leave_the_engine_running),

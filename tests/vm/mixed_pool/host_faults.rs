@@ -34,6 +34,28 @@ pub fn broken_routing_mesh_is_named(pool: &Pool) {
     );
 }
 
+pub fn dropped_esp_is_named_and_stops_a_new_network(pool: &Pool) {
+    let machine = &pool.machines.all[1];
+    let idle = "{image: hoist-vm-web, networks: [new], deploy: {replicas: 0}}";
+    pool.project.write(
+        "more.yaml",
+        &format!("services: {{idle: {idle}}}\nnetworks: {{new: {{}}}}"),
+    );
+    let up = || pool.run(&["-f", "compose.yaml", "-f", "more.yaml", "up", "idle"]);
+    {
+        machine.root("iptables -I INPUT -p 50 -j DROP");
+        let _undo = Undo(machine, "iptables -D INPUT -p 50 -j DROP".to_owned());
+        up().fails(
+            28,
+            &["host `vm-2`: ESP (IP protocol 50) from vm-1", "`x-pool.encrypt: false`"],
+        );
+        finding(&pool.findings(), "port", &machine.name, "ESP cannot be reached");
+    }
+    assert!(!up().succeeds().stderr.contains("not tested"));
+    pool.run(&["up", "--remove-orphans"]).succeeds();
+    pool.wait_until_healthy();
+}
+
 pub fn wrong_clock_is_named(pool: &Pool) {
     let machine = &pool.machines.all[1];
     let shift = |seconds: i64| format!("date --set '{seconds} seconds'");
