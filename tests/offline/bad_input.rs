@@ -333,6 +333,10 @@ fn project_beyond_a_limit_is_refused() {
             "services: {web: {image: web, env_file: /dev/zero}}".to_owned(),
             "the limit of 8 MiB",
         ),
+        (
+            "services: {web: {image: web, scale: 5000, expose: [1-65000]}}".to_owned(),
+            "the limit of 128 MiB",
+        ),
         (large.clone() + &services(5000, "*base"), expands),
         (large + &services(5000, "{extends: base}"), expands),
         (

@@ -13,7 +13,7 @@ pub struct Findings {
     pub refused: Vec<Diagnostic>,
     /// The bytes that the stages have produced so far: see [`crate::limits`].
     pub expanded: usize,
-    /// A limit is exceeded and reported, so the stages must not go on.
+    /// A limit is exceeded and reported, so the stages must not continue.
     pub is_too_large: bool,
     seen: HashSet<FindingKey>,
 }

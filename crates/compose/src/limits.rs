@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 
 use crate::findings::Findings;
-use crate::model::Project;
+use crate::model::{Project, Service};
 use crate::source::{Diagnostic, Place};
 use crate::tree::{Node, Value};
 
@@ -16,6 +16,8 @@ pub const EXPANDED_BYTES: usize = 32 << 20;
 pub const SERVICES: usize = 10_000;
 /// The most replicas of all services of a project.
 pub const REPLICAS: u64 = 20_000;
+/// The most bytes of the definitions of all replicas. A plan has one for each container.
+pub const REPLICA_BYTES: u64 = 128 << 20;
 
 /// What each value counts in addition to its text.
 pub(crate) const VALUE_BYTES: usize = 32;
@@ -89,18 +91,40 @@ pub(crate) fn check_services(document: &Node, findings: &mut Findings) {
     }
 }
 
-/// Refuses the deployment of too many replicas, at the service that has the most.
+/// Refuses the deployment of too many or too large replicas, at the service that has the most.
 pub(crate) fn check_replicas(project: &Project, tree: &Node, findings: &mut Findings) {
-    let all = || (project.services.values()).map(|service| (service.deploy.replicas.unwrap_or(1), &service.name));
-    let total = all().fold(0, |sum: u64, (replicas, _)| sum.saturating_add(replicas));
-    if total > REPLICAS {
-        let service = all().max().and_then(|(_, name)| tree.get("services")?.get(name));
-        let number =
-            service.and_then(|service| service.get("scale").or_else(|| service.get("deploy")?.get("replicas")));
-        let message = format!("the project has {total} replicas; the limit is {REPLICAS}");
-        let error = Diagnostic::error(message, number.map(|node| node.place.clone()));
-        findings
-            .refused
-            .push(error.hint("lower the number, or split the project"));
-    }
+    let node = |service: &Service| tree.get("services")?.get(&service.name);
+    let replicas = |service: &&Service| service.deploy.replicas.unwrap_or(1);
+    let sum = |each: &dyn Fn(&Service) -> usize| {
+        let all = project
+            .services
+            .values()
+            .map(|service| replicas(&service).saturating_mul(each(service) as u64));
+        all.fold(0, u64::saturating_add)
+    };
+    let total = sum(&|_| 1);
+    let message = if total > REPLICAS {
+        format!("the project has {total} replicas; the limit is {REPLICAS}")
+    } else if sum(&|service| node(service).map_or(0, size) + VALUE_BYTES * ports_in_ranges(service)) > REPLICA_BYTES {
+        format!(
+            "the definitions of all replicas exceed the limit of {} MiB",
+            REPLICA_BYTES >> 20
+        )
+    } else {
+        return;
+    };
+    let most = project.services.values().max_by_key(replicas).and_then(node);
+    let number = most.and_then(|service| service.get("scale").or_else(|| service.get("deploy")?.get("replicas")));
+    let error = Diagnostic::error(message, number.or(most).map(|node| node.place.clone()));
+    findings
+        .refused
+        .push(error.hint("lower the number of replicas, or split the project"));
+}
+
+fn ports_in_ranges(service: &Service) -> usize {
+    let lengths = service.expose.iter().filter_map(|entry| {
+        let (first, last) = entry.split('/').next()?.split_once('-')?;
+        Some((first.parse::<u16>().ok()?..=last.parse().ok()?).len())
+    });
+    lengths.sum()
 }

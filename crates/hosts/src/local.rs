@@ -160,7 +160,7 @@ impl LocalProvider {
     /// Fails before the image is built if this machine could not log in to the hosts.
     async fn check_reach(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<(), HostError> {
         let find = async || {
-            let Some(reason) = reach::doubt(&self.engine).await else {
+            let Some(reason) = reach::remote_kind(&self.engine).await else {
                 return Ok(None);
             };
             if reach::reaches(self.network(request, progress).await?.subnet.gateway()).await {

@@ -223,18 +223,18 @@ async fn jump_hosts_and_talkative_logins_work() {
     cleanup.pool(&other_pool);
     let project = operator("logins");
     let provider = bare_hosts::provider(&project.path("machines"));
-    let names = [("gate", "hoist-test-host"), ("inner", "hoist-test-host")];
-    let [gate, inner] = &bare_hosts::create(&provider, &other_pool, &names).await[..] else {
+    let names = [("jump", "hoist-test-host"), ("inner", "hoist-test-host")];
+    let [jump, inner] = &bare_hosts::create(&provider, &other_pool, &names).await[..] else {
         panic!()
     };
     let config = std::fs::read_to_string(project.path("ssh_config")).unwrap();
-    let key = gate.login.identity_file.as_ref().unwrap().display();
+    let key = jump.login.identity_file.as_ref().unwrap().display();
     project.write(
         "ssh_config",
         &format!(
             "{config}StrictHostKeyChecking accept-new\nUser debian\nIdentityFile {key}
         Host inner\nHostName {}\nProxyJump {}\nRequestTTY force\nRemoteCommand tmux attach\n",
-            inner.login.address, gate.login.address
+            inner.login.address, jump.login.address
         ),
     );
     project.compose(

@@ -1,6 +1,6 @@
 //! Finds `x-` keys that are meant to be Hoist's own, but are misspelled or in the wrong place.
 //!
-//! Any `x-` key is valid, so the name alone is not enough: the value must look like Hoist's too,
+//! Any `x-` key is valid, so the name alone is not enough: the value must resemble Hoist's too,
 //! and no alias may use it.
 
 use super::attached::MOUNT;

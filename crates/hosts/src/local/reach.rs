@@ -11,7 +11,7 @@ use hoist_engine::Engine;
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns what kind of engine this is, if its networks are usually not those of this machine.
-pub async fn doubt(engine: &Engine) -> Option<&'static str> {
+pub async fn remote_kind(engine: &Engine) -> Option<&'static str> {
     let info = engine.info().await.ok()?;
     let own_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     if info
