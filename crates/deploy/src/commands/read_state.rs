@@ -254,7 +254,8 @@ pub async fn host(project: &Project, operator: &Operator, name: &str) -> Result<
 
 /// Only SSH knows the aliases of its configuration, so they are no addresses of published ports.
 async fn without_aliases(hosts: &[Host]) -> Vec<Host> {
-    let resolved = hosts.iter().cloned().map(async |mut host| {
+    let resolved = hosts.iter().map(async |host| {
+        let mut host = host.clone();
         host.login.address = hoist_bootstrap::real_address(&host).await;
         host
     });
