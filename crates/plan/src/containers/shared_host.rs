@@ -73,7 +73,7 @@ pub(crate) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bo
 
 /// Returns the service, followed by all services that share a network, namespace or volumes with
 /// it, directly or indirectly.
-pub fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
+pub(crate) fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
     let mut group = vec![service];
     let mut next = 0;
     while let Some(member) = group.get(next).copied() {
