@@ -169,7 +169,10 @@ fn warnings_depend_on_runtime_of_service() {
     ];
     assert_eq!(warnings(&cluster), expected);
     let tmpfs = warnings("x-hosts: {lab: {local: {}}}\nservices: {a: {image: x, tmpfs: '/run:mode=700,uid=1'}}");
-    assert!(tmpfs[0].contains("`uid` has no effect on Swarm services"), "{tmpfs:?}");
+    assert!(
+        tmpfs[0].contains("`uid=1` has no effect on Swarm services"),
+        "{tmpfs:?}"
+    );
     let placed = [
         "x-runtime: container",
         "privileged: true",
