@@ -24,7 +24,7 @@ const FAILING_ROUTE: &str = "
     environment: {STATUS: 500}
     x-ingress: {port: 8000, host: shop.example.org, health: /healthz}";
 const SLOW_ROUTE: &str = "
-    command: [sh, -c, 'sleep 40; nginx']
+    command: [sh, -c, 'sleep 6; nginx']
     x-ingress: {port: 8000, host: shop.example.org, health: /healthz}";
 const OTHER_ROUTES: &str = "
     x-ingress: [{port: 8000, host: www.example.org}, {port: 9000, protocol: tcp}]";
