@@ -157,25 +157,6 @@ impl LocalProvider {
             })
     }
 
-    /// Fails before the image is built if this machine could not log in to the hosts.
-    async fn check_reach(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<(), HostError> {
-        let find = async || {
-            let Some(reason) = reach::remote_kind(&self.engine).await else {
-                return Ok(None);
-            };
-            if reach::reaches(self.network(request, progress).await?.subnet.gateway()).await {
-                return Ok(None);
-            }
-            if self.sorted_containers(&request.pool).await?.0.is_empty() {
-                let removed = network::remove(&self.engine, &request.pool).await;
-                removed.map_err(|source| pool_failed(&request.pool, "removing its network", source))?;
-            }
-            Ok::<_, HostError>(Some(reason))
-        };
-        let obstacle = self.obstacle.get_or_try_init(find).await?;
-        obstacle.map_or(Ok(()), |reason| Err(HostError::ContainersUnreachable { reason }))
-    }
-
     /// Starts a stopped host or unpauses a paused one. Does nothing if the host is running.
     async fn resume(
         &self,

@@ -6,12 +6,38 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 
+use super::{HostError, HostRequest, LocalProvider, OnProviderProgress, network, pool_failed};
 use hoist_engine::Engine;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
+impl LocalProvider {
+    /// Fails before the image is built if this machine could not log in to the hosts.
+    pub(super) async fn check_reach(
+        &self,
+        request: &HostRequest,
+        progress: OnProviderProgress<'_>,
+    ) -> Result<(), HostError> {
+        let find = async || {
+            let Some(reason) = remote_kind(&self.engine).await else {
+                return Ok(None);
+            };
+            if reaches(self.network(request, progress).await?.subnet.gateway()).await {
+                return Ok(None);
+            }
+            if self.sorted_containers(&request.pool).await?.0.is_empty() {
+                let removed = network::remove(&self.engine, &request.pool).await;
+                removed.map_err(|source| pool_failed(&request.pool, "removing its network", source))?;
+            }
+            Ok::<_, HostError>(Some(reason))
+        };
+        let obstacle = self.obstacle.get_or_try_init(find).await?;
+        obstacle.map_or(Ok(()), |reason| Err(HostError::ContainersUnreachable { reason }))
+    }
+}
+
 /// Returns what kind of engine this is, if its networks are usually not those of this machine.
-pub async fn remote_kind(engine: &Engine) -> Option<&'static str> {
+async fn remote_kind(engine: &Engine) -> Option<&'static str> {
     let info = engine.info().await.ok()?;
     let own_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     if info
@@ -33,7 +59,7 @@ pub async fn remote_kind(engine: &Engine) -> Option<&'static str> {
 
 /// Returns whether the gateway of a network is this machine, or answers it. Some virtual machines
 /// route their networks.
-pub async fn reaches(gateway: Ipv4Addr) -> bool {
+async fn reaches(gateway: Ipv4Addr) -> bool {
     // This only looks up the route.
     let source = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))
         .and_then(|socket| socket.connect((gateway, 22)).and_then(|()| socket.local_addr()));
