@@ -12,6 +12,7 @@ mod image;
 mod ingress;
 mod limits;
 mod openstack;
+pub mod runtime;
 mod volume;
 mod watch;
 

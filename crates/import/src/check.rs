@@ -84,7 +84,7 @@ impl OutputCheck<'_> {
         if errors.is_empty()
             && let Ok(loaded) = self.loaded(environment)
         {
-            errors = on_pools::errors(&loaded, &output);
+            errors = on_pools::errors(&loaded.project, &output);
         }
         for found in errors {
             let path = path_of(&found);

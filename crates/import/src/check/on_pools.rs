@@ -1,14 +1,12 @@
 //! Finds the values of a valid output that no pool can run as they were meant.
 
-use hoist_compose::Loaded;
-use hoist_compose::model::{Project, Service, VolumesSource};
+use hoist_compose::model::runtime::{group, unsupported_by_swarm, users};
+use hoist_compose::model::{Project, Service};
 use hoist_compose::source::Diagnostic;
-use hoist_compose::support::{Implementer, Support};
 use hoist_compose::tree::Node;
 
 /// Returns an error at each value to leave out.
-pub(super) fn errors(loaded: &Loaded, output: &Node) -> Vec<Diagnostic> {
-    let project = &loaded.project;
+pub(super) fn errors(project: &Project, output: &Node) -> Vec<Diagnostic> {
     let node = |service: &Service| output.get("services")?.get(&service.name);
     // A variable may stand for any number.
     let many = |service: &Service| {
@@ -19,12 +17,12 @@ pub(super) fn errors(loaded: &Loaded, output: &Node) -> Vec<Diagnostic> {
     for service in project.services.values() {
         let group = group(project, service);
         if let Some(routes) = node(service).and_then(|node| node.as_map()?.get("x-ingress"))
-            && (group.len() > 1 || needs_containers(loaded, &service.name, output))
+            && (group.len() > 1 || needs_containers(service, node(service)))
         {
             let message = "routes need a Swarm service, but this one runs as containers";
             errors.push(Diagnostic::error(message, Some(routes.key.clone())).hint("publish its `ports` instead"));
         }
-        let is_shared = |other: &&Service| many(other).is_some() && group.iter().any(|user| uses(user, other));
+        let is_shared = |other: &&Service| many(other).is_some() && users(project, other).next().is_some();
         if let Some(replicas) = many(service)
             && let Some(shared) = group.iter().copied().find(is_shared)
         {
@@ -40,37 +38,7 @@ pub(super) fn errors(loaded: &Loaded, output: &Node) -> Vec<Diagnostic> {
 }
 
 /// A variable may switch an attribute off, so it does not count.
-fn needs_containers(loaded: &Loaded, service: &str, output: &Node) -> bool {
-    let prefix = format!("services.{service}.");
-    let placed = (loaded.support.iter()).filter(|used| matches!(used.support, Support::Honoured(Implementer::Placed)));
-    let mut values = placed.filter_map(|used| {
-        output
-            .get("services")?
-            .get(service)?
-            .get(used.path.strip_prefix(&prefix)?)
-    });
-    values.any(|value| match value.scalar_text() {
-        Some(text) => !["", "false", "0"].contains(&text.as_str()) && !text.starts_with('$'),
-        None => value.as_list().is_none_or(|items| !items.is_empty()),
-    })
-}
-
-/// Returns whether a service has the volumes or a namespace of another one.
-fn uses(user: &Service, other: &Service) -> bool {
-    let mut modes = [&user.network_mode, &user.pid, &user.ipc].into_iter().flatten();
-    modes.any(|mode| mode.strip_prefix("service:") == Some(other.name.as_str()))
-        || (user.volumes_from.iter())
-            .any(|from| matches!(&from.source, VolumesSource::Service(name) if *name == other.name))
-}
-
-/// Returns a service and all that are tied to it, also through others.
-fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
-    let mut group = vec![service];
-    while let Some(next) = project.services.values().find(|other| {
-        group.iter().all(|member| member.name != other.name)
-            && group.iter().any(|member| uses(member, other) || uses(other, member))
-    }) {
-        group.push(next);
-    }
-    group
+fn needs_containers(service: &Service, written: Option<&Node>) -> bool {
+    let text = |attribute| written?.get(attribute)?.as_text();
+    unsupported_by_swarm(service).any(|attribute| !text(attribute).is_some_and(|text| text.starts_with('$')))
 }

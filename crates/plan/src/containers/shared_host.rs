@@ -7,7 +7,9 @@ use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
 use crate::swarm::service_changes::is_global;
 use crate::{Action, placement};
-use hoist_compose::model::{Project, Service, VolumesSource};
+use hoist_compose::model::Service;
+pub(crate) use hoist_compose::model::runtime::group;
+pub use hoist_compose::model::runtime::{partners, users};
 use hoist_engine::observation::ObservedNode;
 
 /// Returns the host that a service must run on because it shares something with other services.
@@ -42,26 +44,6 @@ pub(crate) fn host(
     })
 }
 
-/// Returns the services whose containers share a network, namespace or volumes with those of this
-/// one. If such a container is replaced, the containers of this service must be replaced too.
-pub fn partners(service: &Service) -> impl Iterator<Item = &str> {
-    let name_spaces = [&service.network_mode, &service.pid, &service.ipc]
-        .into_iter()
-        .flatten()
-        .filter_map(|mode| mode.strip_prefix("service:"));
-    let volumes = service.volumes_from.iter().filter_map(|from| match &from.source {
-        VolumesSource::Service(name) => Some(name.as_str()),
-        VolumesSource::Container(_) => None,
-    });
-    name_spaces.chain(volumes)
-}
-
-/// Returns the services that have this one among their [`partners`].
-pub fn users<'a>(project: &'a Project, service: &'a Service) -> impl Iterator<Item = &'a Service> {
-    let all = project.services.values();
-    all.filter(|other| partners(other).any(|name| name == service.name))
-}
-
 /// Returns whether the plan replaces or creates the container that other services refer to.
 pub(crate) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bool {
     let is_first = |action: &Action| match action {
@@ -69,23 +51,6 @@ pub(crate) fn gets_new_container(builder: &PlanBuilder<'_>, service: &str) -> bo
         _ => false,
     };
     builder.is_replaced(service) || builder.steps().any(|step| is_first(&step.action))
-}
-
-/// Returns the service, followed by all services that share a network, namespace or volumes with
-/// it, directly or indirectly.
-pub(crate) fn group<'a>(project: &'a Project, service: &'a Service) -> Vec<&'a Service> {
-    let mut group = vec![service];
-    let mut next = 0;
-    while let Some(member) = group.get(next).copied() {
-        let used = partners(member).filter_map(|name| project.services.get(name));
-        for other in used.chain(users(project, member)) {
-            if !group.iter().any(|known| known.name == other.name) {
-                group.push(other);
-            }
-        }
-        next += 1;
-    }
-    group
 }
 
 /// Returns the host of a service's first container, planned or running.
