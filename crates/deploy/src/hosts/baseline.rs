@@ -151,18 +151,17 @@ impl Baseline {
                 continue;
             };
             // For a moment after the restart of an engine, the cluster still reports its tasks as
-            // running.
+            // running, also those whose containers the engine has removed.
             if let Some(engine) = engines.hosts.get(node.host_name())
                 && let Ok(containers) = engine.containers(&[labels::TASK]).await
             {
-                let ended = containers.iter().filter(|container| !container.is_running());
-                let ended: Vec<&String> = ended
-                    .filter_map(|container| container.labels.get(labels::TASK))
-                    .collect();
+                let running = containers.iter().filter(|container| container.is_running());
+                let running: Vec<&String> = running.filter_map(|found| found.labels.get(labels::TASK)).collect();
                 if tasks.iter().any(|task| {
-                    task.state == TaskState::Running
+                    task.node_id.as_ref() == Some(id)
+                        && task.state == TaskState::Running
                         && task.desired_state == TaskState::Running
-                        && ended.contains(&&task.id)
+                        && !running.contains(&&task.id)
                 }) {
                     return Ok(Some(format!("replicas on `{}` have ended", node.host_name())));
                 }

@@ -102,7 +102,9 @@ pub(crate) async fn missing(manager: &Engine, node: &str) -> Result<Vec<String>,
     let lacks = |service: &&ObservedService| {
         let own = tasks
             .iter()
-            .filter(|task| task.service_id == service.id && task.state == TaskState::Running);
+            .filter(|task| task.service_id == service.id && task.state == TaskState::Running)
+            // The tasks of a host that was down keep their last state.
+            .filter(|task| task.desired_state <= TaskState::Running);
         let (here, elsewhere): (Vec<_>, Vec<_>) = own.partition(|task| task.node_id.as_ref() == Some(&node.id));
         is_for(service, node) && here.is_empty() && (alone || !elsewhere.is_empty())
     };
