@@ -85,26 +85,27 @@ fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
     assert!(follower.read_until(|_| true));
     project.hoist(&["up"]);
     let end = format!(" {lines}");
-    for _ in 0..replicas {
-        assert!(follower.read_until(|line| line.ends_with(&end)));
-    }
-    let status = std::fs::read_to_string(format!("/proc/{}/status", follower.id())).unwrap();
+    let (process, mut read, mut data) = (follower.id(), 0, 0);
     let kilobytes = |field: &str| -> u64 {
-        status
-            .split_once(field)
-            .unwrap()
-            .1
-            .split_whitespace()
-            .next()
-            .unwrap()
-            .parse()
-            .unwrap()
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+        let value = status.split_once(field).unwrap().1.split_whitespace().next();
+        value.unwrap().parse().unwrap()
     };
-    let (peak, code) = (kilobytes("VmHWM:"), kilobytes("RssFile:"));
+    for _ in 0..replicas {
+        assert!(follower.read_until(|line| {
+            // The kernel drops pages of code at any time, so they cannot be subtracted from the peak.
+            if read % 100 == 0 {
+                data = kilobytes("RssAnon:").max(data);
+            }
+            read += 1;
+            line.ends_with(&end)
+        }));
+    }
+    let peak = kilobytes("VmHWM:");
     follower.signal("-INT");
     let stored = run(&mut project.command(&["logs", "-t"]));
     println!(
-        "{replicas} replicas, {} lines, at most {peak} kB, of which {code} kB are code",
+        "{replicas} replicas, {} lines, at most {peak} kB, and {data} kB without code",
         replicas * lines
     );
     for result in [follower.wait(), stored] {
@@ -114,7 +115,7 @@ fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
     let host = project.ps(&["web"])[0]["Host"].as_str().unwrap().to_owned();
     let on_host = project.hoist(&["logs", "-n", "1", "--host", &host]);
     assert_eq!(on_host.lines().count(), project.ps(&["--host", &host]).len());
-    if cfg!(debug_assertions) { peak - code } else { peak }
+    if cfg!(debug_assertions) { data } else { peak }
 }
 
 pub fn on_pool(pool: &Pool) {
