@@ -120,6 +120,7 @@ impl CliError {
                 DeployError::Hosts { failed, .. } => failed.first().map_or(27, |failure| match &failure.error {
                     HostFailureCause::Provider(error) => of_provider(error),
                     HostFailureCause::Bootstrap(error) => of_bootstrap(error),
+                    HostFailureCause::ServerLogin { error, .. } => of_bootstrap(error),
                     HostFailureCause::HoldsData { .. } | HostFailureCause::OnlyHost { .. } => 15,
                     HostFailureCause::NotEmpty { .. } => 16,
                     HostFailureCause::ReplicasDoNotFit { .. }
@@ -203,6 +204,7 @@ fn failure_texts(error: &DeployError, output: &Output) -> Vec<String> {
             let texts = failed.iter().map(|failure| {
                 let log = match &failure.error {
                     HostFailureCause::Bootstrap(error) => log_of(error),
+                    HostFailureCause::ServerLogin { console, .. } => console.clone(),
                     HostFailureCause::Provider(error) => last_log_lines(error),
                     _ => Vec::new(),
                 };

@@ -275,6 +275,7 @@ impl Settings {
             clouds: CloudInputs {
                 variables: self.environment.variables.clone(),
                 directory: self.environment.directory.clone(),
+                ask_password: Some(crate::ui::password::ask),
             },
             read_only: false,
             parallel: self.parallel,

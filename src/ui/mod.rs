@@ -14,6 +14,7 @@ pub mod logs;
 pub mod measure;
 pub mod monitor;
 pub mod output;
+pub mod password;
 pub mod pki;
 mod plain;
 pub mod plan;

@@ -112,10 +112,10 @@ async fn show_output(mut output: OutputReader) -> Result<(), RelayError> {
 }
 
 /// Holds the former settings of the terminal, and restores them when it is dropped or Hoist panics.
-struct RawMode(Arc<Termios>);
+pub(super) struct RawMode(Arc<Termios>);
 
 impl RawMode {
-    fn enter() -> io::Result<RawMode> {
+    pub(super) fn enter() -> io::Result<RawMode> {
         let mut settings = termios::tcgetattr(io::stdin())?;
         let mode = RawMode(Arc::new(settings.clone()));
         // A panic ends the process without running destructors.

@@ -20,6 +20,12 @@ pub fn steps(planned: &VolumeMove) -> String {
             Stage::OnTarget => format!("volume {name}: already on {to}"),
         });
     }
+    lines.extend(
+        planned
+            .attached
+            .iter()
+            .map(|one| format!("volume {}: attach to {to}", one.name)),
+    );
     if !planned.services.is_empty() && !planned.is_complete() {
         lines.push(format!("stopped during the move: {}", planned.services.join(", ")));
     }

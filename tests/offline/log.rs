@@ -187,7 +187,7 @@ services: {web: {image: nginx}}
         ("OS_PROJECT_DOMAIN_NAME", "Default"),
     ];
     let log = log(&[("compose.yaml", compose)], &variables, &["-vv", "hosts", "ls"]);
-    let failed = line(&log, "login to OpenStack failed");
+    let failed = line(&log, "status=401");
     assert!(failed.contains("command{name=hosts project=shop}"), "{failed}");
     assert!(!log.contains("swordfish"), "{log}");
     assert!(String::from_utf8_lossy(&received.lock().unwrap()).contains("swordfish"));

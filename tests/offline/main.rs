@@ -2,6 +2,7 @@
 
 mod architecture;
 mod bad_input;
+mod cloud_keys;
 mod completion;
 mod host_planning;
 mod loading;

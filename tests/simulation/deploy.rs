@@ -223,6 +223,7 @@ pub fn operator() -> Operator {
         relay: false,
         ca_access: Default::default(),
         clouds: CloudInputs {
+            ask_password: None,
             variables: BTreeMap::new(),
             directory: nowhere,
         },

@@ -6,6 +6,7 @@
 
 pub mod applied_settings;
 mod bootstrap_digest;
+pub mod disks;
 mod docker;
 pub mod error;
 pub mod esp;
@@ -244,6 +245,7 @@ const PKI_FOLDER: &str = "/etc/hoist/pki";
 #[cfg(test)]
 fn test_host() -> (Host, BootstrapSettings) {
     let login = hoist_hosts::Login {
+        jump: None,
         address: "10.0.0.5".to_string(),
         port: None,
         user: Some("debian".to_string()),

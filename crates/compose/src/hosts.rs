@@ -16,7 +16,7 @@ use indexmap::IndexMap;
 use super::findings::Findings;
 use super::model::{
     Cidr, DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates,
-    ImagePruning, LocalHosts, Openstack, Pool,
+    ImagePruning, LocalHosts, Openstack, Pool, ZONE_LABEL,
 };
 use super::names;
 use super::paths::Base;
@@ -127,6 +127,13 @@ fn group(
         _ => {
             let laid = openstack::merged_over(defaults, settings);
             openstack::require(name, &laid, findings);
+            if let Some(zones) = laid.get("availability_zone").filter(|zones| zones.as_list().is_some())
+                && labels(node, &mut Findings::default()).contains_key(ZONE_LABEL)
+            {
+                let message =
+                    format!("a list of zones sets the label `{ZONE_LABEL}`, which the group `{name}` sets too");
+                findings.error_hint(message, &zones.place, Some("remove it from `labels`".to_owned()));
+            }
             GroupProvider::Openstack(Box::new(openstack::settings(&laid, base, findings)))
         }
     };
@@ -250,6 +257,21 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
         secrets_in_memory: text(node, "container_secrets").as_deref() == Some("memory"),
         prune: node.get("prune").map(|node| image_pruning(node, findings)),
     }
+}
+
+/// Behind a bastion, the Docker API goes through SSH.
+pub fn apply_bastion(project: &mut crate::Project, tree: &Node, findings: &mut Findings) {
+    let has_bastion =
+        |group: &HostGroup| matches!(&group.provider, GroupProvider::Openstack(own) if own.bastion.is_some());
+    if !project.hosts.values().any(has_bastion) {
+        return;
+    }
+    let api = ["x-pool", "docker", "api"].into_iter().try_fold(tree, Node::get);
+    if let Some(api) = api.filter(|_| project.pool.docker.api != DockerApi::Ssh) {
+        let message = "with `bastion`, the Docker API goes through SSH";
+        findings.error_hint(message, &api.place, Some("remove `api`".to_owned()));
+    }
+    project.pool.docker.api = DockerApi::Ssh;
 }
 
 fn image_pruning(settings: &Node, findings: &mut Findings) -> ImagePruning {

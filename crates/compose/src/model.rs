@@ -4,6 +4,7 @@
 
 mod affinity;
 mod attached;
+pub mod cinder;
 mod deploy;
 pub mod glance;
 mod hook;
@@ -34,8 +35,8 @@ pub use image::{Build, NamedContext, PullPolicy};
 pub use ingress::{IngressProtocol, IngressRoute, IngressTls};
 pub use limits::{BlockIo, DeviceRate, DeviceRequest, GenericResource, MemoryUse, Scheduling};
 pub use openstack::{
-    BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy, NewNetwork,
-    Openstack, ServerGroup, ServerGroupPolicy,
+    Bastion, BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy,
+    NewNetwork, Openstack, ServerGroup, ServerGroupPolicy, ZONE_LABEL,
 };
 pub use volume::Volume;
 pub use watch::{WatchAction, WatchRule};

@@ -15,6 +15,7 @@ mod tabs;
 mod tags;
 mod timestamp;
 mod unfinished;
+mod version_1_1;
 
 use std::sync::Arc;
 
@@ -73,6 +74,8 @@ enum KeyTypes {
     Texts,
     /// All scalars except null; the name is their text. Dates as values become strings too.
     Scalars,
+    /// The same, and values have the types of YAML 1.1.
+    Version1_1,
 }
 
 fn documents(
@@ -86,7 +89,7 @@ fn documents(
         let document = decode::document(&graph, *root, source, keys, overridden, &mut expanded)?;
         match document.value {
             Value::Map(_) => Ok(Some(document)),
-            Value::Null if keys == KeyTypes::Scalars => Ok(None),
+            Value::Null if keys != KeyTypes::Texts => Ok(None),
             _ => Err(no_mapping(&document, graph.documents.len())),
         }
     });
@@ -100,8 +103,22 @@ fn documents(
 ///
 /// Returns the first error of [`parse`] as a message with line and column.
 pub fn plain(name: &str, text: &str) -> Result<serde_json::Value, String> {
+    first_document(name, text, KeyTypes::Texts)
+}
+
+/// Does the same as [`plain`] for the file of a Python program, in which `no` is false and `12e3`
+/// is text.
+///
+/// # Errors
+///
+/// Returns the first error of [`parse_foreign`] as a message with line and column.
+pub fn plain_1_1(name: &str, text: &str) -> Result<serde_json::Value, String> {
+    first_document(name, text, KeyTypes::Version1_1)
+}
+
+fn first_document(name: &str, text: &str, keys: KeyTypes) -> Result<serde_json::Value, String> {
     let source = Arc::new(Source::new(name, text));
-    let documents = parse(&source).map_err(|error| match &error.place {
+    let documents = documents(&source, keys, &mut Vec::new()).map_err(|error| match &error.place {
         Some(place) => {
             let (line, column) = place.line_column();
             format!("{} (line {line}, column {column})", error.message)

@@ -5,6 +5,7 @@
 
 mod affinity;
 mod attached;
+mod cinder;
 mod deploy;
 mod hooks;
 mod limits;
@@ -79,7 +80,7 @@ pub fn project(
     // As in docker compose, the values of an inactive service cause no errors.
     let unchecked_mounts = |service| mounts::mounts(service, &mut Findings::default());
     let extensions = read::extensions(&tree, &["x-hosts", "x-pool", "x-openstack"]);
-    Project {
+    let mut project = Project {
         services,
         disabled: disabled.keys().cloned().collect(),
         disabled_mounts: disabled.values().map(|entry| unchecked_mounts(&entry.value)).collect(),
@@ -93,11 +94,14 @@ pub fn project(
         hosts_part: output::hosts_part(&tree),
         canonical: output::Canonical::new(Arc::clone(&tree)),
         extensions,
-        places: Places::of(tree),
+        places: Places::of(Arc::clone(&tree)),
         name: frame.name,
         directory: frame.directory,
         files: frame.files,
-    }
+    };
+    hosts::apply_bastion(&mut project, &tree, findings);
+    cinder::translate(&mut project, &tree, findings);
+    project
 }
 
 #[cfg(test)]

@@ -343,6 +343,13 @@ pub enum HostFailureCause {
     Provider(#[from] HostError),
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
+    /// A server that runs does not let Hoist in. `console` has its last lines.
+    #[error("{error}")]
+    ServerLogin {
+        error: Box<BootstrapError>,
+        hint: String,
+        console: Vec<String>,
+    },
     /// Replicas on the host do not stop or move.
     #[error("host `{host}` is not empty: {reason}")]
     NotEmpty { host: String, reason: String },
@@ -379,6 +386,7 @@ impl HostFailureCause {
         Some(match self {
             HostFailureCause::Provider(error) => return error.hint(),
             HostFailureCause::Bootstrap(error) => return error.hint(),
+            HostFailureCause::ServerLogin { hint, .. } => hint.clone(),
             HostFailureCause::NotEmpty { .. } => {
                 "check `hoist hosts ls`, then run the same command again to continue".into()
             }

@@ -5,6 +5,7 @@
 //! crate that awaits it, and its state becomes a part of the caller's, which fills the stack.
 
 mod builders;
+mod cloud_volumes;
 pub mod commands;
 pub mod data;
 pub mod error;

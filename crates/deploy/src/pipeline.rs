@@ -6,8 +6,8 @@
 //! | lock | waits for other commands, unless this one may have nothing to do |
 //! | prepare | makes hosts and images ready, side by side |
 //! | observe | reads what runs, and repairs what a killed command has left |
-//! | plan | asks the planner, and adds the rules of ports; a dry run ends here |
-//! | execute | opens ports, runs the steps, closes ports |
+//! | plan | asks the planner, and adds Cinder volumes and the rules of ports; a dry run ends here |
+//! | execute | opens ports, attaches volumes, runs the steps, closes ports |
 //! | verify | waits until the touched services run and their routes answer |
 //! | record | stores the revision or the failure, prunes images, reports addresses |
 

@@ -9,7 +9,7 @@ use indexmap::IndexMap;
 
 use super::{Host, HostRequest, ProviderKind};
 use hoist_base::difference::{Consequence, Difference, Reason};
-use hoist_compose::model::{CloudNetwork, GroupProvider, HostGroup, Pool};
+use hoist_compose::model::{Bastion, CloudNetwork, GroupProvider, HostGroup, Pool};
 
 /// The difference between the hosts that exist and those that a file requests.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -170,6 +170,7 @@ pub fn difference(groups: &IndexMap<String, HostGroup>, pool: &Pool, existing: &
             }
         }
     }
+    crate::zones::assign(groups, existing, &mut difference);
     difference
 }
 
@@ -204,6 +205,16 @@ pub fn is_listed(host: &Host, group: &HostGroup) -> bool {
 
 fn is_of(host: &Host, group: &HostGroup) -> bool {
     host.group == group.name && host.provider == ProviderKind::of(&group.provider)
+}
+
+/// Returns the name of the host through which the operator reaches the others.
+pub fn bastion(groups: &IndexMap<String, HostGroup>) -> Option<String> {
+    groups.values().find_map(|group| match &group.provider {
+        GroupProvider::Openstack(own) if own.bastion == Some(Bastion::FirstHost) && group.count > 0 => {
+            Some(host_name(&group.name, 1))
+        }
+        _ => None,
+    })
 }
 
 /// Returns whether overlay networks should be encrypted. By default, they are if other machines may
@@ -258,6 +269,7 @@ mod tests {
             provider: ProviderKind::Local,
             id: format!("id-{group}-{number}"),
             login: Login {
+                jump: None,
                 address: "10.213.0.2".into(),
                 port: None,
                 user: None,

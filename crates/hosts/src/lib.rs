@@ -6,6 +6,7 @@
 
 pub mod error;
 pub mod groups;
+mod jump;
 mod key_pair;
 pub mod local;
 pub mod openstack;
@@ -14,6 +15,7 @@ pub mod providers;
 mod records;
 pub mod resources;
 pub mod ssh;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,6 +25,7 @@ use futures_util::future::{BoxFuture, ready};
 
 pub use error::HostError;
 pub use groups::{HostDifference, HostReplacement, difference};
+pub use jump::Jump;
 pub use local::LocalProvider;
 pub use openstack::OpenstackProvider;
 pub use providers::Providers;
@@ -74,6 +77,8 @@ pub struct Login {
     pub user: Option<String>,
     pub identity_file: Option<PathBuf>,
     pub host_key: HostKey,
+    /// The machine through which SSH connects. `None` leaves that to the SSH configuration.
+    pub jump: Option<Jump>,
 }
 
 /// How the host's key is verified. It is always verified.
@@ -223,6 +228,16 @@ pub trait Provider: Send + Sync {
         _next: &'a str,
     ) -> BoxFuture<'a, Result<(), HostError>> {
         Box::pin(ready(Ok(())))
+    }
+
+    /// Returns what a plan should say besides its changes, after [`Self::resources`].
+    fn notes(&self) -> BoxFuture<'_, Vec<String>> {
+        Box::pin(ready(Vec::new()))
+    }
+
+    /// Returns this provider if it is that of a cloud.
+    fn as_cloud(&self) -> Option<&OpenstackProvider> {
+        None
     }
 
     /// Returns the hosts that seem to exist although [`Self::list`] lacks them, each with the

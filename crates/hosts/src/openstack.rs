@@ -4,10 +4,6 @@
 //! An ownership mark finds all resources of a pool (`openstack/mark.rs`), and records confirm its
 //! servers (`openstack/ownership.rs`). Hoist logs in with the first call that needs it. A file can
 //! therefore be read and checked without access to the cloud.
-//!
-//! The provider uses `openstack_sdk` for the login. It defines the API calls itself
-//! (`openstack/request.rs`), because the SDK's thousand generated calls would double the build
-//! time.
 
 mod apply;
 mod caller;
@@ -18,12 +14,14 @@ mod difference;
 mod error;
 pub mod glance;
 mod group_inputs;
+mod host;
 mod location;
 mod login_key;
 mod lookup;
 mod mark;
 mod observed;
 mod ownership;
+mod planning;
 mod quota;
 mod removal;
 mod request;
@@ -35,10 +33,9 @@ mod servers;
 mod session;
 mod survey;
 mod user_data;
+pub mod volumes;
 mod watch;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -48,8 +45,8 @@ use tokio::sync::{Mutex, OnceCell};
 use super::groups::sort_hosts;
 use super::providers::OperatorMachine;
 use super::{
-    CreateProgress, Host, HostChanges, HostError, HostKey, HostRequest, Login, OnChange, OnProviderProgress, PortUse,
-    Provider, ProviderKind, ResourceChange,
+    Host, HostChanges, HostError, HostKey, HostRequest, Jump, OnChange, OnProviderProgress, PortUse, Provider,
+    ProviderKind, ResourceChange,
 };
 pub use caller::Caller;
 use change::{CloudAction, CloudChange};
@@ -57,15 +54,11 @@ use cloud_spec::CloudSpec;
 pub use cloud_spec::PublishedHostPort;
 pub use cloud_spec::SpecInputs;
 pub use configuration::CloudInputs;
-use difference::CloudDifference;
 pub use error::CloudError;
-use group_inputs::GroupInputs;
-use hoist_compose::model::GroupProvider;
+use hoist_compose::model::{Bastion, GroupProvider};
 use location::LocationRecord;
-use login_key::{identity_file, login_key};
 use observed::{ObservedCloud, SecurityGroup, Server};
 use ownership::Ownership;
-use quota::AddedUsage;
 use request::{CloudRequest, CloudService};
 use resource_creator::ResourceCreator;
 use server_body::ServerInputs;
@@ -88,35 +81,9 @@ pub struct OpenstackProvider {
     caller: Caller,
     location: LocationRecord,
     ownership: Ownership,
+    jump: Jump,
     /// What the last update of the resources has prepared for new servers.
     server_inputs: Mutex<Option<Arc<ServerInputs>>>,
-}
-
-/// The checked changes of one run.
-struct CloudPlan {
-    cloud: ObservedCloud,
-    difference: CloudDifference,
-    group_inputs: BTreeMap<String, GroupInputs>,
-    keypair: Option<String>,
-}
-
-impl CloudPlan {
-    fn shown(&self) -> Vec<ResourceChange> {
-        self.difference.all().map(CloudChange::shown).collect()
-    }
-
-    /// Returns whether ports or floating IPs of existing servers change.
-    fn changes_addresses(&self) -> bool {
-        let existing = self
-            .difference
-            .hosts
-            .iter()
-            .filter(|(host, _)| Server::of_host(&self.cloud.servers, host).is_some());
-        let mut changes = existing
-            .flat_map(|(_, changes)| changes)
-            .chain(&self.difference.detached);
-        changes.any(|change| change.shown().kind != "server")
-    }
 }
 
 impl OpenstackProvider {
@@ -135,7 +102,12 @@ impl OpenstackProvider {
                 cloud_spec.user_data.insert(group.clone(), mark::short_digest(content));
             }
         }
+        let jump = Jump::default();
+        if let Some(Bastion::Existing(entry)) = &cloud_spec.first().bastion {
+            jump.set(Some(crate::ssh::bastion(entry, asked.pool, machine.unknown_host_keys)));
+        }
         Ok(Some(OpenstackProvider {
+            jump,
             location: LocationRecord::new(machine.state, &cloud_spec.pool),
             ownership: Ownership::new(machine.state, &cloud_spec.pool, machine.adopt),
             cloud_spec,
@@ -162,13 +134,6 @@ impl OpenstackProvider {
             .await
     }
 
-    fn home(&self) -> PathBuf {
-        self.inputs
-            .variables
-            .get("HOME")
-            .map_or_else(|| PathBuf::from("/"), PathBuf::from)
-    }
-
     async fn list_hosts(&self) -> Result<Vec<Host>, CloudError> {
         let creator = self.creator().await?;
         self.location.check(&location::of(&creator.session)?)?;
@@ -182,46 +147,11 @@ impl OpenstackProvider {
         let of_names = names.into_iter().filter_map(|name| Server::of_host(&servers, name));
         let mut hosts: Vec<Host> = of_names.filter_map(|server| self.host_of(server)).collect();
         sort_hosts(&mut hosts);
+        if self.cloud_spec.bastion.is_some() {
+            self.jump.set(hosts.iter().find(|host| self.is_bastion(host)).cloned());
+        }
         *self.listed.lock().await = servers;
         Ok(hosts)
-    }
-
-    /// Converts a server to a host; `None` if Hoist did not create the server for this pool.
-    fn host_of(&self, server: &Server) -> Option<Host> {
-        let value_of = |key: &str| server.metadata.get(key).cloned();
-        // A server that has lost its port gets its former address back.
-        let fixed = server
-            .fixed_address(self.cloud_spec.ip_version())
-            .or(server.recorded(mark::ADDRESS));
-        let reached = match self.cloud_spec.ip_version() {
-            6 => fixed,
-            _ => server.floating_address().or(fixed),
-        };
-        let mut host_keys = vec![value_of(mark::HOST_KEY)?];
-        host_keys.extend(value_of(mark::NEXT_HOST_KEY));
-        host_keys.dedup();
-        Some(Host {
-            name: value_of(mark::HOST)?,
-            group: value_of(mark::GROUP)?,
-            pool: value_of(mark::POOL).filter(|pool| *pool == self.cloud_spec.pool)?,
-            provider: ProviderKind::Openstack,
-            id: server.id.clone(),
-            login: Login {
-                address: reached.unwrap_or_default().to_owned(),
-                port: value_of(mark::PORT)
-                    .and_then(|port| port.parse().ok())
-                    .filter(|port| *port != 22),
-                user: value_of(mark::USER),
-                identity_file: identity_file(self.cloud_spec.first(), &self.home()),
-                host_key: HostKey::Pinned(host_keys.join("\n")),
-            },
-            private_address: fixed.map(str::to_owned),
-            labels: value_of(mark::LABELS)
-                .and_then(|json| serde_json::from_str(&json).ok())
-                .unwrap_or_default(),
-            creation_settings: server_settings::outdated(&self.cloud_spec, &value_of(mark::GROUP)?, server),
-            running: server.is_running() && reached.is_some(),
-        })
     }
 
     async fn observe(&self) -> Result<ObservedCloud, CloudError> {
@@ -229,55 +159,12 @@ impl OpenstackProvider {
         Box::pin(survey::resources(&self.creator().await?.session, listed)).await
     }
 
-    /// Compares the cloud with the file, and checks everything that can be known before a change.
-    async fn plan(&self, hosts: &HostChanges) -> Result<CloudPlan, CloudError> {
-        let (cloud_spec, session) = (&self.cloud_spec, &self.creator().await?.session);
-        // Without the file, a changed `user_data` would go unnoticed.
-        cloud_spec
-            .groups
-            .values()
-            .try_for_each(|settings| group_inputs::read_user_data(settings).map(drop))?;
-        let cloud = self.observe().await?;
-        let unlisted = survey::unlisted(self.creator().await?, &cloud).await?;
-        if let Some((host, reason)) = unlisted
-            .iter()
-            .find(|(host, _)| Server::of_host(&cloud.servers, host).is_none())
-        {
-            return Err(CloudError::Configuration {
-                message: format!("cannot tell whether host `{host}` exists: {reason}"),
-                hint: format!(
-                    "try again when the cloud has recovered; if the server has lost its tag `{}`, set it again",
-                    mark::of_pool(&cloud_spec.pool)
-                ),
-            });
-        }
-        let new = difference::new_servers(cloud_spec, &cloud, hosts);
-        let key = (!new.is_empty()).then(|| login_key(cloud_spec.first(), &cloud_spec.pool, &self.home()));
-        let key = key.transpose()?;
-        let difference = difference::compare(cloud_spec, &cloud, hosts, key.as_ref())?;
-        let mut demand = AddedUsage::of(&difference);
-        let mut group_inputs = BTreeMap::new();
-        for request in new {
-            let group = &request.group;
-            if !group_inputs.contains_key(group) {
-                group_inputs.insert(group.clone(), group_inputs::find(session, cloud_spec, group).await?);
-            }
-            demand.add_server(&group_inputs[group], Server::of_host(&cloud.servers, &request.name));
-        }
-        demand.check(session).await?;
-        let is_unchanged = difference.all().next().is_none();
-        *self.unchanged_groups.lock().await = is_unchanged.then(|| cloud.security_groups.clone());
-        Ok(CloudPlan {
-            cloud,
-            difference,
-            group_inputs,
-            keypair: key.map(|key| key.name),
-        })
-    }
-
     async fn update(&self, hosts: &HostChanges, done: OnChange<'_>) -> Result<Vec<ResourceChange>, CloudError> {
         let creator = self.creator().await?;
         let plan = self.plan(hosts).await?;
+        if !plan.group_inputs.is_empty() {
+            (self.caller.report)(creator.session.describe());
+        }
         self.location.store(&location::of(&creator.session)?)?;
         let references = apply::apply(creator, &self.cloud_spec, &plan.cloud, &plan.difference, done).await?;
         if plan.changes_addresses() {
@@ -308,13 +195,14 @@ impl OpenstackProvider {
         }
         let server_inputs = self.server_inputs.lock().await.clone();
         let server_inputs = server_inputs.ok_or_else(|| server_body::unplanned(request))?;
-        progress(CreateProgress::Creating);
-        let booting = || progress(CreateProgress::Booting);
-        let server = servers::create(self.creator().await?, &server_inputs, &self.watch, request, booting).await?;
+        let server = servers::create(self.creator().await?, &server_inputs, &self.watch, request, progress).await?;
         let host = self.host_of(&server).ok_or_else(|| CloudError::Answer {
             action: format!("create server `{}`", server.name),
             reason: "the server lacks the metadata that it was created with".into(),
         })?;
+        if self.is_bastion(&host) {
+            self.jump.set(Some(host.clone()));
+        }
         Ok(Host {
             labels: request.labels.clone(),
             ..host
@@ -334,6 +222,11 @@ impl OpenstackProvider {
         );
         // The call can be repeated after a lost answer.
         creator.session.create(&request, || async { Ok(None) }).await?;
+        if self.is_bastion(host) {
+            let mut bastion = host.clone();
+            bastion.login.host_key = HostKey::Pinned(format!("{current}\n{next}"));
+            self.jump.set(Some(bastion));
+        }
         self.ownership.pin(&host.id, current, next)
     }
 
@@ -342,7 +235,9 @@ impl OpenstackProvider {
         let known = self.unchanged_groups.lock().await.take();
         let security_groups = match known {
             Some(groups) => groups,
-            None => survey::of_project(&self.creator().await?.session, resource_creator::SECURITY_GROUP).await?,
+            None => survey::security_groups(&self.creator().await?.session)
+                .await?
+                .unwrap_or_default(),
         };
         let cloud = ObservedCloud {
             security_groups,
@@ -427,6 +322,14 @@ impl Provider for OpenstackProvider {
         self.create_host(request, progress).boxed()
     }
 
+    fn notes(&self) -> BoxFuture<'_, Vec<String>> {
+        self.plan_notes().boxed()
+    }
+
+    fn as_cloud(&self) -> Option<&OpenstackProvider> {
+        Some(self)
+    }
+
     fn unlisted(&self) -> BoxFuture<'_, Result<Vec<(String, String)>, HostError>> {
         async { Ok(survey::unlisted(self.creator().await?, &self.observe().await?).await?) }.boxed()
     }
@@ -445,7 +348,7 @@ impl Provider for OpenstackProvider {
     }
 
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
-        async { Ok(removal::host(self.creator().await?, &self.watch, host).await?) }.boxed()
+        async { Ok(removal::host(self.creator().await?, &self.watch, &self.cloud_spec, host).await?) }.boxed()
     }
 
     fn remove_machine<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {

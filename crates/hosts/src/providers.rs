@@ -96,7 +96,12 @@ impl Providers {
 
     /// Returns whether a provider has rules for the ports of its hosts.
     pub fn filter_ports(&self) -> bool {
-        self.all().any(|provider| provider.kind() == ProviderKind::Openstack)
+        self.cloud().is_some()
+    }
+
+    /// Returns the provider of the OpenStack groups.
+    pub fn cloud(&self) -> Option<&OpenstackProvider> {
+        self.all().find_map(|provider| provider.as_cloud())
     }
 
     /// Returns every provider that the file needs.

@@ -72,6 +72,11 @@ impl SshProvider {
     }
 }
 
+/// Returns the jump host that `bastion` names.
+pub(crate) fn bastion(machine: &SshHost, pool: &Pool, unknown: &UnknownHostKeys) -> Host {
+    host("bastion", "", &pool.name, &BTreeMap::new(), machine, unknown)
+}
+
 fn host(
     name: &str,
     group: &str,
@@ -92,6 +97,7 @@ fn host(
         provider: ProviderKind::Ssh,
         id: machine_id(machine),
         login: Login {
+            jump: None,
             address: machine.host.clone(),
             port: machine.port,
             user: machine.user.clone(),

@@ -143,6 +143,16 @@ pub fn of_service(project: &Project, service: &Service) -> Vec<DataSource> {
         .collect()
 }
 
+/// Returns what only one replica at a time may use: the Cinder volumes of a service, and its data on
+/// the host.
+pub(crate) fn exclusive(project: &Project, service: &Service) -> Vec<DataSource> {
+    let in_cloud = |key: &&str| project.volumes.get(*key).is_some_and(|volume| volume.cinder.is_some());
+    let keys = volumes::mounted(service).into_iter().filter(in_cloud);
+    keys.map(|key| of_volume(project, key))
+        .chain(of_service(project, service))
+        .collect()
+}
+
 /// Does the same as [`of_service`] for all services.
 pub fn of_project(project: &Project) -> BTreeSet<DataSource> {
     let services = project.services.values();

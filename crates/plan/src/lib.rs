@@ -60,6 +60,8 @@ pub struct Plan {
     pub host_paths: Vec<host_paths::HostPath>,
     /// Records of volumes and paths that must be stored before the first step runs.
     pub data_records: Vec<hoist_engine::data_records::DataRecord>,
+    /// The changes of Cinder volumes, which the pipeline makes before the first step.
+    pub cloud_volumes: Vec<operations::cloud_volumes::VolumeChange>,
     /// The data of services that wait for their host.
     pub waiting: Vec<data::LostData>,
     /// The new requirements of the plan that only the hosts can confirm.
@@ -102,6 +104,16 @@ pub struct Step {
     pub after: Vec<usize>,
     /// Why the step is necessary: `new`, `environment.MODE: a → b`, `not in the file`.
     pub reason: Reason,
+}
+
+impl From<hoist_hosts::ResourceChange> for Step {
+    fn from(resource: hoist_hosts::ResourceChange) -> Step {
+        Step {
+            reason: resource.why.clone(),
+            action: Action::ChangeResource { resource },
+            after: Vec::new(),
+        }
+    }
 }
 
 /// A message that is printed once with the plan.

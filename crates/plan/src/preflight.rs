@@ -16,6 +16,7 @@ mod ports;
 mod replicas;
 pub mod requirements;
 mod subnets;
+mod volume_drivers;
 
 pub use error::PreflightError;
 
@@ -45,6 +46,7 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec
         let mut found: Vec<PlanError> = external::check(builder, service, as_containers);
         let others = [
             names::check(service),
+            volume_drivers::check(builder, service, as_containers),
             networks::check(builder, service, as_containers),
             placeholders::check(builder, service, as_containers),
             ports::check(builder, service, as_containers),

@@ -160,6 +160,7 @@ fn isolated(name: &str, operator: &Operator) -> Operator {
         clouds: CloudInputs {
             variables: Default::default(),
             directory: state.clone(),
+            ask_password: None,
         },
         state,
         adopt: false,

@@ -195,6 +195,10 @@ impl Twin {
     fn replace_volumes(&mut self) {
         let project = &mut self.project;
         for service in project.services.values_mut() {
+            service
+                .deploy
+                .constraints
+                .retain(|text| hoist_compose::model::cinder::of_constraint(text).is_none());
             for mount in &mut service.mounts {
                 match &mut mount.kind {
                     // A local volume would pin the service, which the real one is not.

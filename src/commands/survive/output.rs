@@ -102,6 +102,7 @@ fn effect(finding: &Finding) -> String {
             let why = match cause {
                 Cause::NoQuorum => "Swarm replaces nothing without a quorum",
                 Cause::Pinned => "its volumes pin it to the host",
+                Cause::CloudVolume => "its Cinder volume outlives the host, and moves with the next `hoist up`",
                 Cause::NoEligibleHost => "no other host is eligible",
                 Cause::NoCapacity if most == before => "the others may not fit",
                 Cause::NoCapacity => "the others do not fit",
@@ -125,7 +126,7 @@ fn effect(finding: &Finding) -> String {
 fn cure(cure: &Cure) -> String {
     match cure {
         Cure::ShareVolume { volume } => format!(
-            "replace volume `{volume}` with one on a network file system (`driver_opts: {{type: nfs}}`) or of a volume plugin, and copy its data there"
+            "replace volume `{volume}` with one on a network file system (`driver_opts: {{type: nfs}}`), on Cinder or of a volume plugin, and copy its data there"
         ),
         Cure::Restart { service } => format!("give `{service}` the restart policy `on-failure` or `any`"),
         Cure::Replicas { service, replicas } => format!("set `deploy.replicas: {replicas}` for `{service}`"),
@@ -200,6 +201,7 @@ fn effect_json(finding: &Finding) -> Value {
             let cause = match cause {
                 Cause::NoQuorum => "quorum",
                 Cause::Pinned => "volume",
+                Cause::CloudVolume => "cinder-volume",
                 Cause::NoEligibleHost => "constraints",
                 Cause::NoCapacity => "capacity",
                 Cause::NotRestarted => "restart-policy",

@@ -27,6 +27,7 @@ fn host(number: u32, image: &str) -> Host {
         provider: ProviderKind::Local,
         id: format!("id-{number}"),
         login: Login {
+            jump: None,
             address: format!("10.213.0.{number}"),
             port: None,
             user: None,

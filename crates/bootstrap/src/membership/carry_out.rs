@@ -166,8 +166,12 @@ impl MembershipChange<'_> {
 
     async fn observe(&self, state: &mut ChangeState) -> Result<Membership, BootstrapError> {
         let mut membership = match &self.source {
-            HostScope::ReadyHosts { absent, .. } => observe(self.pool, &self.hosts, *absent).await?,
-            HostScope::Cluster(id) => observe_known(self.pool, id, &self.hosts, &self.leaving).await,
+            HostScope::ReadyHosts { absent, ready, .. } => {
+                observe(self.pool, &self.hosts, *absent).await?.with_zones(ready)
+            }
+            HostScope::Cluster(id) => observe_known(self.pool, id, &self.hosts, &self.leaving)
+                .await
+                .with_zones(&[]),
         };
         for (member, identity) in membership.members.iter_mut().zip(&membership.identities) {
             member.leaves |= self.leaving.contains(identity.name.as_str());

@@ -20,6 +20,7 @@ pub mod recovery;
 mod rejoin;
 mod remove_host;
 mod stored_state;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -207,6 +208,7 @@ pub fn manager_change(nodes: &[ObservedNode], managers: usize) -> Option<usize> 
         own: true,
         leaves: false,
         joined_now: false,
+        zone: None,
     };
     let members: Vec<Member> = nodes.iter().map(member).collect();
     let changes = matches!(

@@ -17,6 +17,8 @@ pub struct Member {
     pub leaves: bool,
     /// Whether it has just joined. Hosts that have run for longer are promoted first.
     pub joined_now: bool,
+    /// Equal for the hosts of one availability zone. Zones with fewer managers get the next one.
+    pub zone: Option<usize>,
 }
 
 /// An engine's view of its own cluster membership (Engine API: *SwarmInfo*, `LocalNodeState`).
@@ -244,7 +246,11 @@ fn next_role(members: &[Member], managers: usize) -> Option<MembershipStep> {
 /// Returns the next promotion, if a worker can be promoted.
 fn next_promotion(members: &[Member]) -> Option<MembershipStep> {
     let able = members.iter().enumerate().filter(|(_, member)| member.can_manage());
-    let (able, _) = able.min_by_key(|(_, member)| member.joined_now)?;
+    let managers_in = |zone: Option<usize>| {
+        let working = members.iter().filter(|other| other.stays() && other.reachable());
+        working.filter(|other| other.zone == zone).count()
+    };
+    let (able, _) = able.min_by_key(|(_, member)| (managers_in(member.zone), member.joined_now))?;
     // Demote a silent manager first. With both counted, the majority would need one more reachable
     // manager.
     if let Some(silent) = silent_manager(members) {

@@ -180,6 +180,7 @@ impl Membership {
             own,
             leaves: false,
             joined_now: false,
+            zone: None,
         });
         self.identities.push(MemberIdentity {
             name: name.to_owned(),

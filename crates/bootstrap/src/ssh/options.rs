@@ -31,6 +31,7 @@ pub fn interactive(
         words.push("-t".into());
     }
     words.extend(login_options(host, known_hosts.as_deref()));
+    words.extend(jump_options(host, control_directory)?);
     if !command.is_empty() {
         // `ssh` refuses a command if its configuration has one too.
         words.extend(["-o".into(), "RemoteCommand=none".into()]);
@@ -87,6 +88,29 @@ pub async fn route(host: &Host) -> Route {
         address: setting("hostname ").unwrap_or(&host.login.address).to_owned(),
         is_indirect: setting("proxyjump ").or(setting("proxycommand ")).is_some(),
     }
+}
+
+/// Returns the options that lead through the jump host of a login. `ProxyJump` would use neither its
+/// pinned key nor its identity file.
+pub(crate) fn jump_options(host: &Host, folder: &Path) -> std::io::Result<Vec<OsString>> {
+    let Some(jump) = &host.login.jump else {
+        return Ok(Vec::new());
+    };
+    let jump = jump
+        .host()
+        .ok_or_else(|| std::io::Error::other("its bastion does not run"))?;
+    let known_hosts = pinned_key(&jump)
+        .map(|key| write_known_hosts(folder, &jump, key))
+        .transpose()?;
+    let options = login_options(&jump, known_hosts.as_deref()).into_iter();
+    let words = options
+        .map(|word| word.to_string_lossy().into_owned())
+        .chain(["--".to_owned(), jump.login.address]);
+    let quoted = shlex::try_join(Vec::from_iter(words).iter().map(String::as_str)).map_err(std::io::Error::other)?;
+    // Only a connection of its own accepts a new key, because it can show the fingerprint.
+    let fixed = "-o BatchMode=yes -o RemoteCommand=none -o StrictHostKeyChecking=yes -o ConnectTimeout=10";
+    let command = format!("ProxyCommand=ssh -W '[%h]:%p' {fixed} {}", quoted.replace('%', "%%"));
+    Ok(vec!["-o".into(), command.into()])
 }
 
 /// Returns the options for the login and the host key check.

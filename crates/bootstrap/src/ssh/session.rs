@@ -23,12 +23,12 @@ use tokio::time::Instant;
 use tracing::Instrument;
 
 use super::failure::{ConnectFailure, FailureKind, classify};
-use super::options::{login_options, pinned_key, write_known_hosts};
+use super::options::{jump_options, login_options, pinned_key, write_known_hosts};
 use crate::BootstrapError;
 use crate::templates::with_variables;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{RetryPolicy, retry};
-use hoist_hosts::{Host, HostKey, ProviderKind};
+use hoist_hosts::{Host, HostKey, Jump, ProviderKind};
 
 /// Maximum number of parallel sessions. By default, sshd allows ten per connection (`MaxSessions`);
 /// forwarded channels do not count.
@@ -151,10 +151,28 @@ impl SshSession {
                 .inspect_err(|failure| tracing::debug!(reason = failure.reason, "no connection"))
         };
         let span = tracing::debug_span!("ssh", host = %host.name, address = %host.login.address);
-        let transport = retry(ATTEMPTS.within(timeout), is_temporary, connect)
-            .instrument(span)
-            .await
-            .map_err(|failure| failure.into_error(host, started.elapsed()))?;
+        let mut first = None;
+        if let Some(jump) = host.login.jump.as_ref().and_then(Jump::host)
+            && jump.provider == ProviderKind::Ssh
+        {
+            first = connect().await.ok();
+            if first.is_none() {
+                // Only a login there tells whether the jump host is the obstacle.
+                let reached = log_in(&jump, control_directory, deadline).await;
+                if let Some(failure) = reached.err().filter(|failure| failure.kind != FailureKind::NoAnswer) {
+                    return Err(failure.into_error(&jump, started.elapsed()));
+                }
+            }
+        }
+        let transport = match first {
+            Some(transport) => Ok(transport),
+            None => {
+                retry(ATTEMPTS.within(timeout), is_temporary, connect)
+                    .instrument(span)
+                    .await
+            }
+        };
+        let transport = transport.map_err(|failure| failure.into_error(host, started.elapsed()))?;
         Ok(SshSession {
             transport,
             permits: Semaphore::new(SESSIONS),
@@ -336,6 +354,10 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
             kind: FailureKind::Hopeless,
             reason: format!("cannot write the `known_hosts` file: {error}"),
         })?;
+    let jump = jump_options(host, directory.path()).map_err(|error| ConnectFailure {
+        kind: FailureKind::Hopeless,
+        reason: error.to_string(),
+    })?;
     let log = directory.path().join("log");
     let left = deadline.saturating_duration_since(Instant::now()).min(TRY_TIMEOUT);
     let left = left.max(Duration::from_secs(1));
@@ -363,6 +385,7 @@ async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant)
         .args(["-o", "StreamLocalBindUnlink=yes", "-o", "ClearAllForwardings=yes"])
         .args(["-o", "RemoteCommand=none"])
         .args(login_options(host, known_hosts.as_deref()))
+        .args(jump)
         .arg("--")
         .arg(&host.login.address);
     let ended = tokio::time::timeout(left + Duration::from_secs(2), ssh.status()).await;

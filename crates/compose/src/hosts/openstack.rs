@@ -7,8 +7,8 @@ use indexmap::IndexMap;
 
 use crate::findings::Findings;
 use crate::model::{
-    BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy, NewNetwork,
-    Openstack, ServerGroup, ServerGroupPolicy,
+    Bastion, BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy,
+    NewNetwork, Openstack, ServerGroup, ServerGroupPolicy,
 };
 use crate::paths::Base;
 use crate::tree::{Mapping, Node, Value};
@@ -52,6 +52,7 @@ fn merge_defaults(defaults: &Mapping, own: &mut Mapping) {
 pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openstack {
     let mut reader = SettingsReader { node, base, findings };
     let usual = Openstack::default();
+    let floating = node.get("floating_ip");
     Openstack {
         cloud: reader.text("cloud"),
         region: reader.text("region"),
@@ -66,6 +67,7 @@ pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openst
         image: reader.reference("image"),
         flavor: reader.reference("flavor"),
         availability_zone: reader.text("availability_zone"),
+        zones: reader.zones(),
         server_group: reader.server_group(),
         boot_volume: reader.boot_volume(),
         root_disk: reader.number("root_disk", 1, i128::from(u32::MAX)),
@@ -79,6 +81,11 @@ pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openst
         port: reader.number("port", 1, 65_535).unwrap_or(usual.port),
         network: reader.network(),
         floating_ip: reader.floating_ip(),
+        floating_addresses: floating
+            .map(|node| reader.addresses(node, "addresses"))
+            .unwrap_or_default(),
+        keep_floating_ips: floating.and_then(|node| node.get("keep")).is_some_and(Node::is_true),
+        bastion: reader.bastion(),
         ip_version: match reader.number::<u8>("ip_version", 4, 6) {
             Some(4) => Some(IpVersion::V4),
             Some(6) => Some(IpVersion::V6),
@@ -154,6 +161,26 @@ impl SettingsReader<'_> {
         let list = self.node.get(key).and_then(Node::as_list).unwrap_or_default();
         let read = |node| reference(node, key, self.findings);
         list.iter().filter_map(read).collect()
+    }
+
+    fn zones(&self) -> Vec<String> {
+        let list = self.node.get("availability_zone").and_then(Node::as_list);
+        list.unwrap_or_default().iter().filter_map(Node::scalar_text).collect()
+    }
+
+    fn bastion(&mut self) -> Option<Bastion> {
+        let node = self.node.get("bastion")?;
+        let parsed = match node.scalar_text()?.as_str() {
+            "false" | "" => return None,
+            "true" => return Some(Bastion::FirstHost),
+            line => super::ssh::parse_ssh(line),
+        };
+        let hint = "write `[USER@]HOST[:PORT]`, or `true` for the first host of the pool".to_owned();
+        let report = |why| {
+            self.findings
+                .error_hint(format!("invalid `bastion`: {why}"), &node.place, Some(hint))
+        };
+        parsed.map_err(report).ok().map(Bastion::Existing)
     }
 
     fn server_group(&mut self) -> Option<ServerGroup> {
@@ -256,7 +283,7 @@ impl SettingsReader<'_> {
         NewNetwork {
             name: node.get("name").and_then(Node::as_text).map(str::to_owned),
             cidr: self.cidr(node).unwrap_or(USUAL_NETWORK),
-            dns: self.addresses(node),
+            dns: self.addresses(node, "dns"),
             router: self.router(node),
         }
     }
@@ -281,14 +308,14 @@ impl SettingsReader<'_> {
         cidr
     }
 
-    fn addresses(&mut self, network: &Node) -> Vec<IpAddr> {
+    fn addresses(&mut self, parent: &Node, key: &str) -> Vec<IpAddr> {
         let mut addresses = Vec::new();
-        for node in network.get("dns").and_then(Node::as_list).unwrap_or_default() {
+        for node in parent.get(key).and_then(Node::as_list).unwrap_or_default() {
             let Some(text) = node.as_text() else { continue };
             match text.parse() {
                 Ok(address) => addresses.push(address),
                 Err(_) => {
-                    let message = format!("an entry of `dns` must be an IP address, not `{text}`");
+                    let message = format!("an entry of `{key}` must be an IP address, not `{text}`");
                     self.findings.error(message, &node.place);
                 }
             }
@@ -342,7 +369,17 @@ impl SettingsReader<'_> {
                     let message = "`floating_ip` requires IPv4, but `ip_version` is 6";
                     self.findings.error_hint(message, &node.place, Some(hint));
                 }
-                reference(node, "floating_ip", self.findings).map_or(FloatingIp::Unset, FloatingIp::From)
+                let network = match node.get("network") {
+                    Some(network) if name_or_id(node).is_none() => network,
+                    None if node.get("addresses").or(node.get("keep")).is_none() => node,
+                    _ => {
+                        let hint = "write `{network: NAME, addresses: […], keep: true}`".to_owned();
+                        let message = "this form of `floating_ip` needs `network`, and neither `name` nor `id`";
+                        self.findings.error_hint(message, &node.place, Some(hint));
+                        return FloatingIp::Unset;
+                    }
+                };
+                reference(network, "floating_ip", self.findings).map_or(FloatingIp::Unset, FloatingIp::From)
             }
         }
     }

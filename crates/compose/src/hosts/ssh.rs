@@ -72,7 +72,7 @@ fn long_ssh(item: &Node, base: &Base<'_>, findings: &mut Findings) -> Option<Ssh
 }
 
 /// Parses `[USER@]HOST[:PORT]`. The caller sets `number`.
-fn parse_ssh(line: &str) -> Result<SshHost, String> {
+pub fn parse_ssh(line: &str) -> Result<SshHost, String> {
     let (user, rest) = match line.rsplit_once('@') {
         Some((user, rest)) => {
             check_user(user)?;

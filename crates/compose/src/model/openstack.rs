@@ -28,10 +28,12 @@ pub struct Openstack {
     pub flavor: Option<CloudName>,
     /// `None`: the cloud selects one.
     pub availability_zone: Option<String>,
+    /// The zones to spread the hosts over, if `availability_zone` is a list.
+    pub zones: Vec<String>,
     /// Whether servers run on the same or on different machines of the cloud. `None`: the cloud
     /// decides.
     pub server_group: Option<ServerGroup>,
-    /// `None`: servers boot from the disk of the flavor.
+    /// `None`: servers boot from the disk of the flavor, if it has one.
     pub boot_volume: Option<BootVolume>,
     /// The minimum size of the root disk in GiB. Applies to the flavor, or to a boot volume without
     /// a size.
@@ -53,11 +55,17 @@ pub struct Openstack {
     pub user: Option<String>,
     /// The SSH port. The default is 22.
     pub port: u16,
+    /// `None`: the operator connects to each server itself.
+    pub bastion: Option<Bastion>,
 
     /// `None`: the only network that is available to the project.
     pub network: Option<CloudNetwork>,
     /// Whether hosts get floating IPs, and from which network.
     pub floating_ip: FloatingIp,
+    /// `floating_ip.addresses`: existing addresses that hosts get first. They are never released.
+    pub floating_addresses: Vec<IpAddr>,
+    /// `floating_ip.keep`: whether the addresses that Hoist allocates outlive their hosts.
+    pub keep_floating_ips: bool,
     /// The IP version for SSH and the Docker API if a server has addresses of both. `None`: IPv4.
     pub ip_version: Option<IpVersion>,
     /// `None`: the setting of the network. Security groups need port security.
@@ -93,6 +101,10 @@ impl Default for Openstack {
             private_key_file: None,
             user: None,
             port: 22,
+            zones: Vec::new(),
+            bastion: None,
+            floating_addresses: Vec::new(),
+            keep_floating_ips: false,
             network: None,
             floating_ip: FloatingIp::Unset,
             ip_version: None,
@@ -102,6 +114,18 @@ impl Default for Openstack {
             publish_to: Cidr::any(),
         }
     }
+}
+
+/// The label of a host with its zone, if `availability_zone` is a list.
+pub const ZONE_LABEL: &str = "zone";
+
+/// The machine through which SSH and the Docker API reach the servers.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Bastion {
+    /// `true`: host 1 of the first OpenStack group.
+    FirstHost,
+    /// A jump host that Hoist does not manage.
+    Existing(super::SshHost),
 }
 
 /// A reference to an existing resource of the cloud.
@@ -178,7 +202,7 @@ impl ServerGroupPolicy {
 /// A volume that a server boots from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BootVolume {
-    /// The size in GiB. `None`: the value of `root_disk`, or the size that the image requires.
+    /// The size in GiB. `None`: the value of `root_disk`, or a size that suits flavor and image.
     pub size: Option<u32>,
     /// `type`: a volume type of the cloud. `None`: its default.
     pub kind: Option<String>,

@@ -34,16 +34,19 @@ pub struct Volume {
     pub labels: IndexMap<String, String>,
     /// `x-shared`: whether several replicas are meant to write to the volume.
     pub shared: bool,
+    /// What `driver: cinder` asks of the cloud. The other fields then say how engines mount it.
+    pub cinder: Option<super::cinder::CinderVolume>,
 }
 
 impl Volume {
     /// Returns whether the data is on a single host. Services that use the volume must stay there.
     ///
     /// This is the case for the driver `local`, also if it binds a folder (`o: bind`) or mounts a
-    /// block device or a `tmpfs`, but not if it mounts a network file system.
+    /// block device or a `tmpfs`, but not if it mounts a network file system or a Cinder volume.
     pub fn is_local(&self) -> bool {
         let file_system = self.driver_opts.get("type").map(String::as_str);
         self.driver.as_deref().unwrap_or("local") == "local"
+            && !super::cinder::is_device(self.driver_opts.get("device"))
             && !file_system.is_some_and(|name| NETWORK_FILE_SYSTEMS.contains(&name))
     }
 }

@@ -128,8 +128,11 @@ impl<'g> Decoder<'g> {
         };
         self.overriding += usize::from(tag.is_some());
         let value = match &raw.content {
+            Content::Scalar(text) if self.keys == KeyTypes::Version1_1 && raw.tag.is_none() => {
+                Ok(super::version_1_1::plain(text))
+            }
             Content::Scalar(text) => match scalar::resolve(raw.tag.as_deref(), text) {
-                Ok(Value::Timestamp(_)) if self.keys == KeyTypes::Scalars => Ok(Value::Text(text.clone())),
+                Ok(Value::Timestamp(_)) if self.keys != KeyTypes::Texts => Ok(Value::Text(text.clone())),
                 resolved => resolved.map_err(|found| self.error(found, raw).into()),
             },
             Content::List(items) => self.list(items),
@@ -389,7 +392,7 @@ impl<'g> Decoder<'g> {
             Value::Text(name) => Ok(Some(name)),
             Value::Null if merging => Ok(None),
             Value::Null => Err(self.no_key(&Value::Null, text, key, value)),
-            _ if merging || self.keys == KeyTypes::Scalars => Ok(Some(text.clone())),
+            _ if merging || self.keys != KeyTypes::Texts => Ok(Some(text.clone())),
             other => Err(self.no_key(&other, text, key, value)),
         }
     }

@@ -61,7 +61,7 @@ pub fn tag_of(value: &Value) -> &'static str {
     }
 }
 
-fn plain(text: &str) -> Value {
+pub fn plain(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => return Value::Null,
         "true" | "True" | "TRUE" => return Value::Bool(true),

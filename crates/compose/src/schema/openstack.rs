@@ -19,7 +19,7 @@ const OPENSTACK: Object = closed(&[
     // Servers.
     key("image", REFERENCE),
     key("flavor", REFERENCE),
-    key("availability_zone", TEXT),
+    key("availability_zone", Either(&[TEXT, DISTINCT_TEXTS])),
     key("server_group", Either(&[POLICY, In(&REFERENCE_LONG)])),
     key("boot_volume", In(&BOOT_VOLUME)),
     key("root_disk", INTEGER),
@@ -32,9 +32,10 @@ const OPENSTACK: Object = closed(&[
     key("private_key_file", TEXT),
     key("user", TEXT),
     key("port", INTEGER),
+    key("bastion", SCALAR),
     // Network access.
     key("network", Either(&[TEXT, In(&NETWORK)])),
-    key("floating_ip", Either(&[FALSE, REFERENCE])),
+    key("floating_ip", Either(&[FALSE, TEXT, In(&FLOATING_IP)])),
     key("ip_version", INTEGER),
     key("port_security", BOOLEAN),
     key("security_groups", List(&REFERENCE)),
@@ -59,6 +60,15 @@ const NETWORK: Object = closed(&[
     key("cidr", TEXT),
     key("dns", TEXTS),
     key("router", Either(&[FALSE, TEXT, In(&ROUTER)])),
+]);
+
+const FLOATING_IP: Object = closed(&[
+    key("network", REFERENCE),
+    key("addresses", DISTINCT_TEXTS),
+    key("keep", BOOLEAN),
+    // The same as in `network`.
+    key("name", TEXT),
+    key("id", TEXT),
 ]);
 
 const ROUTER: Object = closed(&[key("name", TEXT), key("id", TEXT), key("external", REFERENCE)]);

@@ -44,6 +44,7 @@ pub fn volume(node: &Node) -> Volume {
         driver_opts: text_map(node, "driver_opts"),
         labels: text_map(node, "labels"),
         shared: text(node, "x-shared").as_deref() == Some("true"),
+        cinder: None,
     }
 }
 

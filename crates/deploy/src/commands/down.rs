@@ -9,6 +9,7 @@ use std::time::Instant;
 pub use images::RemovedImages;
 
 use super::history;
+use crate::cloud_volumes::removal::VolumeRemoval;
 use crate::data;
 use crate::error::DeployError;
 use crate::event::Event;
@@ -25,7 +26,7 @@ use crate::steps::{hooks, mirror, stop_timeout};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Observation, labels, observe};
+use hoist_engine::{Engines, Observation, labels, observe};
 use hoist_hosts::{Host, ProviderKind};
 use hoist_plan::{self as plan, Action, Note, Plan, Step};
 
@@ -79,6 +80,7 @@ async fn remove(
     let mut all_goes = true;
     let mut ports = ports::usage(&Observation::default(), ports::Ports::new());
     let mut hooks_outcome = Ok(());
+    let mut volumes = VolumeRemoval::of(project, &Observation::default(), &options.what);
     let mut changes = match lock.reach(project, operator).await {
         Ok(pool) => {
             let removal = prepare(project, operator, &pool, &options).await?;
@@ -103,7 +105,12 @@ async fn remove(
             let steps = execute::execute(&removal.plan, &context);
             let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
             replicas.retain(|replica| options.what.is_chosen(replica.service()));
-            let changes = stop_timeout::during(&context, replicas, options.what.timeout, steps).await?;
+            let mut changes = stop_timeout::during(&context, replicas, options.what.timeout, steps).await?;
+            volumes = VolumeRemoval::of(project, &removal.observed, &options.what);
+            // Hosts that are deleted give up their volumes also if they do not answer.
+            if let Some(volumes) = volumes.take_if(|_| !(options.hosts && options.force)) {
+                changes += Box::pin(volumes.run(operator, &pool.engines, false)).await?.len();
+            }
             hooks_outcome = hooks::check_pre_stop(&context);
             if all_goes {
                 let is_deleted = |host: &&Host| {
@@ -151,6 +158,9 @@ async fn remove(
         lock.leave_to_the_cluster().await;
         changes += remove_hosts::remove_hosts(project, operator, options.force, Some(&project.name)).await?;
     }
+    if let Some(volumes) = volumes {
+        changes += Box::pin(volumes.run(operator, &no_engines(), false)).await?.len();
+    }
     operator.events.emit(Event::Finished {
         command: "down",
         project: project.name.clone(),
@@ -171,16 +181,32 @@ pub fn plan<'a>(
     options: &'a DownOptions,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
+        let of_volumes = |observed: &Observation, engines: Engines| {
+            let volumes = VolumeRemoval::of(project, observed, &options.what);
+            async move {
+                let Some(volumes) = volumes else { return Ok(Vec::new()) };
+                let changes = Box::pin(volumes.run(operator, &engines, true)).await?;
+                Ok::<_, DeployError>(changes.into_iter().map(Step::from).collect())
+            }
+        };
         let pool = match pool::reached(project, operator).await {
-            Err(DeployError::NoHosts { .. }) => return Ok(Plan::default()),
+            Err(DeployError::NoHosts { .. }) => {
+                let steps = of_volumes(&Observation::default(), no_engines()).await?;
+                return Ok(Plan {
+                    steps,
+                    ..Plan::default()
+                });
+            }
             other => other?,
         };
         let ProjectRemoval {
             mut plan,
             images,
             losses,
+            observed,
             ..
         } = prepare(project, operator, &pool, options).await?;
+        plan.steps.extend(of_volumes(&observed, pool.engines.clone()).await?);
         let images = images
             .iter()
             .map(|image| format!("image `{image}` is removed, unless it is still in use"));
@@ -200,6 +226,13 @@ pub fn plan<'a>(
             }));
         Ok(plan)
     })
+}
+
+fn no_engines() -> Engines {
+    Engines {
+        manager: None,
+        hosts: [].into(),
+    }
 }
 
 /// The resources that `down` removes.

@@ -107,6 +107,13 @@ async fn remove_with_lock(
             pool: project.pool.name.clone(),
         });
     }
+    if let Some(host) = hoist_hosts::groups::bastion(&project.hosts).filter(|own| names.contains(own)) {
+        return Err(DeployError::Cluster(bootstrap::BootstrapError::Obstacle {
+            host,
+            reason: "it is the bastion, through which the other hosts are reached".to_owned(),
+            hint: "set another `bastion` first".to_owned(),
+        }));
+    }
     firewall::check_mentioned(project, &survey.nodes)?;
     let data = survey.data(project, operator).of(&named).await;
     let objections: Vec<(String, String)> = (named.iter())

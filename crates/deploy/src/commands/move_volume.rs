@@ -10,6 +10,7 @@
 //! the new one is created again. With it, the new copy is valid. If a step before the marker fails,
 //! the services start on the old host again.
 
+mod attaching;
 mod checks;
 mod copying;
 mod records;
@@ -109,6 +110,9 @@ impl Planner for Moving<'_> {
     }
 
     async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeMove>, DeployError> {
+        if let Some(name) = attaching::volume(&session.project, self.volume) {
+            return Box::pin(attaching::plan(session, observed, name, self.to)).await;
+        }
         let context = session.step_context();
         let marks = context.manager()?.configs(&[labels::MOVED_VOLUME]).await?;
         let moving = volume_move::volume_move(&session.project, observed, &marks, self.volume, self.to);
@@ -140,6 +144,9 @@ impl Planner for Moving<'_> {
         observed: &Observation,
         planned: &VolumeMove,
     ) -> Result<usize, DeployError> {
+        if attaching::volume(&session.project, self.volume).is_some() {
+            return Box::pin(attaching::move_containers(session, observed, planned)).await;
+        }
         Box::pin(change(session, observed, planned)).await
     }
 

@@ -183,6 +183,7 @@ mod tests {
 
     fn host(name: &str, running: bool) -> Host {
         let login = hoist_hosts::Login {
+            jump: None,
             address: "10.0.0.5".to_owned(),
             port: None,
             user: None,

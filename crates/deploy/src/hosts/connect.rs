@@ -1,6 +1,7 @@
 //! Creates and bootstraps hosts concurrently, and joins them to the cluster. One failed host does
 //! not stop the others.
 
+mod server_login;
 mod unreached;
 
 use std::time::Duration;
@@ -25,7 +26,7 @@ use hoist_engine::observation::ObservedNode;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
 use hoist_engine::{Engine, EngineError, Engines, SwarmState};
 use hoist_hosts::providers::Providers;
-use hoist_hosts::{CreateProgress, Host, HostRequest};
+use hoist_hosts::{CreateProgress, Host, HostRequest, Provider};
 use hoist_plan::operations::host_updates;
 
 /// Time limit for a node to rejoin its cluster. With a running engine, it takes much less.
@@ -83,6 +84,16 @@ impl<'a> HostChangeContext<'a> {
             ..
         } = *self;
         let settings = settings(project, operator);
+        let bastion = hoist_hosts::groups::bastion(&project.hosts);
+        if let Some((request, cloud)) = create
+            .iter()
+            .find(|new| Some(&new.name) == bastion.as_ref())
+            .zip(self.providers.cloud())
+        {
+            // The time limit of SSH to the other hosts must not run while their bastion is built.
+            let report = |progress| operator.report_host(&request.name, HostProgress::Create(progress));
+            cloud.create(request, &report).await.map_err(DeployError::Provider)?;
+        }
         firewall::admit(project, operator, &existing.iter().collect::<Vec<_>>(), &[]).await;
         let existing = existing.into_iter().map(DesiredHost::Existing);
         let all: Vec<DesiredHost> = existing.chain(create.into_iter().map(DesiredHost::Missing)).collect();
@@ -323,6 +334,7 @@ impl<'a> HostChangeContext<'a> {
             DesiredHost::Missing(request) => request.name.clone(),
         };
         let report_progress = |progress| operator.report_host(&name, progress);
+        let mut created = None;
         let steps = async {
             let host = match wanted {
                 DesiredHost::Existing(host) => host,
@@ -333,6 +345,7 @@ impl<'a> HostChangeContext<'a> {
                         .await?
                 }
             };
+            created = Some(host.clone());
             let host = Box::pin(protection::before_bootstrap(project, operator, providers, host)).await?;
             let report_progress = |progress| self::report_progress(operator, &name, progress);
             let prepared = match self.all_at_once {
@@ -348,7 +361,13 @@ impl<'a> HostChangeContext<'a> {
             Ok::<_, HostFailureCause>((host, prepared))
         };
         let span = tracing::debug_span!("host", %name);
-        steps.instrument(span).await.map_err(|error| {
+        let outcome = match (steps.instrument(span).await, created) {
+            (Err(HostFailureCause::Bootstrap(error)), Some(host)) => {
+                Err(Box::pin(server_login::explain(providers, &host, error)).await)
+            }
+            (outcome, _) => outcome,
+        };
+        outcome.map_err(|error| {
             report_progress(HostProgress::Failed {
                 reason: cause_chain(&error),
             });

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
-use super::drain_host::{Purpose, activate, close, drain};
+use super::drain_host::{Purpose, activate, close, drain, plan_drain};
 use super::trust;
+use crate::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::operator::Operator;
@@ -50,6 +51,21 @@ pub fn decommission<'a>(
             Some(manager) => manager.nodes().await?,
             None => Vec::new(),
         };
+        let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
+        let stranded = match removal {
+            ProviderRemoval::Host => Stranded::Fails,
+            ProviderRemoval::Machine => Stranded::Waits,
+        };
+        if let Some(failure) = lack_of_capacity(&names, &nodes, engines, removal).await? {
+            return Ok(vec![failure]);
+        }
+        Evacuation {
+            operator,
+            providers: Some(providers),
+            engines,
+        }
+        .leave(&names, stranded)
+        .await?;
         let leaving = hosts
             .iter()
             .filter_map(|host| ObservedNode::of_host(&nodes, &host.name));
@@ -84,6 +100,32 @@ pub fn decommission<'a>(
         }
         Ok(failed)
     })
+}
+
+/// Finds out before any replica stops that a host cannot be replaced.
+async fn lack_of_capacity(
+    hosts: &[&str],
+    nodes: &[ObservedNode],
+    engines: &Engines,
+    removal: ProviderRemoval,
+) -> Result<Option<HostFailure>, DeployError> {
+    let (ProviderRemoval::Machine, Some(manager), [host]) = (removal, &engines.manager, hosts) else {
+        return Ok(None);
+    };
+    let moves = plan_drain(host, nodes, engines, manager).await?.moves;
+    Ok(moves.iter().find_map(|one| {
+        let error = HostFailureCause::ReplicasDoNotFit {
+            host: (*host).to_owned(),
+            service: one.service.clone(),
+            running: one.running.saturating_sub(one.here),
+            wanted: one.replicas,
+            reason: one.lack_of_capacity()?.clone(),
+        };
+        Some(HostFailure {
+            host: (*host).to_owned(),
+            error,
+        })
+    }))
 }
 
 async fn one(

@@ -13,13 +13,16 @@
 //!
 //! Does not take hosts out of the cluster and does not move containers or data.
 
+mod replacements;
 mod replicas;
 
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+pub(crate) use replacements::until_running;
+use replacements::{StartFailure, start_replacements, wait_elsewhere};
 pub use replicas::lower;
-use replicas::{change_replicas, put_numbers_back};
+use replicas::put_numbers_back;
 use tokio::time::Instant;
 
 use super::serving;
@@ -43,8 +46,6 @@ use hoist_plan::swarm::replicas::Replicas;
 const INTERVAL: Duration = Duration::from_millis(200);
 /// Time after which a replica that Swarm has not scheduled counts as unschedulable.
 const PENDING_LIMIT: Duration = Duration::from_secs(10);
-/// Number of new replicas that may fail before the drain gives up.
-const FAILURES: usize = 3;
 /// How long an interrupted drain waits for replicas that are still starting.
 const LAST_MOMENT: Duration = Duration::from_secs(5);
 const PING_LIMIT: Duration = Duration::from_secs(2);
@@ -163,7 +164,7 @@ pub fn drain<'a>(
             // might run.
             let come = moves
                 .iter()
-                .map(|one| wait_elsewhere(manager, &node.id, one, one.running, operator));
+                .map(|one| wait_elsewhere(manager, &node.id, &one.id, one.running, operator));
             let _ = tokio::time::timeout(LAST_MOMENT, join_all(come)).await;
         }
         if interrupted || !broken.is_empty() {
@@ -192,7 +193,7 @@ pub fn drain<'a>(
         // replicas from the hosts that have the most, whether they run or not.
         let all_run = ahead
             .iter()
-            .map(|one| wait_elsewhere(manager, &node.id, one, one.running + one.here, operator));
+            .map(|one| wait_elsewhere(manager, &node.id, &one.id, one.running + one.here, operator));
         let _ = interruptible(&operator.interrupt, join_all(all_run)).await;
         put_numbers_back(manager).await.map_err(draining_it)?;
         wait_until_empty(host, manager, &node.id, operator).await?;
@@ -308,74 +309,6 @@ fn warn_of_gap(host: &str, service: &str, reason: &str, operator: &Operator) {
         message: format!("service {service} stops on `{host}` before its replicas run on other hosts: {reason}"),
         hint: None,
     });
-}
-
-/// Starts as many additional replicas elsewhere as run on the node, and waits until they run.
-async fn start_replacements(
-    manager: &Engine,
-    node: &str,
-    one: &ServiceMove,
-    operator: &Operator,
-) -> Result<(), StartFailure> {
-    let more = one.replicas + one.here;
-    let changed = change_replicas(manager, &one.id, |_| Some((more, Some(one.replicas)))).await;
-    changed.map_err(|error| StartFailure::Broken(error.to_string()))?;
-    wait_elsewhere(manager, node, one, one.running, operator).await
-}
-
-/// Waits until `wanted` replicas run on other nodes. Fails with the reason why they do not.
-async fn wait_elsewhere(
-    manager: &Engine,
-    node: &str,
-    one: &ServiceMove,
-    wanted: u64,
-    operator: &Operator,
-) -> Result<(), StartFailure> {
-    let began = Instant::now();
-    let before = manager.tasks_of(&[&one.id]).await;
-    let before = before.map_err(|error| StartFailure::Broken(error.to_string()))?;
-    let before = &before;
-    let waited = wait_until(operator.service_timeout, INTERVAL, || async {
-        let tasks = manager.tasks_of(&[&one.id]).await?;
-        let elsewhere = tasks
-            .iter()
-            .filter(|task| task.desired_state <= TaskState::Running)
-            .filter(|task| task.state == TaskState::Running && task.node_id.as_deref() != Some(node))
-            .count() as u64;
-        let completed = Replicas::of(&ServiceSpec::default(), &tasks).completed;
-        if elsewhere + completed >= wanted {
-            return Ok(Waiting::Ready(Ok(())));
-        }
-        let fails = |task: &&ObservedTask| {
-            matches!(task.state, TaskState::Failed | TaskState::Rejected) && !before.iter().any(|old| old.id == task.id)
-        };
-        if let Some(last) = tasks.iter().filter(fails).nth(FAILURES - 1) {
-            let reason = last
-                .error
-                .clone()
-                .unwrap_or_else(|| "its replicas exit immediately".to_owned());
-            return Ok(Waiting::Ready(Err(StartFailure::Broken(reason))));
-        }
-        Ok::<_, EngineError>(match placement_error(&tasks) {
-            Some(reason) if began.elapsed() > PENDING_LIMIT => {
-                Waiting::Ready(Err(StartFailure::Unschedulable(reason.to_owned())))
-            }
-            _ => Waiting::Pending(format!("{elsewhere} of {wanted} replicas run on other hosts")),
-        })
-    });
-    match waited.await {
-        Ok(outcome) => outcome,
-        Err(WaitError::Failed(error)) => Err(StartFailure::Broken(error.to_string())),
-        Err(timed_out @ WaitError::TimedOut { .. }) => Err(StartFailure::Broken(timed_out.to_string())),
-    }
-}
-
-/// The reason why replicas do not start.
-enum StartFailure {
-    /// The cluster finds no host for more of them.
-    Unschedulable(String),
-    /// They are created but do not run.
-    Broken(String),
 }
 
 /// Copies images from this host to the other hosts. A new host lacks images that were sent from the

@@ -36,8 +36,12 @@ impl<'a> DesiredRules<'a> {
         let networks = |cidrs: &[Cidr]| cidrs.iter().map(|cidr| (cidr.network(), cidr.prefix)).collect();
         let private = hosts.iter().filter_map(|host| host.private_address.as_ref());
         let addresses = nodes.iter().map(|node| &node.address).chain(private);
+        let bastion = hoist_hosts::groups::bastion(&project.hosts);
+        let bastion = hosts.iter().find(|host| Some(&host.name) == bastion.as_ref());
+        let mut allow = file.allow.clone();
+        allow.extend(bastion.and_then(|host| Cidr::parse(host.private_address.as_ref()?)));
         let sources = (file.enabled == Some(true)).then(|| Sources {
-            allow: networks(&file.allow),
+            allow: networks(&allow),
             publish_to: networks(&file.publish_to.clone().unwrap_or_else(Cidr::any)),
             hosts: addresses.filter_map(|address| address.parse().ok()).collect(),
         });

@@ -8,6 +8,7 @@ use super::decommission::{ProviderRemoval, decommission, settle_managers};
 use super::drain_host;
 use super::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
 use super::{firewall, protection, resources, serving, trust, update_hosts};
+use crate::cloud_volumes::evacuation::{self, Evacuation, Stranded};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
@@ -128,11 +129,16 @@ async fn change_with_lock(
     .await?;
     // This comes first, because a missing rule or address may be why the cluster has no leader.
     let changes = survey.host_changes(options.replace);
-    let updated = resources::update(project, operator, &survey.providers, &changes).await?;
-    let again = match updated.done > 0 && !survey.existing.is_empty() {
+    let mut updated = resources::update(project, operator, &survey.providers, &changes).await?;
+    let mut again = match updated.done > 0 && !survey.existing.is_empty() {
         true => Some(survey.again(project, operator).await?),
         false => None,
     };
+    let rescued = Box::pin(evacuation::rescue(operator, again.as_ref().unwrap_or(survey))).await?;
+    if rescued > 0 {
+        updated.planned += rescued;
+        again = Some(survey.again(project, operator).await?);
+    }
     let survey = again.as_ref().unwrap_or(survey);
     survey.check_leader(project)?;
     report_differences(survey, operator, options.replace);
@@ -323,6 +329,12 @@ async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: 
         if !complete {
             break;
         }
+        let volumes = Evacuation {
+            operator: work.operator,
+            providers: Some(work.providers),
+            engines: &pool.engines,
+        };
+        Box::pin(volumes.move_volumes(&[], Stranded::Stays)).await?;
         if let Some(node) = ObservedNode::of_host(&pool.nodes, &host.name) {
             serving::restore(node, &pool.engines, work.operator).await?;
         }

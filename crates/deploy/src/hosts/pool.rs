@@ -313,10 +313,11 @@ impl PoolSurvey {
     /// A provider cannot list its resources.
     pub async fn plan(&self, pool: &str, replace: bool) -> Result<(Vec<Step>, Vec<Note>), DeployError> {
         let changes = self.host_changes(replace);
-        let mut resources = Vec::new();
+        let (mut resources, mut notes) = (Vec::new(), Vec::new());
         for provider in self.providers.all() {
             let found = provider.resources(pool, &changes);
             resources.extend(found.await.map_err(DeployError::Provider)?);
+            notes.extend(provider.notes().await.into_iter().map(Note::of));
         }
         let situation = HostsSituation {
             resources: &resources,
@@ -324,7 +325,7 @@ impl PoolSurvey {
         };
         Ok((
             plan::operations::hosts::steps(&situation),
-            plan::operations::hosts::notes(&situation),
+            [notes, plan::operations::hosts::notes(&situation)].concat(),
         ))
     }
 

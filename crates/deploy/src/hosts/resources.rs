@@ -76,8 +76,11 @@ fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
         ResourceAction::Change => "changed",
         ResourceAction::Remove => "removed",
     };
+    // These reasons describe the state before the change.
+    let why = Some(done.why.in_full()).filter(|why| !why.starts_with("missing") && !why.starts_with("not attached"));
+    let why = why.map(|why| format!(": {why}")).unwrap_or_default();
     operator.events.emit(Event::Note {
-        message: format!("{} `{}` {what}: {}", done.kind, done.name, done.why.in_full()),
+        message: format!("{} `{}` {what}{why}", done.kind, done.name),
         place: None,
     });
 }

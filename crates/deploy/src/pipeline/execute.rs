@@ -1,6 +1,7 @@
 //! The stage that changes a project.
 
 use super::{Planned, Planner, Run};
+use crate::cloud_volumes::of_project;
 use crate::error::DeployError;
 use crate::hosts::paths;
 use crate::session::Session;
@@ -24,8 +25,11 @@ impl Run<'_> {
         self.waits = super::verify::waits(planner.intent(), &observed);
         let work = async {
             let opened = planned.port_rules.open(session).await?;
+            let attached = Box::pin(of_project::apply(session, &plan.cloud_volumes)).await?;
             let steps = execute(plan, &session.step_context()).await?;
-            Ok::<_, DeployError>(opened + steps + planner.carry_out(session, &observed, &planned.sequence).await?)
+            Ok::<_, DeployError>(
+                opened + attached + steps + planner.carry_out(session, &observed, &planned.sequence).await?,
+            )
         };
         let counted = plan.images();
         self.changes += operator.events.phase("execute", work).await?;

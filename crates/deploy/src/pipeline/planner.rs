@@ -152,5 +152,6 @@ impl<Sequence> Planned<Sequence> {
             && self.plan.data_records.is_empty()
             && self.services.is_empty()
             && self.port_rules.is_empty()
+            && self.plan.cloud_volumes.is_empty()
     }
 }

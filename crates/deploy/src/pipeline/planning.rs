@@ -1,6 +1,9 @@
 //! The stages that decide what to do: observe and plan.
 
+use std::borrow::Cow;
+
 use super::{Hosts, Locking, Planned, Planner, Run};
+use crate::cloud_volumes::of_project::VolumeChanges;
 use crate::error::DeployError;
 
 use super::port_rules::PortRules;
@@ -10,6 +13,7 @@ use crate::state::paused_for_save;
 use crate::steps::host_paths;
 use hoist_engine::Observation;
 use hoist_plan::Note;
+use hoist_plan::operations::cloud_volumes::relabel;
 use hoist_plan::swarm::trial;
 
 impl Run<'_> {
@@ -75,7 +79,18 @@ impl Run<'_> {
         session: &Session,
         observed: &Observation,
     ) -> Result<Planned<P::Sequence>, DeployError> {
-        let mut planned = planner.plan(session, observed).await?;
+        let volumes = match planner.intent() {
+            Some(intent) => Box::pin(VolumeChanges::plan(session, observed, intent)).await?,
+            None => VolumeChanges::default(),
+        };
+        let mut after_volumes = Cow::Borrowed(observed);
+        if !volumes.changes.is_empty()
+            && let Some(cluster) = &mut after_volumes.to_mut().cluster
+        {
+            relabel(&mut cluster.nodes, &volumes.changes);
+        }
+        let mut planned = planner.plan(session, &after_volumes).await?;
+        volumes.add_to(&mut planned, session, observed);
         // A command without the lock may see the work of one that still runs.
         if planner.locking() != Locking::Never {
             let applies_file = matches!(planner.hosts(self.project), Hosts::AsInFile(_));
@@ -94,6 +109,7 @@ impl Run<'_> {
         planned: &mut Planned<Sequence>,
     ) -> Result<(), DeployError> {
         let plan = &mut planned.plan;
+        plan.put_first(plan.cloud_volumes.iter().map(|one| one.shown().into()).collect());
         planned.port_rules.show(plan);
         plan.notes.extend(planned.outages.iter().cloned().map(Note::of));
         if let Some(foreseen) = self.foreseen.take() {

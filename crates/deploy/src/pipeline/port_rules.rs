@@ -69,11 +69,8 @@ impl PortRules {
     /// Adds the changes to a plan that is only shown.
     pub(super) fn show(&self, plan: &mut Plan) {
         let step = |change: &ResourceChange, after| Step {
-            action: Action::ChangeResource {
-                resource: change.clone(),
-            },
             after,
-            reason: change.why.clone(),
+            ..change.clone().into()
         };
         plan.put_first(
             self.with(ResourceAction::Create)

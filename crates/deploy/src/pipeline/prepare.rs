@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Hosts, Locking, Planner, Run, builds};
 use crate::builders::Builders;
+use crate::cloud_volumes::of_project;
 use crate::data;
 use crate::error::DeployError;
 use crate::hosts::make_ready::{self, HostOptions};
@@ -159,6 +160,7 @@ impl Run<'_> {
         intent: Option<&Intent>,
     ) -> Result<Pool, DeployError> {
         let (project, operator, events) = (self.project, &self.operator, &self.operator.events);
+        Box::pin(of_project::check_before_hosts(project, operator, survey)).await?;
         let preparing = make_ready::make_ready_from(project, operator, Some(survey), options);
         let (pool, built) = tokio::join!(events.phase("prepare hosts", preparing), self.build(builder, intent));
         let mut pool = pool.map_err(|error| match error {

@@ -18,7 +18,9 @@ impl Session {
             host.login.address.clone_from(&route.address);
             route.is_indirect.then_some(route.address)
         }));
-        let indirect: Vec<String> = indirect.await.into_iter().flatten().collect();
+        let mut indirect: Vec<String> = indirect.await.into_iter().flatten().collect();
+        let behind_bastion = hosts.iter().filter(|host| host.login.jump.is_some());
+        indirect.extend(behind_bastion.filter_map(|host| host.private_address.clone()));
         let mut services = published::addresses(&self.project, observed, &hosts);
         for address in services.iter_mut().flat_map(|(_, addresses)| addresses) {
             // Behind a jump host, silence towards this machine says nothing.

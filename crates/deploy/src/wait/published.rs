@@ -308,6 +308,7 @@ mod tests {
             provider: ProviderKind::Openstack,
             id: "server".to_owned(),
             login: Login {
+                jump: None,
                 address: "198.51.100.7".to_owned(),
                 port: None,
                 user: None,

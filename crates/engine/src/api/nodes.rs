@@ -138,6 +138,9 @@ fn observed_node(node: models::Node) -> ObservedNode {
             resources.generic_resources.as_deref().unwrap_or_default(),
         )),
         version: node.version.and_then(|version| version.index).unwrap_or_default(),
+        volume_drivers: (engine.plugins.into_iter().flatten())
+            .filter_map(|plugin| plugin.name.filter(|_| plugin.typ.as_deref() == Some("Volume")))
+            .collect(),
         engine_labels: engine.labels.unwrap_or_default().into_iter().collect(),
     }
 }

@@ -207,6 +207,8 @@ pub struct ObservedNode {
     /// Labels from the engine's own configuration (`labels` in `daemon.json`), which placement
     /// constraints read as `engine.labels`.
     pub engine_labels: BTreeMap<String, String>,
+    /// The volume drivers of its engine; empty if it has not reported them.
+    pub volume_drivers: Vec<String>,
 }
 
 impl ObservedNode {

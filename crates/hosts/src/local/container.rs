@@ -182,6 +182,7 @@ pub fn host_of(container: &ObservedContainer, identity_file: &Path) -> Option<Ho
         provider: ProviderKind::Local,
         id: container.id.clone(),
         login: Login {
+            jump: None,
             address: address.clone(),
             port: None,
             user: Some(LOGIN_USER.into()),

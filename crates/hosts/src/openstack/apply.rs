@@ -31,10 +31,14 @@ pub struct References {
     subnet: Option<String>,
     router: Option<String>,
     security_group: Option<String>,
+    /// Whether the project has any. A cloud without them refuses the field in a port.
+    has_security_groups: bool,
     /// Ids by host group.
     pub server_groups: BTreeMap<String, String>,
     /// By host name.
     pub ports: BTreeMap<String, NeutronPort>,
+    /// The hosts with a floating IP.
+    pub floating: BTreeSet<String>,
 }
 
 impl References {
@@ -57,6 +61,8 @@ impl References {
             security_group: own_security_group(cloud_spec, observed).map(|group| group.id.clone()),
             server_groups,
             ports: difference.ports.clone(),
+            floating: difference.floating.clone(),
+            has_security_groups: !observed.refuses_security_groups || !observed.security_groups.is_empty(),
         })
     }
 }
@@ -251,6 +257,9 @@ async fn of_host(
                 .create(FLOATING_IP, host, fields(attachment), &[("port_id", port)])
                 .await?;
         }
+        HostAction::AttachNamedAddress { id } => {
+            creator.update(FLOATING_IP, id, host, &json!({"port_id": port})).await?
+        }
         HostAction::AttachFloatingIp { id } => creator.update(FLOATING_IP, id, host, &attachment).await?,
         HostAction::UpdateMetadata { server, set, remove } => {
             let (path, action) = (
@@ -281,7 +290,11 @@ fn port_body(wanted: &PortFields, known: &References) -> Map<String, Value> {
         .iter()
         .flat_map(|others| others.iter().chain(&known.security_group));
     let mut body = wanted.fields.clone();
-    body.insert("security_groups".into(), json!(groups.collect::<BTreeSet<_>>()));
+    let groups: BTreeSet<_> = groups.collect();
+    // Without any group, port security would let nothing through, so the default one stays.
+    if !groups.is_empty() || body.get("port_security_enabled") == Some(&Value::Bool(false)) {
+        body.insert("security_groups".into(), json!(groups));
+    }
     body
 }
 
@@ -293,10 +306,15 @@ async fn connect_router(creator: &ResourceCreator, name: &str, known: &Reference
     let request = CloudRequest::get(CloudService::Network, format!("subnets/{subnet}"), action.clone());
     let gateway = creator.session.call(&request).await?["subnet"]["gateway_ip"].clone();
     let port_name = mark::router_port(&creator.pool);
-    let body = fields(json!({
-        "name": port_name, "network_id": known.network, "security_groups": [],
+    let mut body = fields(json!({
+        "name": port_name, "network_id": known.network,
         "fixed_ips": [{"subnet_id": subnet, "ip_address": gateway}],
     }));
+    body.extend(
+        known
+            .has_security_groups
+            .then(|| ("security_groups".to_owned(), json!([]))),
+    );
     let port = creator
         .create(
             PORT,
@@ -391,13 +409,13 @@ async fn import_key(creator: &ResourceCreator, name: &str, public_key: &str) -> 
 /// The cloud refuses a call or does not answer.
 async fn server_group(creator: &ResourceCreator, name: &str, policy: &str) -> Result<String, CloudError> {
     let action = format!("create server group `{name}`");
-    let body = json!({"server_group": {"name": name, "policy": policy}});
+    let body = json!({"server_group": {"name": name, "policies": [policy]}});
     let find = || async {
         let request = CloudRequest::get(CloudService::Compute, "os-server-groups", action.clone());
         let all = creator.session.list(&request, "server_groups").await?;
         Ok(all
             .into_iter()
-            .find(|item| item["name"] == name && item["policy"] == policy))
+            .find(|item| item["name"] == name && item["policies"][0] == policy))
     };
     let request = CloudRequest::post(CloudService::Compute, "os-server-groups", body, action.clone());
     let created = creator.session.create(&request, find).await?;

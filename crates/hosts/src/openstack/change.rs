@@ -79,6 +79,10 @@ pub enum HostAction {
     AttachFloatingIp {
         id: String,
     },
+    /// Attaches a floating IP without marking it.
+    AttachNamedAddress {
+        id: String,
+    },
     UpdateMetadata {
         server: String,
         set: BTreeMap<String, String>,
@@ -136,7 +140,9 @@ impl CloudChange {
                 HostAction::CreatePort(_) => (ResourceAction::Create, "port"),
                 HostAction::UpdatePort(_) | HostAction::AttachPort { .. } => (ResourceAction::Change, "port"),
                 HostAction::CreateFloatingIp { .. } => (ResourceAction::Create, "floating IP"),
-                HostAction::AttachFloatingIp { .. } => (ResourceAction::Change, "floating IP"),
+                HostAction::AttachFloatingIp { .. } | HostAction::AttachNamedAddress { .. } => {
+                    (ResourceAction::Change, "floating IP")
+                }
                 HostAction::UpdateMetadata { .. } => (ResourceAction::Change, "server"),
             },
         };

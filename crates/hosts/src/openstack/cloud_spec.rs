@@ -34,6 +34,10 @@ pub struct CloudSpec {
     /// The Docker API's port, if it is used over the network.
     pub docker_port: Option<u16>,
     pub encrypt: bool,
+    /// Whether the firewall of the hosts lets no more through than `allow` and `publish_to`.
+    pub hosts_filter: bool,
+    /// The host of the pool through which the others are reached.
+    pub bastion: Option<String>,
     pub groups: IndexMap<String, Openstack>,
     /// The labels of each group, as JSON.
     pub labels: IndexMap<String, String>,
@@ -119,6 +123,8 @@ pub fn read(asked: SpecInputs<'_>) -> Result<Option<CloudSpec>, CloudError> {
         published: asked.published.to_vec(),
         docker_port: (docker.api != DockerApi::Ssh).then_some(docker.port),
         encrypt: crate::groups::wants_encryption(asked.groups, asked.pool),
+        hosts_filter: hosts_filter(asked.pool, first),
+        bastion: crate::groups::bastion(asked.groups),
         labels: (groups.keys())
             .map(|name| (name.clone(), serde_json::json!(asked.groups[name].labels).to_string()))
             .collect(),
@@ -139,6 +145,18 @@ impl CloudSpec {
         groups.any(|group| super::mark::shared_resource(&self.pool, Some(group)) == name)
     }
 
+    /// Returns whether the file names a floating IP.
+    pub fn names_address(&self, address: &str) -> bool {
+        let mut all = self.groups.values().flat_map(|settings| &settings.floating_addresses);
+        all.any(|named| named.to_string() == address)
+    }
+
+    /// Returns whether a floating IP that Hoist has allocated for a host must outlive it.
+    pub fn keeps_address(&self, host: Option<&str>, address: &str) -> bool {
+        let own = host.and_then(|host| self.groups.get(host.rsplit_once('-')?.0));
+        self.names_address(address) || own.unwrap_or(self.first()).keep_floating_ips
+    }
+
     /// Returns the IP version of the hosts' login addresses: 4 or 6.
     pub fn ip_version(&self) -> u8 {
         if self.first().ip_version == Some(IpVersion::V6) {
@@ -147,6 +165,23 @@ impl CloudSpec {
             4
         }
     }
+}
+
+fn hosts_filter(pool: &Pool, settings: &Openstack) -> bool {
+    let is_within = |inner: &[Cidr], outer: &[Cidr]| {
+        inner.iter().all(|one| {
+            outer
+                .iter()
+                .any(|other| other.prefix <= one.prefix && other.overlaps(*one))
+        })
+    };
+    let firewall = &pool.firewall;
+    firewall.enabled == Some(true)
+        && is_within(&firewall.allow, &settings.allow)
+        && is_within(
+            &firewall.publish_to.clone().unwrap_or_else(Cidr::any),
+            &settings.publish_to,
+        )
 }
 
 fn network(pool: &str, settings: &Openstack) -> NetworkSpec {
@@ -206,6 +241,7 @@ fn check_shared(first_name: &str, first: &Openstack, name: &str, other: &Opensta
         ("publish_to", first.publish_to != other.publish_to),
         ("keypair", first.keypair != other.keypair),
         ("private_key_file", first.private_key_file != other.private_key_file),
+        ("bastion", first.bastion != other.bastion),
         ("ip_version", first.ip_version != other.ip_version),
     ];
     match differs.iter().find(|(_, differs)| *differs) {
@@ -284,6 +320,7 @@ pub fn named<'a, T>(
             kind,
             name: wanted.text.clone(),
             count: found.len(),
+            ids: found.iter().map(|resource| key(resource).0.to_owned()).collect(),
         }),
     }
 }

@@ -1,19 +1,23 @@
-//! Finds the cloud's configuration and credentials: `clouds.yaml`, `secure.yaml`,
-//! `clouds-public.yaml` and the `OS_*` variables.
+//! Finds the cloud's settings and credentials as the `openstack` client does.
 //!
-//! The search paths and their order are those of the OpenStack client (openstacksdk, "Configuring
-//! OpenStack SDK Applications"). Callers pass the environment variables in. Error messages and
-//! debug output contain no secrets.
+//! Later sources win: a profile, `clouds.yaml`, `secure.yaml`, the `values` of the region, the
+//! `OS_*` variables, and `x-openstack`. Error messages and debug output contain no secrets.
+
+mod credentials;
+mod files;
+mod profiles;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use openstack_sdk::config::CloudConfig;
 use serde_json::{Map, Value};
+
+pub use credentials::Credentials;
 
 use super::error::CloudError;
 use hoist_compose::model::{CloudInterface, Openstack};
-use hoist_compose::plain_yaml;
+
+const OF_VARIABLES: &str = "the OS_* variables";
 
 /// The inputs from the operator's machine.
 #[derive(Clone, Default)]
@@ -22,6 +26,8 @@ pub struct CloudInputs {
     pub variables: BTreeMap<String, String>,
     /// The working directory of the command.
     pub directory: PathBuf,
+    /// Shows a question and returns the password. `None` without a terminal.
+    pub ask_password: Option<fn(&str) -> Option<String>>,
 }
 
 /// Leaves out the variables, because they may contain passwords.
@@ -38,8 +44,103 @@ impl std::fmt::Debug for CloudInputs {
 pub struct CloudAccess {
     /// The cloud's entry in `clouds.yaml`, or `the OS_* variables`.
     pub name: String,
-    pub auth_url: String,
-    pub config: CloudConfig,
+    pub auth_url: url::Url,
+    pub credentials: Credentials,
+    /// CA certificates in PEM, if the cloud has its own.
+    pub cacert: Option<String>,
+    pub insecure: bool,
+    settings: CloudSettings,
+}
+
+impl CloudAccess {
+    /// Returns a setting such as `interface` for a service with these types: its own
+    /// (`compute_interface`), or else that of all services.
+    pub fn of_service(&self, types: &[&str], key: &str) -> Option<String> {
+        let own = types.iter().map(|kind| format!("{}_{key}", kind.replace('-', "_")));
+        own.chain([key.to_owned()]).find_map(|key| self.settings.expanded(&key))
+    }
+}
+
+/// The keys of a cloud and of its `auth`, in one map.
+#[derive(Clone, Default)]
+struct CloudSettings(BTreeMap<String, String>);
+
+impl CloudSettings {
+    fn get(&self, key: &str) -> Option<&str> {
+        self.0.get(key).map(String::as_str)
+    }
+
+    /// Returns a value with its `{region_name}` filled in.
+    fn expanded(&self, key: &str) -> Option<String> {
+        Some(
+            self.get(key)?
+                .replace("{region_name}", self.get("region_name").unwrap_or_default()),
+        )
+    }
+
+    fn is(&self, key: &str, truth: bool) -> bool {
+        self.get(key)
+            .is_some_and(|text| text.eq_ignore_ascii_case(&truth.to_string()))
+    }
+
+    /// Overrides settings. Within one source, the present name of a key wins over a former one.
+    fn add(&mut self, source: &Map<String, Value>) {
+        if let Some(auth) = source.get("auth").and_then(Value::as_object) {
+            self.add(auth);
+            if let Some(domain) = auth.get("default_domain").and_then(text) {
+                self.0.insert("default_domain_name".to_owned(), domain);
+            }
+        }
+        let mut entries = Vec::new();
+        for (key, value) in source {
+            let key = key.replace('-', "_");
+            let present = match key.as_str() {
+                "auth_token" => "token".to_owned(),
+                "auth_plugin" => "auth_type".to_owned(),
+                "user_name" => "username".to_owned(),
+                other => other
+                    .replace("tenant_", "project_")
+                    .replace("endpoint_type", "interface"),
+            };
+            entries.extend(text(value).map(|value| (present == key, present, value)));
+        }
+        entries.sort();
+        self.0.extend(entries.into_iter().map(|(_, key, value)| (key, value)));
+    }
+}
+
+/// Returns a scalar as text, and a list with commas. `None` if that is empty.
+fn text(value: &Value) -> Option<String> {
+    let written = match value {
+        Value::Null | Value::Object(_) => return None,
+        Value::String(text) => text.clone(),
+        Value::Array(items) => Vec::from_iter(items.iter().filter_map(text)).join(","),
+        other => other.to_string(),
+    };
+    Some(written).filter(|text| !text.is_empty())
+}
+
+/// Returns the regions of an entry or a profile, each with its own settings.
+fn regions(source: &Map<String, Value>) -> Option<Vec<(String, Map<String, Value>)>> {
+    let listed = ["regions", "region_name", "region-name"]
+        .iter()
+        .find_map(|key| source.get(*key))?;
+    let all = match listed {
+        Value::Array(all) => all.clone(),
+        other => text(other)?.split(',').map(Value::from).collect(),
+    };
+    let read = |region: &Value| {
+        let values = region["values"].as_object().cloned().unwrap_or_default();
+        Some((text(region.get("name").unwrap_or(region))?, values))
+    };
+    Some(all.iter().filter_map(read).collect())
+}
+
+fn wrong(cloud: &str, message: impl std::fmt::Display, hint: impl Into<String>) -> CloudError {
+    CloudError::Configuration {
+        message: format!("cloud `{cloud}`: {message}"),
+        hint: hint.into(),
+    }
 }
 
 impl CloudInputs {
@@ -50,16 +151,21 @@ impl CloudInputs {
             .filter(|value| !value.is_empty())
     }
 
-    /// Selects the cloud and merges all of its settings.
+    pub(super) fn home(&self) -> &Path {
+        Path::new(self.get("HOME").unwrap_or("/"))
+    }
+
+    /// Selects the cloud and merges all of its settings. Downloads a profile that is a URL.
     ///
     /// # Errors
     ///
-    /// [`CloudError::Configuration`], with the paths that were searched.
-    pub fn access(&self, settings: &Openstack) -> Result<CloudAccess, CloudError> {
-        let named = settings.cloud.as_deref().or_else(|| self.get("OS_CLOUD"));
-        let (name, mut cloud) = match named {
-            Some(name) => (name.to_owned(), self.of_files(name)?),
-            None if self.get("OS_AUTH_URL").is_some() => ("the OS_* variables".to_owned(), self.of_variables()),
+    /// [`CloudError::Configuration`] with what is missing, and where to set it.
+    pub fn access(&self, file: &Openstack) -> Result<CloudAccess, CloudError> {
+        let variables = self.of_variables()?;
+        let named = file.cloud.as_deref().or_else(|| self.get("OS_CLOUD"));
+        let (name, sources) = match named.filter(|name| *name != self.get("OS_CLOUD_NAME").unwrap_or("envvars")) {
+            Some(name) => (name, self.of_files(name)?),
+            None if self.get("OS_AUTH_URL").is_some() => (OF_VARIABLES, Vec::new()),
             None => {
                 return Err(CloudError::Configuration {
                     message:
@@ -69,280 +175,88 @@ impl CloudInputs {
                 });
             }
         };
-        let interface = settings.interface.map(|interface| match interface {
+        let known = sources.iter().rev().find_map(regions).unwrap_or_default();
+        let region =
+            (file.region.as_deref().or(self.get("OS_REGION_NAME"))).or(known.first().map(|(name, _)| name.as_str()));
+        let of_region = known
+            .iter()
+            .filter(|(name, _)| Some(name.as_str()) == region)
+            .map(|(_, values)| values);
+        let interface = file.interface.map(|interface| match interface {
             CloudInterface::Public => "public",
             CloudInterface::Internal => "internal",
             CloudInterface::Admin => "admin",
         });
-        let ca_file = settings.cacert.as_ref().and_then(|path| path.to_str());
-        for (key, value) in [
-            ("region_name", settings.region.as_deref()),
+        let own = [
+            ("region_name", region),
             ("interface", interface),
-            ("cacert", ca_file),
-        ] {
-            if let Some(value) = value {
-                cloud.insert(key.into(), value.into());
-            }
+            ("cacert", file.cacert.as_ref().and_then(|path| path.to_str())),
+            // The client lets its own default win over this key of a file.
+            ("default_domain", self.get("OS_DEFAULT_DOMAIN").or(Some("default"))),
+        ];
+        let own = Map::from_iter(own.map(|(key, value)| (key.to_owned(), value.into())));
+        let mut settings = CloudSettings::default();
+        for source in sources.iter().chain(of_region).chain([&variables, &own]) {
+            settings.add(source);
         }
-        if settings.insecure {
-            cloud.insert("verify".into(), false.into());
+        if let Some(key) = ["cert", "key"].into_iter().find(|key| settings.get(key).is_some()) {
+            let message = format!("`{key}`: login with a client certificate is not supported");
+            return Err(wrong(name, message, "use an application credential"));
         }
-        access(&name, cloud)
+        let auth_url = settings
+            .expanded("auth_url")
+            .and_then(|text| text.parse::<url::Url>().ok());
+        let Some(auth_url) = auth_url.filter(|url| ["http", "https"].contains(&url.scheme())) else {
+            let hint = "set it to the address of Keystone: https://…:5000/v3";
+            return Err(wrong(name, "`auth_url` is missing or no URL", hint));
+        };
+        let insecure = file.insecure || settings.is("verify", false) || settings.is("insecure", true);
+        let cacert = settings.expanded("cacert").filter(|_| !insecure);
+        Ok(CloudAccess {
+            name: name.to_owned(),
+            auth_url,
+            cacert: cacert.map(|file| self.read_certificates(&file)).transpose()?,
+            credentials: Credentials::of(name, &settings, self.ask_password)?,
+            insecure,
+            settings,
+        })
     }
 
-    fn of_files(&self, name: &str) -> Result<Map<String, Value>, CloudError> {
-        let Some((file, clouds)) = self.read("clouds", "OS_CLIENT_CONFIG_FILE")? else {
-            let folders: Vec<String> = self
-                .folders()
-                .iter()
-                .map(|folder| folder.display().to_string())
-                .collect();
-            return Err(CloudError::Configuration {
-                message: format!("no `clouds.yaml` found for cloud `{name}`"),
-                hint: format!(
-                    "set `OS_CLIENT_CONFIG_FILE` to its path, or create it in one of these folders: {}",
-                    folders.join(", ")
-                ),
-            });
-        };
-        let Some(Value::Object(mut cloud)) = clouds["clouds"].get(name).cloned() else {
-            let known: Vec<&str> = clouds["clouds"]
-                .as_object()
-                .into_iter()
-                .flatten()
-                .map(|(name, _)| name.as_str())
-                .collect();
-            return Err(CloudError::Configuration {
-                message: format!("no cloud `{name}` in {}", file.display()),
-                hint: match known[..] {
-                    [] => "add an entry for the cloud: the file has none".into(),
-                    _ => format!("use an existing entry: {}", known.join(", ")),
-                },
-            });
-        };
-        if let Some((_, secure)) = self.read("secure", "OS_CLIENT_SECURE_FILE")?
-            && let Some(Value::Object(secret)) = secure["clouds"].get(name).cloned()
-        {
-            merge(&mut cloud, secret);
-        }
-        let profile = ["profile", "cloud"]
-            .iter()
-            .find_map(|key| cloud.get(*key)?.as_str().map(str::to_owned));
-        if let Some(profile) = profile {
-            let public = self.read("clouds-public", "OS_CLIENT_VENDOR_FILE")?;
-            let found = public.and_then(|(_, public)| public["public-clouds"].get(&profile).cloned());
-            let Some(Value::Object(mut base)) = found else {
+    /// Returns the variables with the keys of `clouds.yaml`. Only a file can disable the check of
+    /// certificates.
+    fn of_variables(&self) -> Result<Map<String, Value>, CloudError> {
+        let mut all = Map::new();
+        for (name, value) in &self.variables {
+            let Some(key) = name
+                .strip_prefix("OS_")
+                .filter(|key| !["INSECURE", "VERIFY"].contains(key))
+            else {
+                continue;
+            };
+            if value.ends_with('\r') {
                 return Err(CloudError::Configuration {
-                    message: format!(
-                        "cloud `{name}` uses the profile `{profile}`, which is not in `clouds-public.yaml`"
-                    ),
-                    hint: "copy the settings of the profile to the cloud's entry in `clouds.yaml`".into(),
+                    message: format!("`{name}` ends with a carriage return"),
+                    hint:
+                        "its `openrc` file has the line ends of Windows: convert it with `dos2unix`, and load it again"
+                            .into(),
                 });
-            };
-            merge(&mut base, cloud);
-            cloud = base;
+            }
+            all.insert(key.to_lowercase(), value.as_str().into());
         }
-        Ok(cloud)
+        Ok(all)
     }
 
-    /// Returns the variables in the format of an entry in `clouds.yaml`. Ignores `OS_INSECURE`:
-    /// only a file can disable certificate checks.
-    fn of_variables(&self) -> Map<String, Value> {
-        let mut cloud = Map::new();
-        for (key, variables) in [
-            ("auth_type", &["OS_AUTH_TYPE"][..]),
-            ("region_name", &["OS_REGION_NAME"]),
-            ("interface", &["OS_INTERFACE", "OS_ENDPOINT_TYPE"]),
-            ("cacert", &["OS_CACERT"]),
-        ] {
-            if let Some(value) = variables.iter().find_map(|name| self.get(name)) {
-                cloud.insert(key.into(), value.into());
-            }
-        }
-        let mut auth = Map::new();
-        for key in AUTH_KEYS {
-            if let Some(value) = self.get(&format!("OS_{}", key.to_uppercase())) {
-                auth.insert((*key).into(), value.into());
-            }
-        }
-        // Names from version 2 of Keystone, which older `openrc` files still use.
-        for (key, variable) in [("project_name", "OS_TENANT_NAME"), ("project_id", "OS_TENANT_ID")] {
-            if let (false, Some(value)) = (auth.contains_key(key), self.get(variable)) {
-                auth.insert(key.into(), value.into());
-            }
-        }
-        cloud.insert("auth".into(), auth.into());
-        cloud
-    }
-
-    fn folders(&self) -> Vec<PathBuf> {
-        let home = Path::new(self.get("HOME").unwrap_or("/"));
-        let own = self
-            .get("XDG_CONFIG_HOME")
-            .map_or_else(|| home.join(".config"), PathBuf::from);
-        vec![
-            self.directory.clone(),
-            own.join("openstack"),
-            PathBuf::from("/etc/openstack"),
-        ]
-    }
-
-    /// Reads the first existing file with this name. If `variable` is set, reads only the file that
-    /// it names.
-    fn read(&self, name: &str, variable: &str) -> Result<Option<(PathBuf, Value)>, CloudError> {
-        let candidates: Vec<PathBuf> = match self.get(variable) {
-            Some(file) => vec![self.directory.join(file)],
-            None => {
-                let files =
-                    |folder: PathBuf| ["yaml", "yml", "json"].map(|ending| folder.join(format!("{name}.{ending}")));
-                self.folders().into_iter().flat_map(files).collect()
-            }
+    fn read_certificates(&self, file: &str) -> Result<String, CloudError> {
+        let path = match file.strip_prefix("~/") {
+            Some(rest) => self.home().join(rest),
+            None => self.directory.join(file),
         };
-        for file in candidates {
-            let text = match std::fs::read_to_string(&file) {
-                Ok(text) => text,
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
-                Err(source) => {
-                    return Err(CloudError::File {
-                        action: "reading",
-                        path: file,
-                        source,
-                    });
-                }
-            };
-            let name = file.display().to_string();
-            let parsed = plain_yaml(&name, &text).map_err(|reason| CloudError::Configuration {
-                message: format!("cannot parse {name}: {reason}"),
-                hint: "correct the file; `openstack configuration show` reads it too".into(),
-            })?;
-            return Ok(Some((file, parsed)));
-        }
-        Ok(None)
+        std::fs::read_to_string(&path).map_err(|source| CloudError::File {
+            action: "reading the `cacert` file",
+            path,
+            source,
+        })
     }
-}
-
-/// The keys of `auth` that the supported login methods use.
-const AUTH_KEYS: &[&str] = &[
-    "auth_url",
-    "username",
-    "user_id",
-    "password",
-    "token",
-    "passcode",
-    "user_domain_name",
-    "user_domain_id",
-    "project_name",
-    "project_id",
-    "project_domain_name",
-    "project_domain_id",
-    "domain_name",
-    "domain_id",
-    "system_scope",
-    "application_credential_id",
-    "application_credential_name",
-    "application_credential_secret",
-];
-
-/// Merges `over` into `base`. Values of `over` win, and nested mappings are merged.
-fn merge(base: &mut Map<String, Value>, over: Map<String, Value>) {
-    for (key, value) in over {
-        match (base.get_mut(&key), value) {
-            (Some(Value::Object(base)), Value::Object(over)) => merge(base, over),
-            (_, value) => {
-                base.insert(key, value);
-            }
-        }
-    }
-}
-
-/// Converts an entry of `clouds.yaml` to the SDK's configuration.
-fn access(name: &str, cloud: Map<String, Value>) -> Result<CloudAccess, CloudError> {
-    let wrong = |message: String, hint: &str| CloudError::Configuration {
-        message: format!("cloud `{name}`: {message}"),
-        hint: hint.to_owned(),
-    };
-    let text = |key: &str| cloud.get(key).and_then(Value::as_str).map(str::to_owned);
-    for key in ["cert", "key"] {
-        if cloud.get(key).is_some_and(|value| !value.is_null()) {
-            return Err(wrong(
-                format!("`{key}`: login with a client certificate is not supported"),
-                "use an application credential",
-            ));
-        }
-    }
-    let mut auth = Map::new();
-    for (key, value) in cloud.get("auth").and_then(Value::as_object).into_iter().flatten() {
-        // YAML parses numeric ids and passwords as numbers.
-        let value = match value {
-            Value::Null => continue,
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
-        };
-        auth.insert(key.clone(), value.into());
-    }
-    // Like the OpenStack client, accept `default_domain` for both domains.
-    if let Some(domain) = auth.remove("default_domain") {
-        for key in ["user_domain_name", "project_domain_name"] {
-            auth.entry(key).or_insert_with(|| domain.clone());
-        }
-    }
-    let Some(auth_url) = auth.get("auth_url").and_then(Value::as_str).map(str::to_owned) else {
-        return Err(wrong(
-            "`auth_url` is missing".into(),
-            "set it to the address of Keystone: https://…:5000/v3",
-        ));
-    };
-    let auth_type = match text("auth_type").as_deref() {
-        None if auth.contains_key("application_credential_secret") => "v3applicationcredential",
-        None if auth.contains_key("token") && !auth.contains_key("password") => "v3token",
-        None | Some("password" | "v3password") => "v3password",
-        Some("token" | "v3token") => "v3token",
-        Some("application_credential" | "applicationcredential" | "v3applicationcredential") => {
-            "v3applicationcredential"
-        }
-        Some(other) => {
-            return Err(wrong(
-                format!("`auth_type` `{other}` is not supported"),
-                "set `auth_type` to `password`, `token` or `v3applicationcredential`",
-            ));
-        }
-    };
-    if auth_type == "v3applicationcredential" {
-        // The credential already belongs to a project. Keystone refuses a login that names the
-        // project again.
-        auth.retain(|key, _| !key.starts_with("project_") && !key.starts_with("domain_"));
-    }
-    let regions = cloud.get("regions").and_then(Value::as_array);
-    let first_region = || {
-        let first = regions?.first()?;
-        first.as_str().or_else(|| first["name"].as_str()).map(str::to_owned)
-    };
-    let insecure =
-        cloud.get("verify") == Some(&Value::Bool(false)) || cloud.get("insecure") == Some(&Value::Bool(true));
-    let interface = text("interface")
-        .or_else(|| text("endpoint_type"))
-        .unwrap_or_else(|| "public".into());
-    let auth = serde_json::from_value(auth.into()).map_err(|error| {
-        wrong(
-            format!("`auth`: {error}"),
-            "compare `auth` with the documentation of `clouds.yaml`",
-        )
-    })?;
-    Ok(CloudAccess {
-        name: name.to_owned(),
-        auth_url,
-        config: CloudConfig {
-            auth: Some(auth),
-            auth_type: Some(auth_type.to_owned()),
-            interface: Some(interface.trim_end_matches("URL").to_owned()),
-            region_name: text("region_name").or_else(first_region),
-            name: Some(name.to_owned()),
-            cacert: text("cacert"),
-            verify: insecure.then_some(false),
-            auth_cache: Some(false),
-            ..CloudConfig::default()
-        },
-    })
 }
 
 #[cfg(test)]

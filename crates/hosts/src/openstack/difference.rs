@@ -4,6 +4,7 @@
 //! The plan shows these changes, and [`super::apply`] executes the same ones.
 //! [`super::server_settings`] decides which servers must be replaced.
 
+mod access;
 mod floating_ips;
 mod network;
 mod ports;
@@ -44,6 +45,10 @@ pub struct CloudDifference {
     pub later: Vec<CloudChange>,
     /// The existing ports that hosts keep, by host name.
     pub ports: BTreeMap<String, NeutronPort>,
+    /// The hosts that have a floating IP afterwards.
+    pub floating: BTreeSet<String>,
+    /// What may keep new servers from working.
+    pub warnings: Vec<String>,
 }
 
 impl CloudDifference {
@@ -123,10 +128,13 @@ pub fn compare(
         needed: BTreeSet::new(),
     };
     let router_changes = comparison.network()?;
+    comparison.check_filter()?;
     comparison.security_group();
     comparison.keypair(key)?;
     comparison.server_groups(&new_servers(cloud_spec, observed, hosts))?;
-    let planned = planned_hosts(cloud_spec, observed, hosts);
+    let mut planned = planned_hosts(cloud_spec, observed, hosts);
+    // The bastion gets the first named address.
+    planned.sort_by_key(|host| Some(host.name) != cloud_spec.bastion.as_deref());
     for host in &planned {
         let port = comparison.port(host)?;
         let must_detach = router_changes || port.is_some_and(|port| host.lost_address(port).is_some());
@@ -135,6 +143,7 @@ pub fn compare(
             comparison.metadata(host, port)?;
         }
     }
+    comparison.check_access(&planned)?;
     comparison.unused(hosts);
     Ok(comparison.found)
 }
@@ -196,6 +205,7 @@ impl<'a> CloudComparison<'a> {
         let name = mark::shared_resource(&self.cloud_spec.pool, None);
         let group = own_security_group(self.cloud_spec, self.observed);
         match group {
+            None if !self.has_own_group() => {}
             None => self.add_shared(&name, CloudAction::CreateSecurityGroup, "missing"),
             Some(group) => self.keep(
                 SECURITY_GROUP,
@@ -214,6 +224,9 @@ impl<'a> CloudComparison<'a> {
 
     /// Returns the changes of rules for a pool with these servers, which keep their SSH ports.
     fn rules(&self, servers: &[&Server]) -> Vec<CloudChange> {
+        if !self.has_own_group() {
+            return Vec::new();
+        }
         let ssh_ports: Vec<u16> = servers
             .iter()
             .filter_map(|server| server.recorded(mark::PORT)?.parse().ok())

@@ -4,6 +4,8 @@
 use std::time::Duration;
 
 const MORE_QUOTA: &str = "request a higher quota, or create fewer or smaller hosts";
+pub(super) const NO_ROUTER: &str = "remove `floating_ip` if this machine reaches the network itself, or let Hoist \
+    create a network with a router: `network: {name: app}`";
 
 /// An error of a cloud, or of its settings in the file or on the operator's machine.
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +66,7 @@ pub enum CloudError {
         kind: &'static str,
         name: String,
         count: usize,
+        ids: Vec<String>,
     },
     /// Nova could not build the server.
     #[error("server `{server}` is in state ERROR: {fault}")]
@@ -125,26 +128,54 @@ impl CloudError {
         Some(match self {
             CloudError::Configuration { hint, .. } | CloudError::Settings { hint, .. } => hint.clone(),
             CloudError::Login { .. } => {
-                "check the user or application credential, the project and its domain in `clouds.yaml` or the `OS_*` variables".into()
+                "check the password, token or application credential, the project and the domains in `clouds.yaml` \
+                 and in the `OS_*` variables, which override it; quote a password that resembles a number"
+                    .into()
             }
             CloudError::NotListening { .. } => "check that the cloud is running, and check `auth_url` and `interface` \
-                in its settings".into(),
+                in its settings"
+                .into(),
             CloudError::Fixed { .. } => "restore the previous value; to move the project, deploy it with another \
-                `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts`".into(),
+                `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts`"
+                .into(),
             CloudError::Quota { .. } => MORE_QUOTA.into(),
-            CloudError::NoAnswer { .. } | CloudError::Interrupted { .. } => "run the same command again to continue; existing resources are reused".into(),
+            CloudError::NoAnswer { .. } | CloudError::Interrupted { .. } => {
+                "run the same command again to continue; existing resources are reused".into()
+            }
             CloudError::Refused { message, .. } | CloudError::ServerFault { fault: message, .. }
                 if message.to_lowercase().contains("quota") =>
             {
                 MORE_QUOTA.into()
             }
-            CloudError::Refused { status: 403, .. } => "ask the cloud's operator for the required role: the cloud's policy denies this action to your user".into(),
+            CloudError::Refused { status: 406, .. } => "Hoist needs version 2.52 of Nova's API; remove `type` from \
+                `boot_volume`, which needs 2.67"
+                .into(),
+            CloudError::Refused {
+                status: 404, message, ..
+            } if message.contains("not reachable from") => NO_ROUTER.into(),
+            CloudError::Refused {
+                status: 403, message, ..
+            } if message.contains("port_security_enabled") => {
+                "remove `port_security`: only the owner of the network may set it".into()
+            }
+            CloudError::Refused {
+                status: 403, message, ..
+            } if message.contains("_port:") => "only the owner of the \
+                network may give a port its former address; `hoist hosts rm --force HOST` deletes the server with its \
+                data, and `hoist up` creates another"
+                .into(),
+            CloudError::Refused { status: 403, .. } => {
+                "ask the cloud's operator for the required role: the cloud's policy denies this action to your user"
+                    .into()
+            }
             CloudError::Missing { known, .. } if !known.is_empty() => {
                 let shown: Vec<String> = known.iter().take(12).map(|name| format!("`{name}`")).collect();
                 format!("use an existing one: {}", shown.join(", "))
             }
-            CloudError::Ambiguous { .. } => "use the id instead of the name".into(),
-            CloudError::ServerFault { .. } => "run the same command again to recreate it; if it fails again, ask the cloud's operator".into(),
+            CloudError::Ambiguous { ids, .. } => format!("use the id instead of the name: {}", ids.join(", ")),
+            CloudError::ServerFault { .. } => {
+                "run the same command again to recreate it; if it fails again, ask the cloud's operator".into()
+            }
             CloudError::NeverActive { .. } => {
                 "run the same command again to continue waiting; `timeout` in `x-openstack` sets the limit".into()
             }

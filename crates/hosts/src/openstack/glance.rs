@@ -118,7 +118,7 @@ impl Glance {
     ///
     /// # Errors
     ///
-    /// The file of `cacert` cannot be read.
+    /// The cloud has no Glance.
     pub async fn download_request(&self, image: &GlanceImage) -> Result<SignedRequest, CloudError> {
         let path = format!("images/{}/file", image.id);
         let request = CloudRequest::get(CloudService::Image, path, "download an image");
@@ -134,6 +134,11 @@ impl Glance {
         let request = self.download_request(image).await?;
         let download = data::download(&request, image.checksum()?.algorithm);
         self.session.caller.wait(data::DOWNLOAD, download).await
+    }
+
+    /// Returns whether hosts may get the token. That of the operator's settings would stay valid.
+    pub async fn can_lend_token(&self) -> bool {
+        !self.session.has_operators_token().await
     }
 
     /// Ends the login, so that its token is worthless on the hosts that had it.
@@ -245,6 +250,7 @@ fn choose(name: &str, mut images: Vec<GlanceImage>, project: Option<&str>) -> Re
             kind: "image",
             name: name.to_owned(),
             count: images.len(),
+            ids: images.iter().map(|image| image.id.clone()).collect(),
         });
     }
     let newest = images

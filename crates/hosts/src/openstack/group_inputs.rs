@@ -6,11 +6,14 @@ use serde_json::Value;
 use super::cloud_spec::{CloudSpec, named};
 use super::error::CloudError;
 use super::observed::Flavor;
-use super::request::{CloudRequest, CloudService};
+use super::request::{CloudRequest, CloudService, TYPED_BOOT_VOLUME};
 use super::server_settings;
 use super::session::CloudSession;
 use super::user_data::{ServerIdentity, user_data};
 use hoist_compose::model::{CloudName, NamedBy, Openstack};
+
+/// Size in GiB with space for the system and some images.
+const USUAL_BOOT_VOLUME: u64 = 20;
 
 /// The resolved inputs for the servers of one host group.
 #[derive(Debug, Clone, PartialEq)]
@@ -55,15 +58,20 @@ pub async fn find(session: &CloudSession, cloud_spec: &CloudSpec, group: &str) -
             hint: "set `user: NAME` in `x-openstack`".into(),
         })?,
     };
-    if let Some(zone) = &settings.availability_zone {
-        check_zone(session, zone).await?;
-    }
-    if settings.boot_volume.is_some() && session.endpoint(CloudService::Volume).is_err() {
+    check_zones(session, settings).await?;
+    let has_cinder = session.endpoint(CloudService::Volume).is_ok();
+    if settings.boot_volume.is_some() && !has_cinder {
         return Err(CloudError::Settings {
             group: group.to_owned(),
             message: "`boot_volume` needs the volume service (Cinder), which the cloud does not have".into(),
             hint: "remove `boot_volume` to boot from the disk of the flavor".into(),
         });
+    }
+    if let Some(kind) = settings.boot_volume.as_ref().and_then(|volume| volume.kind.as_ref()) {
+        volume_type(session, kind).await?;
+        let mut probe = CloudRequest::get(CloudService::Compute, "flavors", "choose the type of a boot volume");
+        probe.version = TYPED_BOOT_VOLUME;
+        session.call(&probe.query("limit", "1")).await?;
     }
     let user_data = read_user_data(settings)?;
     // As long as a real Ed25519 key, so that the check of the length is right.
@@ -79,7 +87,7 @@ pub async fn find(session: &CloudSession, cloud_spec: &CloudSpec, group: &str) -
     )?;
     server_settings::metadata(cloud_spec, group)?;
     Ok(GroupInputs {
-        volume_size: volume_size(settings, &image, &flavor, group)?,
+        volume_size: volume_size(settings, &image, &flavor, group)?.filter(|_| has_cinder),
         image: image["id"].as_str().map(str::to_owned),
         flavor: text(&flavor, "id"),
         size: serde_json::from_value(flavor).map_err(|error| CloudError::Answer {
@@ -120,23 +128,61 @@ pub fn encode_user_data(group: &str, identity: ServerIdentity<'_>, users: Option
     })
 }
 
-async fn check_zone(session: &CloudSession, wanted: &str) -> Result<(), CloudError> {
-    let request = CloudRequest::get(CloudService::Compute, "os-availability-zone", "list availability zones");
-    let answer = session.call_if_offered(&request).await?;
-    let Some(zones) = answer["availabilityZoneInfo"].as_array() else {
-        return Ok(());
+/// Returns the name of a volume type.
+///
+/// # Errors
+///
+/// [`CloudError::Missing`] with the existing types.
+pub async fn volume_type(session: &CloudSession, wanted: &str) -> Result<String, CloudError> {
+    let request = CloudRequest::get(CloudService::Volume, "types", "list volume types");
+    let all = session.list(&request, "volume_types").await?;
+    let all: Vec<_> = all.iter().map(|kind| (text(kind, "id"), text(kind, "name"))).collect();
+    let wanted = CloudName {
+        text: wanted.to_owned(),
+        by: NamedBy::Either,
     };
-    let available = zones.iter().filter(|zone| zone["zoneState"]["available"] == true);
-    let known: Vec<String> = available.map(|zone| text(zone, "zoneName")).collect();
+    Ok(named(&all, &wanted, "volume type", |(id, name)| (id, name))?.1.clone())
+}
+
+/// Returns the available zones of a service; none if it does not tell them.
+///
+/// # Errors
+///
+/// The cloud does not answer.
+pub async fn zones(session: &CloudSession, service: CloudService) -> Result<Vec<String>, CloudError> {
+    let request = CloudRequest::get(service, "os-availability-zone", "list availability zones");
+    let answer = session.call_if_offered(&request).await?;
+    let all = answer["availabilityZoneInfo"].as_array().into_iter().flatten();
+    let available = all.filter(|zone| zone["zoneState"]["available"] == true);
+    Ok(available.map(|zone| text(zone, "zoneName")).collect())
+}
+
+/// Fails if the cloud lacks a zone of a group.
+///
+/// # Errors
+///
+/// [`CloudError::Missing`] with the existing zones.
+pub async fn check_zones(session: &CloudSession, settings: &Openstack) -> Result<(), CloudError> {
     // Administrators can write `ZONE:HOST`, also without a zone.
-    let name = wanted.split(':').next().unwrap_or_default().to_owned();
-    match name.is_empty() || known.contains(&name) {
-        true => Ok(()),
-        false => Err(CloudError::Missing {
+    let written = settings.zones.iter().chain(&settings.availability_zone);
+    let wanted: Vec<&str> = written
+        .filter_map(|zone| zone.split(':').next().filter(|name| !name.is_empty()))
+        .collect();
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let known = zones(session, CloudService::Compute).await?;
+    match wanted
+        .into_iter()
+        .map(str::to_owned)
+        .find(|name| !known.is_empty() && !known.contains(name))
+    {
+        Some(name) => Err(CloudError::Missing {
             kind: "availability zone",
             name,
             known,
         }),
+        None => Ok(()),
     }
 }
 
@@ -154,8 +200,15 @@ fn text(value: &Value, key: &str) -> String {
 
 async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, CloudError> {
     let action = format!("find image `{wanted}`");
+    // Without an operator, Glance takes the text before a colon for one.
+    let name = if wanted.text.contains(':') {
+        format!("eq:{wanted}")
+    } else {
+        wanted.text.clone()
+    };
+    let of_name = CloudRequest::get(CloudService::Image, "images", action.clone()).query("name", name);
+    let ids = |images: &[Value]| Vec::from_iter(images.iter().map(|image| text(image, "id")));
     if wanted.by != NamedBy::Id {
-        let of_name = CloudRequest::get(CloudService::Image, "images", action.clone()).query("name", &wanted.text);
         let mut found = session.list(&of_name, "images").await?;
         found.retain(|image| image["status"] == "active");
         match found.len() {
@@ -166,6 +219,7 @@ async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, Clou
                     kind: "image",
                     name: wanted.text.clone(),
                     count,
+                    ids: ids(&found),
                 });
             }
         }
@@ -175,6 +229,17 @@ async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, Clou
         match session.call(&by_id).await {
             Err(error) if error.is_not_found() => {}
             other => return other,
+        }
+    }
+    // Anyone can publish a community image under any name, so only an id selects one.
+    for (key, value) in [("visibility", "community"), ("os_hidden", "true")] {
+        if let Ok(found) = session.list(&of_name.clone().query(key, value), "images").await
+            && !found.is_empty()
+        {
+            return Err(CloudError::Configuration {
+                message: format!("image `{wanted}` exists only as a community image or a hidden one"),
+                hint: format!("if you trust its owner, use the id: {}", ids(&found).join(", ")),
+            });
         }
     }
     let all = session
@@ -222,7 +287,10 @@ fn usual_user(image: &Value) -> Option<String> {
         ("sles", "sles"),
         ("arch", "arch"),
     ];
-    if let Some(user) = image["os_admin_user"].as_str() {
+    if let Some(user) = ["image_original_user", "os_admin_user"]
+        .iter()
+        .find_map(|key| image[key].as_str().filter(|user| !["", "none"].contains(user)))
+    {
         return Some(user.to_owned());
     }
     let description = [text(image, "os_distro"), text(image, "name")].map(|text| text.to_lowercase());
@@ -242,7 +310,8 @@ fn usual_user(image: &Value) -> Option<String> {
 
 fn volume_size(settings: &Openstack, image: &Value, flavor: &Value, group: &str) -> Result<Option<u64>, CloudError> {
     let disk = flavor["disk"].as_u64().unwrap_or(0);
-    let Some(volume) = &settings.boot_volume else {
+    let volume = settings.boot_volume.as_ref();
+    if volume.is_none() && disk > 0 {
         return match settings.root_disk {
             Some(least) if disk < u64::from(least) => Err(CloudError::Settings {
                 group: group.to_owned(),
@@ -251,23 +320,26 @@ fn volume_size(settings: &Openstack, image: &Value, flavor: &Value, group: &str)
             }),
             _ => Ok(None),
         };
-    };
-    if volume.existing.is_some() {
+    }
+    if volume.is_some_and(|volume| volume.existing.is_some()) {
         return Ok(None);
     }
-    let least = image["min_disk"].as_u64().filter(|disk| *disk > 0);
-    let root = settings.root_disk.map(u64::from);
-    let size = volume
-        .size
-        .map(u64::from)
-        .or(root)
-        .or(least)
-        .or((disk > 0).then_some(disk));
-    size.map(Some).ok_or_else(|| CloudError::Settings {
-        group: group.to_owned(),
-        message: "`boot_volume` has no `size`, and neither image nor flavor sets one".into(),
-        hint: "set `boot_volume: {size: 20}`, in GiB".into(),
-    })
+    let unpacked = image["virtual_size"].as_u64().unwrap_or(0).div_ceil(1 << 30);
+    let least = image["min_disk"].as_u64().unwrap_or(0).max(unpacked);
+    match volume.and_then(|volume| volume.size).map(u64::from) {
+        Some(size) if size < least => Err(CloudError::Settings {
+            group: group.to_owned(),
+            message: format!("`boot_volume` has {size} GiB, but the image needs {least} GiB"),
+            hint: "raise or remove its `size`".into(),
+        }),
+        Some(size) => Ok(Some(size)),
+        None => Ok(Some(
+            settings
+                .root_disk
+                .map_or(disk.max(USUAL_BOOT_VOLUME), u64::from)
+                .max(least),
+        )),
+    }
 }
 
 #[cfg(test)]
@@ -296,5 +368,21 @@ mod tests {
     fn only_uuids_are_ids() {
         assert!(is_id("79f7bb5c-2b35-38dc-ceda-7d0794db547f"));
         assert!(!is_id("debian-12") && !is_id("79f7bb5c2b3538dcceda7d0794db547f"));
+    }
+
+    #[test]
+    fn boot_volume_suits_the_flavor_and_the_image() {
+        let size = |least, disk| {
+            volume_size(
+                &Openstack::default(),
+                &json!({"min_disk": least}),
+                &json!({"disk": disk}),
+                "web",
+            )
+            .unwrap()
+        };
+        assert_eq!([size(3, 0), size(30, 0), size(3, 10)], [Some(20), Some(30), None]);
+        let alma = json!({"os_distro": "centos", "image_original_user": "almalinux"});
+        assert_eq!(usual_user(&alma).unwrap(), "almalinux");
     }
 }

@@ -265,7 +265,7 @@ pub fn server_group_of<'a>(
         Some(model::ServerGroup::New(policy)) => {
             let name = mark::shared_resource(&cloud_spec.pool, Some(group));
             let mut all = observed.server_groups.iter();
-            Ok(all.find(|found| found.name == name && found.policy == policy.as_str()))
+            Ok(all.find(|found| found.name == name && found.policies == [policy.as_str()]))
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Data types for the cloud's answers, with only the fields that Hoist uses.
 //!
-//! The field names are those of the APIs (Network API v2.0, Compute API v2.67).
+//! The field names are those of the APIs (Network API v2.0, Compute API v2.52).
 
 use std::collections::BTreeMap;
 
@@ -18,6 +18,8 @@ pub struct ObservedCloud {
     pub routers: Vec<NeutronRouter>,
     pub ports: Vec<NeutronPort>,
     pub security_groups: Vec<SecurityGroup>,
+    /// The cloud has no security groups, or their quota is 0.
+    pub refuses_security_groups: bool,
     pub floating_ips: Vec<NeutronFloatingIp>,
     /// Names of the keypairs.
     pub keypairs: Vec<String>,
@@ -82,6 +84,11 @@ pub struct NeutronNetwork {
     pub tags: Vec<String>,
     #[serde(default, rename = "router:external")]
     pub external: bool,
+    /// Another project owns it, whose routers this one cannot see. [`super::survey`] sets this.
+    #[serde(default)]
+    pub is_foreign: bool,
+    /// Their ids, also of those that the project cannot see.
+    pub subnets: Option<Vec<String>>,
     /// The default for new ports.
     pub port_security_enabled: Option<bool>,
     pub admin_state_up: Option<bool>,
@@ -201,7 +208,7 @@ pub struct NeutronFloatingIp {
 pub struct NovaServerGroup {
     pub id: String,
     pub name: String,
-    pub policy: String,
+    pub policies: Vec<String>,
     /// Ids of its servers.
     #[serde(default)]
     pub members: Vec<String>,
@@ -239,6 +246,8 @@ pub struct Server {
     #[serde(rename = "OS-EXT-AZ:availability_zone")]
     pub zone: Option<String>,
     pub key_name: Option<String>,
+    /// `None` if Nova has ignored the microversion.
+    pub tags: Option<Vec<String>>,
     #[serde(default)]
     pub metadata: BTreeMap<String, String>,
     /// Addresses by network name.
@@ -281,7 +290,20 @@ impl Server {
 
     /// Returns whether the server is running and usable.
     pub fn is_running(&self) -> bool {
-        matches!(self.status.as_str(), "ACTIVE" | "REBOOT" | "HARD_REBOOT" | "PASSWORD") && !self.is_leaving()
+        matches!(
+            self.status.as_str(),
+            "ACTIVE" | "REBOOT" | "HARD_REBOOT" | "PASSWORD" | "MIGRATING" | "VERIFY_RESIZE"
+        ) && !self.is_leaving()
+            && !self.is_stopping()
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.task_state.as_deref() == Some("powering-off")
+    }
+
+    /// Returns whether no login has worked yet. The first one replaces the host key.
+    pub fn was_never_reached(&self) -> bool {
+        self.recorded(mark::HOST_KEY).is_some() && self.recorded(mark::NEXT_HOST_KEY).is_none()
     }
 }
 
@@ -345,5 +367,19 @@ mod tests {
         assert_eq!(server.fixed_address(6), Some("fd00::5"));
         let bare = Server::default();
         assert_eq!((bare.floating_address(), bare.fixed_address(4)), (None, None));
+    }
+
+    #[test]
+    fn migrating_server_runs_and_one_that_powers_off_does_not() {
+        let runs = |status: &str, task: &str| {
+            Server {
+                status: status.into(),
+                task_state: Some(task.into()),
+                ..Server::default()
+            }
+            .is_running()
+        };
+        assert!(runs("MIGRATING", "migrating") && runs("VERIFY_RESIZE", ""));
+        assert!(!runs("ACTIVE", "powering-off"));
     }
 }

@@ -14,8 +14,12 @@ use super::request::{CloudRequest, CloudService};
 use super::session::CloudSession;
 use crate::ResourceAction;
 
+const MEMBERS: &str = "members of a server group";
+
 /// Quotas in `GET /limits`: the name in messages, and the fields of the limit and the usage.
-const LIMITS: [(CloudService, &str, &str, &str); 6] = [
+const LIMITS: [(CloudService, &str, &str, &str); 7] = [
+    // Counted as a whole, for the largest group.
+    (CloudService::Compute, MEMBERS, "maxServerGroupMembers", ""),
     (
         CloudService::Compute,
         "instances",
@@ -80,9 +84,19 @@ impl AddedUsage {
         self.add("RAM in MiB", inputs.size.ram.saturating_sub(freed.ram));
         if replaced.is_none() {
             self.add("instances", 1);
-            self.add("volumes", inputs.volume_size.is_some().into());
-            self.add("volume space in GiB", inputs.volume_size.unwrap_or(0));
+            self.add_volumes(inputs.volume_size.is_some().into(), inputs.volume_size.unwrap_or(0));
         }
+    }
+
+    pub fn add_volumes(&mut self, count: u64, size: u64) {
+        self.add("volumes", count);
+        self.add("volume space in GiB", size);
+    }
+
+    /// Adds a server group that has this many members afterwards.
+    pub fn add_members(&mut self, count: u64) {
+        let most = self.0.entry(MEMBERS.to_owned()).or_default();
+        *most = count.max(*most);
     }
 
     fn add(&mut self, quota: &str, amount: u64) {
@@ -94,7 +108,7 @@ impl AddedUsage {
     /// Describes the shortage of one quota. A negative limit means that there is none.
     fn shortage(&self, quota: &str, limit: &Value, used: &Value) -> Option<String> {
         let (needed, limit) = (*self.0.get(quota)?, limit.as_u64()?);
-        let free = limit.saturating_sub(used.as_u64()?);
+        let free = limit.saturating_sub(used.as_u64().unwrap_or(0));
         (needed > free).then(|| format!("{quota}: {needed} needed, {free} of {limit} free"))
     }
 
@@ -122,15 +136,8 @@ impl AddedUsage {
                 );
             }
         }
-        if let Some(project) = &session.project_id
-            && NETWORK_QUOTAS.iter().any(|(quota, _)| self.0.contains_key(*quota))
-        {
-            let request = CloudRequest::get(
-                CloudService::Network,
-                format!("quotas/{project}/details"),
-                "read quotas",
-            );
-            let answer = session.call_if_offered(&request).await?;
+        if NETWORK_QUOTAS.iter().any(|(quota, _)| self.0.contains_key(*quota)) {
+            let answer = of_network(session).await?;
             for (quota, key) in NETWORK_QUOTAS {
                 let numbers = &answer["quota"][key];
                 shortages.extend(self.shortage(quota, &numbers["limit"], &numbers["used"]));
@@ -141,4 +148,21 @@ impl AddedUsage {
             false => Err(CloudError::Quota { shortages }),
         }
     }
+}
+
+/// Returns Neutron's limits and usage; `Null` if it does not tell them.
+///
+/// # Errors
+///
+/// The cloud does not answer.
+pub async fn of_network(session: &CloudSession) -> Result<Value, CloudError> {
+    let Some(project) = &session.project_id else {
+        return Ok(Value::Null);
+    };
+    let request = CloudRequest::get(
+        CloudService::Network,
+        format!("quotas/{project}/details"),
+        "read quotas",
+    );
+    session.call_if_offered(&request).await
 }

@@ -30,12 +30,18 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// # Errors
 ///
 /// The cloud refuses a call or does not answer, or the server remains after the time limit.
-pub async fn host(creator: &ResourceCreator, watch: &ServerPoller, host: &Host) -> Result<(), CloudError> {
+pub async fn host(
+    creator: &ResourceCreator,
+    watch: &ServerPoller,
+    cloud_spec: &CloudSpec,
+    host: &Host,
+) -> Result<(), CloudError> {
     servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await?;
     let observed = survey::resources(&creator.session, Vec::new()).await?;
     let ports = ports_of(&observed, &creator.pool, &host.name);
     let is_own = |address: &&NeutronFloatingIp| {
         !is_used_elsewhere(&observed, &creator.pool, address)
+            && !cloud_spec.keeps_address(Some(&host.name), &address.address)
             && host_of_address(&observed, &creator.pool, address) == Some(&host.name)
     };
     let addresses: Vec<&NeutronFloatingIp> = observed.floating_ips.iter().filter(is_own).collect();
@@ -93,8 +99,13 @@ pub async fn pool(
 /// Returns the removals of all resources of a pool without servers.
 fn removals(cloud_spec: &CloudSpec, observed: &ObservedCloud) -> Vec<CloudChange> {
     let pool = &cloud_spec.pool;
-    let mut all = marked(pool, FLOATING_IP, &observed.floating_ips, |address| &address.address);
-    for port in &observed.ports {
+    let mut released = observed.floating_ips.clone();
+    released.retain(|own| !cloud_spec.keeps_address(host_of_address(observed, pool, own), &own.address));
+    let mut all = marked(pool, FLOATING_IP, &released, |address| &address.address);
+    // A router stays connected while a port has a floating IP.
+    let mut ports = Vec::from_iter(&observed.ports);
+    ports.sort_by_key(|port| port.is_router_interface());
+    for port in ports {
         let network = observed.networks.iter().find(|network| network.id == port.network_id);
         match network.filter(|network| mark::is_of_pool(*network, pool)) {
             // This includes routers that the pool did not create. Neutron removes the port.

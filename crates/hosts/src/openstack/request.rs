@@ -6,15 +6,11 @@ use http::{HeaderMap, Method};
 use serde_json::Value;
 use url::Url;
 
-/// The lowest microversion of Nova that supports everything Hoist uses:
-///
-/// - the flavor's name in a server (2.47)
-/// - server tags at creation (2.52)
-/// - server groups with `policy` (2.64)
-/// - the type of a boot volume (2.67)
-///
-/// The OpenStack release Stein supports up to 2.72.
-const COMPUTE_VERSION: &str = "compute 2.67";
+/// The first microversion of Nova (Pike) in which the call that creates a server sets its tags.
+const COMPUTE_VERSION: &str = "2.52";
+
+/// The first one (Stein) in which a boot volume has a type.
+pub const TYPED_BOOT_VOLUME: &str = "2.67";
 
 /// Maximum number of attempts for one call.
 pub const TRIES: u32 = 6;
@@ -85,6 +81,8 @@ pub struct CloudRequest {
     pub body: Option<Value>,
     /// The attempted action, for messages, such as `list networks`.
     pub action: String,
+    /// The microversion, if the service is Nova.
+    pub version: &'static str,
 }
 
 impl CloudRequest {
@@ -96,6 +94,7 @@ impl CloudRequest {
             query: Vec::new(),
             body: None,
             action: action.into(),
+            version: COMPUTE_VERSION,
         }
     }
 
@@ -134,9 +133,18 @@ impl CloudRequest {
     /// Returns head and body of the HTTP request to the service at `endpoint`.
     pub fn to_http(&self, endpoint: &Url) -> (http::request::Builder, Vec<u8>) {
         let mut url = endpoint.clone();
+        // Nova's `/v2` ignores microversions, and Keystone's `/v2.0` is gone.
+        let parts = endpoint
+            .path()
+            .trim_end_matches('/')
+            .split('/')
+            .map(|part| match (self.service, part) {
+                (CloudService::Compute, "v2") | (CloudService::Identity, "v2.0") => self.service.version(),
+                _ => part,
+            });
         let root = format!(
             "{}/{}",
-            endpoint.path().trim_end_matches('/'),
+            Vec::from_iter(parts).join("/"),
             self.service.prefix(endpoint.path())
         );
         url.set_path(&format!("{}/{}", root.trim_end_matches('/'), self.path));
@@ -148,7 +156,7 @@ impl CloudRequest {
             .uri(url.as_str())
             .header("Accept", "application/json");
         if self.service == CloudService::Compute {
-            head = head.header("OpenStack-API-Version", COMPUTE_VERSION);
+            head = head.header("OpenStack-API-Version", format!("compute {}", self.version));
         }
         match &self.body {
             None => (head, Vec::new()),
@@ -204,6 +212,8 @@ pub fn judge(method: &Method, outcome: &AttemptOutcome, tries: u32) -> Verdict {
                 _ if pause > LONGEST_PAUSE => Verdict::Refused,
                 // The cloud rejected the call without executing it.
                 429 => Verdict::Again(pause),
+                // Older limiters answer so. An exceeded quota has no pause, or one of 0.
+                413 if retry_after.is_some_and(|pause| !pause.is_zero()) => Verdict::Again(pause),
                 // Another resource still uses this one but is being deleted, such as the server of
                 // a port or the router of a subnet.
                 409 if *method == Method::DELETE => Verdict::Again(pause),
@@ -324,5 +334,25 @@ mod tests {
         assert_eq!(retry_after(&headers), Some(Duration::from_secs(7)));
         headers.insert("retry-after", HeaderValue::from_static("Wed, 21 Oct 2026 07:28:00 GMT"));
         assert_eq!(retry_after(&headers), None);
+    }
+
+    #[test]
+    fn status_413_is_a_rate_limit_only_with_a_pause() {
+        let verdict = |seconds| {
+            let retry_after = Some(Duration::from_secs(seconds));
+            judge(
+                &Method::POST,
+                &AttemptOutcome::Answered {
+                    status: 413,
+                    retry_after,
+                    body: Vec::new(),
+                },
+                1,
+            )
+        };
+        assert_eq!(
+            [verdict(2), verdict(0)],
+            [Verdict::Again(Duration::from_secs(2)), Verdict::Refused]
+        );
     }
 }

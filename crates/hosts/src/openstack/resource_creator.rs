@@ -3,6 +3,8 @@
 //! The call that creates a resource sets the mark as its description. Neutron needs a separate call
 //! for tags, so the tag follows right after.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::{Map, Value, json};
 
 use super::error::CloudError;
@@ -46,6 +48,8 @@ pub struct ResourceCreator {
     pub session: CloudSession,
     pub pool: String,
     pub ownership: Ownership,
+    /// Neutron has refused a tag. Tags are an extension, and Hoist does not depend on them.
+    lacks_tags: AtomicBool,
 }
 
 impl ResourceCreator {
@@ -54,6 +58,7 @@ impl ResourceCreator {
             session,
             pool: pool.to_owned(),
             ownership,
+            lacks_tags: AtomicBool::new(false),
         }
     }
 
@@ -89,6 +94,16 @@ impl ResourceCreator {
             action.clone(),
         );
         let created = inner(self.session.create(&request, find).await?, kind);
+        if created["description"] != mark {
+            // No later run would find it, and each would create another.
+            self.remove(kind, id(&created, &action)?).await?;
+            return Err(CloudError::Configuration {
+                message: format!(
+                    "cannot {action}: the cloud drops the description by which Hoist finds it, so it was removed again"
+                ),
+                hint: "create the servers with the provider's tools, and list them under `ssh:` in `x-hosts`".into(),
+            });
+        }
         self.tag(kind, id(&created, &action)?).await?;
         Ok(created)
     }
@@ -124,7 +139,13 @@ impl ResourceCreator {
             format!("tag {} {id}", kind.words),
         );
         let request = CloudRequest { body: None, ..request };
-        self.session.call(&request).await.map(drop)
+        if !self.lacks_tags.load(Ordering::Relaxed) {
+            match self.session.call(&request).await {
+                Err(error) if error.is_not_offered() => self.lacks_tags.store(true, Ordering::Relaxed),
+                outcome => drop(outcome?),
+            }
+        }
+        Ok(())
     }
 
     /// Sets fields of a resource. `name` is for messages.

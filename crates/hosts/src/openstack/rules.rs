@@ -84,6 +84,9 @@ pub fn wanted(cloud_spec: &CloudSpec, ssh_ports: &[u16]) -> Vec<TrafficRule> {
         for (protocol, port) in [("tcp", 2377), ("tcp", 7946), ("udp", 7946), ("udp", 4789)] {
             add(among(protocol, Some(port)));
         }
+        if cloud_spec.bastion.is_some() {
+            management.iter().for_each(|port| add(among("tcp", Some(*port))));
+        }
         if cloud_spec.encrypt {
             add(among("esp", None));
         }

@@ -1,4 +1,4 @@
-//! Builds the body of `POST /servers` for a new server (Compute API v2.67). Pure.
+//! Builds the body of `POST /servers` for a new server. Pure.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::user_data::ServerIdentity;
 use super::{mark, server_settings};
 use crate::HostRequest;
 use crate::key_pair::KeyPair;
-use hoist_compose::model::BootVolume;
+use hoist_compose::model::{BootVolume, ZONE_LABEL};
 
 /// The inputs that all new servers of a run share.
 #[derive(Debug)]
@@ -73,11 +73,20 @@ pub fn body(server_inputs: &ServerInputs, request: &HostRequest, key: &KeyPair) 
         "metadata": metadata,
         "tags": [mark::of_pool(&request.pool)],
     }));
-    match &cloud_spec.boot_volume {
+    let by_default = group_inputs.volume_size.map(|_| BootVolume {
+        size: None,
+        kind: None,
+        device: None,
+        delete_on_termination: true,
+        existing: None,
+        name: None,
+    });
+    match cloud_spec.boot_volume.as_ref().or(by_default.as_ref()) {
         Some(volume) => drop(server.insert("block_device_mapping_v2".into(), json!([disk(volume, group_inputs)]))),
         None => drop(server.insert("imageRef".into(), json!(group_inputs.image))),
     }
-    if let Some(zone) = &cloud_spec.availability_zone {
+    let chosen = request.labels.get(ZONE_LABEL).filter(|_| !cloud_spec.zones.is_empty());
+    if let Some(zone) = chosen.or(cloud_spec.availability_zone.as_ref()) {
         server.insert("availability_zone".into(), zone.clone().into());
     }
     if let Some(drive) = cloud_spec.config_drive {

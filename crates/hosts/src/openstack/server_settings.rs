@@ -27,6 +27,7 @@ pub fn creation_settings(settings: &Openstack) -> BTreeMap<String, String> {
         image,
         flavor,
         availability_zone,
+        zones,
         server_group,
         boot_volume,
         root_disk,
@@ -41,6 +42,9 @@ pub fn creation_settings(settings: &Openstack) -> BTreeMap<String, String> {
         // Compared in `difference`.
         network: _,
         floating_ip: _,
+        floating_addresses: _,
+        keep_floating_ips: _,
+        bastion: _,
         port_security: _,
         security_groups: _,
         allow: _,
@@ -62,7 +66,7 @@ pub fn creation_settings(settings: &Openstack) -> BTreeMap<String, String> {
     let all = [
         ("image", text(image)),
         ("flavor", text(flavor)),
-        ("availability_zone", text(availability_zone)),
+        ("availability_zone", text(availability_zone) + &zones.join(", ")),
         ("server_group", text(&server_group)),
         ("boot_volume", text(&boot_volume.as_ref().map(volume_text))),
         ("root_disk", text(root_disk)),
@@ -104,6 +108,13 @@ fn record_key(setting: &str) -> String {
     format!("hoist-{}", setting.replace('_', "-"))
 }
 
+/// Returns whether the group of a server has a list of zones, for files that lack the group.
+pub fn has_several_zones(server: &Server) -> bool {
+    server
+        .recorded(&record_key("availability_zone"))
+        .is_some_and(|zones| zones.contains(", "))
+}
+
 /// Returns the creation settings of a group that can be compared, with the digest of its user data.
 fn wanted(cloud_spec: &CloudSpec, group: &str) -> BTreeMap<String, String> {
     let settings = &cloud_spec.groups[group];
@@ -133,6 +144,9 @@ fn unmet(pool: &str, settings: &Openstack, server: &Server, key: &str, new: &str
             &server.flavor.name
         }
         "availability_zone" | "config_drive" if new.is_empty() => return None,
+        "availability_zone" if server.zone.as_ref().is_some_and(|zone| settings.zones.contains(zone)) => return None,
+        // The user of the image was guessed wrong.
+        "user" if server.was_never_reached() => return None,
         // A shelved server is in no zone. Administrators can write `ZONE:HOST`.
         "availability_zone" => server
             .zone
@@ -146,9 +160,9 @@ fn unmet(pool: &str, settings: &Openstack, server: &Server, key: &str, new: &str
             .unwrap_or_default(),
         "root_disk" => {
             let size = match &settings.boot_volume {
-                None => server.flavor.disk,
+                None if server.flavor.disk > 0 => server.flavor.disk,
                 Some(volume) if volume.size.is_some() || volume.existing.is_some() => return None,
-                Some(_) => recorded?.parse().unwrap_or(0),
+                _ => recorded?.parse().unwrap_or(0),
             };
             return (size < u64::from(settings.root_disk?)).then(|| text(&(size > 0).then_some(size)));
         }

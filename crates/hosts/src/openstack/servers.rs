@@ -5,20 +5,18 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::cloud_spec::floating_from;
 use super::error::CloudError;
 use super::mark;
 use super::observed::{NeutronPort, ObservedCloud, Server};
-use super::request::{CloudRequest, CloudService};
+use super::request::{CloudRequest, CloudService, TYPED_BOOT_VOLUME};
 use super::resource_creator::ResourceCreator;
 use super::server_body::{ServerInputs, body};
 use super::survey;
 use super::watch::ServerPoller;
-use crate::HostRequest;
 use crate::key_pair::KeyPair;
+use crate::{CreateProgress, HostRequest, OnProviderProgress};
 
-/// Creates the host's server, or continues with an existing one. Waits until it is active, and
-/// calls `booting` once it was requested.
+/// Creates the host's server, or continues with an existing one. Waits until it is active.
 ///
 /// # Errors
 ///
@@ -28,11 +26,22 @@ pub async fn create(
     server_inputs: &ServerInputs,
     watch: &ServerPoller,
     request: &HostRequest,
-    booting: impl Fn(),
+    progress: OnProviderProgress<'_>,
 ) -> Result<Server, CloudError> {
     let cloud_spec = &server_inputs.cloud_spec.groups[&request.group];
     let host = request.name.as_str();
-    match watch.server(creator, host).await? {
+    let mut existing = watch.server(creator, host).await?;
+    if existing.as_ref().is_some_and(Server::is_stopping) {
+        let has_stopped =
+            |server: Option<&Server>| (!server.is_some_and(Server::is_stopping)).then(|| Ok(server.cloned()));
+        existing = watch
+            .until(creator, host, "stop", cloud_spec.timeout, has_stopped)
+            .await?;
+    }
+    if existing.as_ref().is_none_or(Server::never_started) {
+        progress(CreateProgress::Creating);
+    }
+    match existing {
         Some(server) if server.never_started() || server.is_leaving() => {
             delete(creator, watch, host, &server.id, cloud_spec.timeout).await?;
             ask(creator, server_inputs, request).await?;
@@ -40,8 +49,8 @@ pub async fn create(
         Some(server) => start(creator, &server).await?,
         None => ask(creator, server_inputs, request).await?,
     }
-    booting();
-    let wanted = floating_from(cloud_spec).is_some();
+    progress(CreateProgress::Booting);
+    let wanted = server_inputs.references.floating.contains(host);
     watch
         .until(creator, host, "start", cloud_spec.timeout, |server| {
             let server = server?;
@@ -70,14 +79,40 @@ async fn start(creator: &ResourceCreator, server: &Server) -> Result<(), CloudEr
         "SHELVED" | "SHELVED_OFFLOADED" => "unshelve",
         _ => return Ok(()),
     };
+    act(creator, server, action, "start").await
+}
+
+/// Stops the server of a host, and waits until Nova reports that it is off.
+///
+/// # Errors
+///
+/// [`CloudError::NeverActive`] if Nova cannot confirm that, as when its machine is out of reach.
+pub async fn stop(
+    creator: &ResourceCreator,
+    watch: &ServerPoller,
+    host: &str,
+    within: Duration,
+) -> Result<(), CloudError> {
+    let is_off = |server: &&Server| matches!(server.status.as_str(), "SHUTOFF" | "SHELVED" | "SHELVED_OFFLOADED");
+    if let Some(server) = watch.server(creator, host).await?.filter(|server| !is_off(&server)) {
+        act(creator, &server, "os-stop", "stop").await?;
+    }
+    watch
+        .until(creator, host, "stop", within, |server| {
+            server.filter(is_off).map(|_| Ok(()))
+        })
+        .await
+}
+
+async fn act(creator: &ResourceCreator, server: &Server, action: &str, verb: &str) -> Result<(), CloudError> {
     let request = CloudRequest::post(
         CloudService::Compute,
         format!("servers/{}/action", server.id),
         json!({action: Value::Null}),
-        format!("start server `{}`", server.name),
+        format!("{verb} server `{}`", server.name),
     );
     match creator.session.call(&request).await {
-        // Another run or a previous call may have started it. The next poll shows its state.
+        // Another run or a previous call may have done it. The next poll shows its state.
         Err(CloudError::NoAnswer { .. } | CloudError::Refused { status: 409, .. }) => Ok(()),
         other => other.map(drop),
     }
@@ -99,8 +134,12 @@ async fn ask(creator: &ResourceCreator, server_inputs: &ServerInputs, request: &
         let servers = survey::servers(creator).await?;
         Ok(Server::of_host(&servers, &request.name).map(|server| json!({"id": server.id})))
     };
-    let request = CloudRequest::post(CloudService::Compute, "servers", body, action);
-    creator.session.create(&request, find).await.map(drop)
+    let is_typed = body["server"]["block_device_mapping_v2"][0]["volume_type"].is_string();
+    let mut request = CloudRequest::post(CloudService::Compute, "servers", body, action);
+    if is_typed {
+        request.version = TYPED_BOOT_VOLUME;
+    }
+    creator.session.create_billed(&request, find).await.map(drop)
 }
 
 /// Waits until Nova reports the addresses that Neutron has given to the servers, because Hoist logs

@@ -1,19 +1,11 @@
-//! Logs in to a cloud, sends API calls and handles their errors.
-//!
-//! The SDK only logs in and sends requests. This module selects endpoints and renews the token,
-//! because the SDK (0.22) deadlocks with every interface but `public`: it finds no Keystone, asks
-//! for the catalog without a token, and waits for its own renewal of the token.
+//! Sends API calls with the token of a login, and handles their errors.
 
+mod login;
 mod token;
 
 use std::time::Duration;
 
-use futures_util::TryFutureExt;
-use openstack_sdk::api::AsyncClient;
-use openstack_sdk::{AsyncOpenStack, AuthError, OpenStackError};
-use openstack_sdk_auth_applicationcredential::ApplicationCredentialAuthenticator;
-use openstack_sdk_auth_password::PasswordAuthenticator;
-use openstack_sdk_auth_token::TokenAuthenticator;
+use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 use tokio::sync::Mutex;
 use url::Url;
@@ -23,55 +15,53 @@ use super::configuration::CloudAccess;
 use super::error::CloudError;
 use super::request::{AttemptOutcome, CloudRequest, CloudService, TRIES, Verdict, judge, message, retry_after};
 use hoist_engine::error::cause_chain;
-use hoist_engine::{RetryPolicy, retry};
 pub use token::SignedRequest;
-
-// The SDK finds login methods only if they are linked into the program, and the linker drops unused
-// code. The published SDK crate does not refer to them, so these statics do.
-#[used]
-static APPLICATION_CREDENTIAL: &ApplicationCredentialAuthenticator = &openstack_sdk_auth_applicationcredential::ANCHOR;
-#[used]
-static PASSWORD: &PasswordAuthenticator = &openstack_sdk_auth_password::ANCHOR;
-#[used]
-static TOKEN: &TokenAuthenticator = &openstack_sdk_auth_token::ANCHOR;
 
 /// Time limit for one answer. On a busy cloud, Neutron needs long for calls about ports.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
-/// Attempts to log in. [`ANSWER_TIMEOUT`] limits each of them.
-const LOGIN: RetryPolicy = RetryPolicy {
-    first: Duration::from_secs(1),
-    longest: Duration::from_secs(4),
-    attempts: 4,
-    limit: Duration::MAX,
-};
+const CONNECT_LIMIT: Duration = Duration::from_secs(30);
 
-/// Parts of the messages of rustls.
-const TLS_FAILURES: [&str; 5] = [
-    "certificate",
-    "handshake",
-    "fatal alert",
-    "corrupt message",
-    "peer is incompatible",
-];
+/// How long a call whose answer was lost may still be running behind a proxy.
+const LATE_EFFECT: Duration = Duration::from_secs(20);
 
 /// A logged-in session.
 pub struct CloudSession {
     access: CloudAccess,
-    /// The client, and how many logins preceded its own.
-    client: Mutex<(AsyncOpenStack, u32)>,
+    client: reqwest::Client,
+    token: Mutex<SecretString>,
     catalog: Vec<CatalogEndpoint>,
     /// The id of the project of this login.
     pub project_id: Option<String>,
     pub user_id: Option<String>,
+    project_name: String,
+    user_name: String,
     pub caller: Caller,
 }
 
 /// An entry of the service catalog.
+#[derive(Clone)]
 pub struct CatalogEndpoint {
     service_type: String,
     interface: String,
     pub region: String,
     url: Url,
+}
+
+/// Returns the settings of all connections to a cloud. `cacert` has certificates in PEM.
+pub fn http_client(cacert: Option<&str>, insecure: bool) -> reqwest::Result<reqwest::ClientBuilder> {
+    // A redirect must not pass a token or a password to another server.
+    let redirects = reqwest::redirect::Policy::custom(|attempt| match attempt.previous() {
+        [first, rest @ ..] if rest.len() < 5 && first.origin() == attempt.url().origin() => attempt.follow(),
+        _ => attempt.stop(),
+    });
+    Ok(reqwest::Client::builder()
+        .user_agent(concat!("hoist/", env!("CARGO_PKG_VERSION")))
+        .connect_timeout(CONNECT_LIMIT)
+        .redirect(redirects)
+        .tls_danger_accept_invalid_certs(insecure)
+        .tls_certs_merge(reqwest::Certificate::from_pem_bundle(
+            cacert.unwrap_or_default().as_bytes(),
+        )?))
 }
 
 impl std::fmt::Debug for CloudSession {
@@ -88,34 +78,55 @@ impl CloudSession {
     /// [`CloudError::Login`] if the cloud refuses the credentials. [`CloudError::NotListening`] or
     /// [`CloudError::NoAnswer`] if it does not answer.
     pub async fn open(access: &CloudAccess, caller: Caller) -> Result<CloudSession, CloudError> {
-        if Url::parse(&access.auth_url).is_ok_and(|url| url.scheme() == "http") {
+        if access.auth_url.scheme() == "http" {
             caller.warn.show(format!(
                 "Keystone at {} uses no TLS: the credentials travel unencrypted; use an `https://` address",
                 access.auth_url
             ));
         }
-        let client = caller
-            .wait(&format!("log in at {}", access.auth_url), log_in(access))
-            .await?;
-        let services = client.get_token_catalog().unwrap_or_default();
-        let catalog = services.iter().flat_map(|service| {
-            service.endpoints.iter().filter_map(|endpoint| {
-                Some(CatalogEndpoint {
-                    service_type: service.service_type.clone(),
-                    interface: endpoint.interface.clone(),
-                    region: endpoint.region.clone().unwrap_or_default(),
-                    url: endpoint.url.parse().ok()?,
+        let client = http_client(access.cacert.as_deref(), access.insecure);
+        let client = client.and_then(|client| client.timeout(ANSWER_TIMEOUT).build());
+        let client = client.map_err(|error| login::tls_failure(access, &cause_chain(&error)))?;
+        let action = format!("log in at {}", access.auth_url);
+        let (token, about) = caller.wait(&action, login::log_in(&client, access)).await?;
+        let text = |value: &Value| value.as_str().map(str::to_owned);
+        let catalog = about["catalog"].as_array().into_iter().flatten().flat_map(|service| {
+            service["endpoints"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(|endpoint| {
+                    Some(CatalogEndpoint {
+                        service_type: text(&service["type"])?,
+                        interface: text(&endpoint["interface"])?,
+                        region: text(&endpoint["region"])
+                            .or(text(&endpoint["region_id"]))
+                            .unwrap_or_default(),
+                        url: endpoint["url"].as_str()?.parse().ok()?,
+                    })
                 })
-            })
         });
         Ok(CloudSession {
             access: access.clone(),
             catalog: catalog.collect(),
-            project_id: client.get_auth_info().and_then(|login| login.token.project?.id),
-            user_id: client.get_auth_info().map(|login| login.token.user.id),
-            client: Mutex::new((client, 0)),
+            project_id: text(&about["project"]["id"]),
+            user_id: text(&about["user"]["id"]),
+            project_name: text(&about["project"]["name"]).unwrap_or_default(),
+            user_name: text(&about["user"]["name"]).unwrap_or_default(),
+            client,
+            token: Mutex::new(token),
             caller,
         })
+    }
+
+    /// Says where the servers of this login are.
+    pub fn describe(&self) -> String {
+        let region = self
+            .endpoint(CloudService::Compute)
+            .map(|found| found.region)
+            .unwrap_or_default();
+        let (cloud, project, user) = (&self.access.name, &self.project_name, &self.user_name);
+        format!("cloud `{cloud}`: project `{project}`, region `{region}`, user `{user}`")
     }
 
     /// Returns the endpoint of a service for the configured interface and region.
@@ -123,9 +134,13 @@ impl CloudSession {
     /// # Errors
     ///
     /// [`CloudError::Configuration`] with the endpoints that the service has.
-    pub fn endpoint(&self, service: CloudService) -> Result<&CatalogEndpoint, CloudError> {
-        let interface = self.access.config.interface.as_deref().unwrap_or("public");
-        let region = self.access.config.region_name.as_deref();
+    pub fn endpoint(&self, service: CloudService) -> Result<CatalogEndpoint, CloudError> {
+        let setting = |key| self.access.of_service(service.types(), key);
+        let (interface, region) = (setting("interface"), setting("region_name"));
+        let (interface, region) = (
+            interface.as_deref().unwrap_or("public").trim_end_matches("URL"),
+            region.as_deref(),
+        );
         let all = || {
             self.catalog
                 .iter()
@@ -134,7 +149,24 @@ impl CloudSession {
         let fits = |found: &&CatalogEndpoint| {
             found.interface == interface && region.is_none_or(|region| region == found.region)
         };
-        all().find(fits).ok_or_else(|| {
+        if let Some(text) = setting("endpoint_override") {
+            let url = text
+                .replace("%(project_id)s", self.project_id.as_deref().unwrap_or_default())
+                .parse();
+            return Ok(CatalogEndpoint {
+                service_type: service.types()[0].to_owned(),
+                interface: interface.to_owned(),
+                region: region
+                    .or(all().find(fits).map(|found| found.region.as_str()))
+                    .unwrap_or_default()
+                    .to_owned(),
+                url: url.map_err(|error| CloudError::Configuration {
+                    message: format!("the `endpoint_override` of {} is no URL: {error}", service.name()),
+                    hint: "correct it in `clouds.yaml`".into(),
+                })?,
+            });
+        }
+        all().find(fits).cloned().ok_or_else(|| {
             let others: Vec<String> = all()
                 .map(|found| format!("`{}` in `{}`", found.interface, found.region))
                 .collect();
@@ -232,6 +264,28 @@ impl CloudSession {
         }
     }
 
+    /// Does the same as [`Self::create`] for a resource that is billed, and whose duplicate the cloud
+    /// would accept. Gives a call without an answer time to take effect.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`CloudSession::call`].
+    pub async fn create_billed<F>(&self, request: &CloudRequest, find: impl Fn() -> F) -> Result<Value, CloudError>
+    where
+        F: Future<Output = Result<Option<Value>, CloudError>>,
+    {
+        let find_late = || async {
+            let began = tokio::time::Instant::now();
+            loop {
+                match find().await? {
+                    None if began.elapsed() < LATE_EFFECT => tokio::time::sleep(Duration::from_secs(2)).await,
+                    found => return Ok(found),
+                }
+            }
+        };
+        self.create(request, find_late).await
+    }
+
     /// Removes a resource. Succeeds if it does not exist.
     ///
     /// # Errors
@@ -275,8 +329,14 @@ impl CloudSession {
                     .map(str::to_owned)
             };
             let marker = items.last().and_then(id);
+            if items.first().is_some_and(|first| all.contains(first)) {
+                // The cloud has ignored the position.
+                return Ok(all);
+            }
             all.extend(items);
             match (more, marker) {
+                // This list has neither links nor markers.
+                (_, Some(_)) if key == "server_groups" => page = request.clone().query("offset", all.len().to_string()),
                 (true, Some(marker)) => {
                     page = request.clone().query("marker", marker);
                 }
@@ -287,97 +347,62 @@ impl CloudSession {
 
     /// Sends a request once, or twice if its token has expired.
     async fn send(&self, request: &CloudRequest) -> Result<AttemptOutcome, CloudError> {
-        let (client, login) = self.client.lock().await.clone();
-        let outcome = self.send_with(&client, request).await?;
+        let (url, used) = (self.endpoint(request.service)?.url, self.token.lock().await.clone());
+        let (outcome, _) = exchange(&self.client, request, &url, Some(&used)).await;
         if !matches!(outcome, AttemptOutcome::Answered { status: 401, .. }) {
             return Ok(outcome);
         }
-        let mut current = self.client.lock().await;
+        let mut current = self.token.lock().await;
         // A parallel call may have renewed the token already.
-        if current.1 == login {
-            *current = (log_in(&self.access).await?, login + 1);
+        if current.expose_secret() == used.expose_secret() {
+            (*current, _) = Box::pin(login::log_in(&self.client, &self.access)).await?;
         }
-        let client = current.0.clone();
+        let token = current.clone();
         drop(current);
-        self.send_with(&client, request).await
-    }
-
-    async fn send_with(&self, client: &AsyncOpenStack, request: &CloudRequest) -> Result<AttemptOutcome, CloudError> {
-        let (head, body) = request.to_http(&self.endpoint(request.service)?.url);
-        let answer = client.rest_async(head, body).await;
-        tracing::debug!(action = request.action, method = %request.method, path = request.path,
-            status = answer.as_ref().ok().map(|answer| answer.status().as_u16()), "OpenStack call");
-        Ok(match answer {
-            Ok(answer) => AttemptOutcome::Answered {
-                status: answer.status().as_u16(),
-                retry_after: retry_after(answer.headers()),
-                body: answer.into_body().to_vec(),
-            },
-            Err(error) => AttemptOutcome::Dropped {
-                reason: cause_chain(&error),
-            },
-        })
+        Ok(exchange(&self.client, request, &url, Some(&token)).await.0)
     }
 }
 
-async fn log_in(access: &CloudAccess) -> Result<AsyncOpenStack, CloudError> {
-    let mut config = access.config.clone();
-    // The SDK knows `auth_url` only as the public endpoint of Keystone.
-    config.interface = Some("public".to_owned());
-    // Do not store the token on disk: a file that grants access to the cloud would outlive this
-    // run.
-    let connect = || {
-        let builder = AsyncOpenStack::builder(&config)
-            .disable_auth_cache(true)
-            .max_auth_retries(0);
-        builder.http_timeout(ANSWER_TIMEOUT).connect().inspect_err(|error| {
-            tracing::debug!(
-                cloud = access.name,
-                reason = cause_chain(error),
-                "login to OpenStack failed"
-            );
-        })
-    };
-    let connected = Box::pin(retry(LOGIN, |error| !is_refusal(error), connect)).await;
-    let error = match connected {
-        Ok(client) => return Ok(client),
-        Err(error) => error,
-    };
-    let reason = cause_chain(&error);
-    if is_refusal(&error) {
-        return Err(CloudError::Login {
-            cloud: access.name.clone(),
-            reason,
-        });
+/// Sends a request once. Returns the answer, and the token that it contains. A request to Keystone is
+/// about its own token.
+async fn exchange(
+    client: &reqwest::Client,
+    request: &CloudRequest,
+    endpoint: &Url,
+    token: Option<&SecretString>,
+) -> (AttemptOutcome, Option<SecretString>) {
+    const SUBJECT: &str = "X-Subject-Token";
+    let (mut head, body) = request.to_http(endpoint);
+    if let Some(mut token) = token.and_then(|token| http::HeaderValue::from_str(token.expose_secret()).ok()) {
+        token.set_sensitive(true);
+        if request.service == CloudService::Identity {
+            head = head.header(SUBJECT, token.clone());
+        }
+        head = head.header("X-Auth-Token", token);
     }
-    Err(match connection_failure(access).await {
-        Some(cause) if is_closed_port(&cause) => CloudError::NotListening {
-            service: "Keystone",
-            url: access.auth_url.clone(),
-        },
-        Some(cause) if TLS_FAILURES.iter().any(|sign| cause.contains(sign)) => CloudError::Configuration {
-            message: format!("the TLS connection to Keystone at {} failed: {cause}", access.auth_url),
-            hint: "check `auth_url`; for a cloud with its own CA, set `cacert` to the certificate of that CA".into(),
-        },
-        cause => CloudError::NoAnswer {
-            action: format!("log in to OpenStack at {} with `{}`", access.auth_url, access.name),
-            reason: cause.unwrap_or(reason),
-        },
+    let answered = async {
+        let answer = client.execute(head.body(body)?.try_into()?).await?;
+        let (status, retry_after) = (answer.status().as_u16(), retry_after(answer.headers()));
+        let issued = answer
+            .headers()
+            .get(SUBJECT)
+            .and_then(|token| Some(token.to_str().ok()?.into()));
+        tracing::debug!(action = request.action, method = %request.method, path = request.path, status, "OpenStack call");
+        let body = answer.bytes().await?.to_vec();
+        Ok::<_, Box<dyn std::error::Error + Send + Sync>>((
+            AttemptOutcome::Answered {
+                status,
+                retry_after,
+                body,
+            },
+            issued,
+        ))
+    };
+    answered.await.unwrap_or_else(|error| {
+        let reason = cause_chain(error.as_ref());
+        tracing::debug!(action = request.action, reason, "no answer from OpenStack");
+        (AttemptOutcome::Dropped { reason }, None)
     })
-}
-
-/// Requests Keystone's address without credentials, and returns the innermost cause of a failure.
-/// The SDK does not report why it found no Keystone there.
-async fn connection_failure(access: &CloudAccess) -> Option<String> {
-    let mut client = reqwest::Client::builder()
-        .timeout(Duration::from_secs(5))
-        .tls_danger_accept_invalid_certs(access.config.verify == Some(false));
-    if let Some(file) = &access.config.cacert {
-        client = client.tls_certs_merge(reqwest::Certificate::from_pem_bundle(&std::fs::read(file).ok()?).ok()?);
-    }
-    let error = client.build().ok()?.get(&access.auth_url).send().await.err()?;
-    let causes = std::iter::successors(Some(&error as &dyn std::error::Error), |error| error.source());
-    causes.last().map(ToString::to_string)
 }
 
 fn is_closed_port(reason: &str) -> bool {
@@ -419,20 +444,6 @@ fn no_answer(request: &CloudRequest, outcome: &AttemptOutcome) -> CloudError {
             AttemptOutcome::Answered { status, body, .. } => format!("{status}: {}", message(body)),
             AttemptOutcome::Dropped { reason } => reason.clone(),
         },
-    }
-}
-
-/// Returns whether a login failed because of the operator's settings. Any other failure may be
-/// temporary.
-fn is_refusal(error: &OpenStackError) -> bool {
-    match error {
-        OpenStackError::AuthError { source } => match source {
-            AuthError::Identity(failure) => failure.code < 500 && failure.code != 429,
-            AuthError::AuthReceipt(_) | AuthError::AuthValueNotSupplied(_) | AuthError::AuthToken { .. } => true,
-            _ => false,
-        },
-        OpenStackError::NoAuth | OpenStackError::NonInteractiveMode { .. } | OpenStackError::IOWithPath { .. } => true,
-        _ => false,
     }
 }
 

@@ -3,7 +3,7 @@
 use super::error::CloudError;
 use super::lookup::host_of_port;
 use super::mark;
-use super::observed::{ObservedCloud, Server, read};
+use super::observed::{ObservedCloud, SecurityGroup, Server, read};
 use super::request::{CloudRequest, CloudService};
 use super::resource_creator::{
     FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
@@ -16,10 +16,17 @@ pub async fn servers(creator: &ResourceCreator) -> Result<Vec<Server>, CloudErro
         session,
         pool,
         ownership,
+        ..
     } = creator;
     let request =
         CloudRequest::get(CloudService::Compute, "servers/detail", "list servers").query("tags", mark::of_pool(pool));
     let mut servers: Vec<Server> = list(session, &request, "servers").await?;
+    if servers.iter().any(|server| server.tags.is_none()) {
+        return Err(CloudError::Configuration {
+            message: "Nova ignores the API version that Hoist asks for, and lists servers without their tags".into(),
+            hint: "set `compute_endpoint_override` in `clouds.yaml` to its address that ends with `/v2.1`".into(),
+        });
+    }
     servers.retain(|server| !server.is_gone() && !is_foreign(session, server.tenant_id.as_deref()));
     let unknown = ownership.confirm(&mut servers, session.user_id.as_deref())?;
     if !unknown.is_empty() {
@@ -79,7 +86,7 @@ pub async fn resources(session: &CloudSession, mut servers: Vec<Server>) -> Resu
         list(session, &subnets, SUBNET.many),
         if_offered(list(session, &routers, ROUTER.many)),
         of_project(session, PORT),
-        of_project(session, SECURITY_GROUP),
+        security_groups(session),
         if_offered(of_project(session, FLOATING_IP)),
         session.list(&keypairs, "keypairs"),
         if_offered(list(session, &groups, "server_groups")),
@@ -92,12 +99,36 @@ pub async fn resources(session: &CloudSession, mut servers: Vec<Server>) -> Resu
         subnets,
         routers,
         ports,
-        security_groups,
+        refuses_security_groups: security_groups.is_none(),
+        security_groups: security_groups.unwrap_or_default(),
         floating_ips,
         keypairs,
         server_groups,
         servers,
     })
+}
+
+/// Lists the security groups of the project; `None` if the cloud has none at all.
+pub async fn security_groups(session: &CloudSession) -> Result<Option<Vec<SecurityGroup>>, CloudError> {
+    match of_project(session, SECURITY_GROUP).await {
+        Err(error) if error.is_not_found() => Ok(None),
+        listed => listed.map(Some),
+    }
+}
+
+/// Lists the security groups that other projects share with this one.
+pub async fn shared_security_groups(session: &CloudSession) -> Result<Vec<SecurityGroup>, CloudError> {
+    match list(
+        session,
+        &listing(SECURITY_GROUP).query("shared", "true"),
+        SECURITY_GROUP.many,
+    )
+    .await
+    {
+        // An older Neutron does not know the filter.
+        Err(error) if matches!(error.status(), Some(400 | 404)) => Ok(Vec::new()),
+        listed => listed,
+    }
 }
 
 fn listing(kind: NeutronType) -> CloudRequest {
@@ -125,7 +156,7 @@ async fn if_offered<T>(listed: impl Future<Output = Result<Vec<T>, CloudError>>)
 }
 
 /// Lists resources and parses them into `T`.
-async fn list<T: for<'a> serde::Deserialize<'a>>(
+pub async fn list<T: for<'a> serde::Deserialize<'a>>(
     session: &CloudSession,
     request: &CloudRequest,
     key: &str,
@@ -135,6 +166,7 @@ async fn list<T: for<'a> serde::Deserialize<'a>>(
         // Other projects can share their networks with this one, with any description.
         if is_foreign(session, item["project_id"].as_str().or(item["tenant_id"].as_str())) {
             item["description"] = serde_json::Value::Null;
+            item["is_foreign"] = true.into();
         }
     }
     read(items).map_err(|error| CloudError::Answer {

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use hoist_compose::plain_yaml;
+use hoist_compose::parse::plain_1_1;
 
 /// Maximum length in bytes that Nova accepts, after Base64 encoding.
 const LIMIT: usize = 65_535;
@@ -98,7 +98,7 @@ fn is_mime(first: &str) -> bool {
 /// Merges both parts into one `#cloud-config`. The user's `hostname` wins, because Hoist does not
 /// depend on it.
 fn merged(mut own: Map<String, Value>, users: &str) -> Result<String, String> {
-    let Value::Object(parsed) = plain_yaml("user_data", users)? else {
+    let Value::Object(parsed) = plain_1_1("user_data", users)? else {
         return Err("it is not a mapping".into());
     };
     if let Some(key) = HOISTS_OWN.iter().find(|key| parsed.contains_key(**key)) {
@@ -206,5 +206,11 @@ mod tests {
         );
         let long = format!("#!/bin/sh\n# {}\n", "x".repeat(LIMIT));
         assert!(decoded(Some(&long)).unwrap_err().contains("Nova accepts"));
+    }
+
+    #[test]
+    fn no_is_false_as_in_cloud_init() {
+        let merged = merged(Map::new(), "users: [{sudo: no}, {name: 'no'}]").unwrap();
+        assert!(merged.contains(r#"[{"sudo":false},{"name":"no"}]"#), "{merged}");
     }
 }

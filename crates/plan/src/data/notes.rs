@@ -135,7 +135,9 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
 fn note_given_up(builder: &mut PlanBuilder<'_>) {
     let (project, observed) = (builder.project(), builder.observed());
     for word in builder.intent().up().iter().flat_map(|options| &options.start_empty) {
-        if !builder.pins().given_up.keys().any(|source| source.is_called(word)) {
+        let mut volumes = project.volumes.iter();
+        let is_in_cloud = volumes.any(|(key, own)| own.cinder.is_some() && [key, &own.name].contains(&word));
+        if !is_in_cloud && !builder.pins().given_up.keys().any(|source| source.is_called(word)) {
             let message = format!("`--start-empty {word}` has no effect: no such volume is lost");
             builder.note(message, None);
         }

@@ -9,6 +9,9 @@ use hoist_engine::models::{EndpointPortConfigPublishModeEnum, ServiceSpec};
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{ImageName, labels};
 
+const JOB: &str = "it is a job";
+const COMPLETES: &str = "its replicas run to completion and would do their work twice";
+
 /// The effects of draining one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Draining {
@@ -61,6 +64,14 @@ pub struct ServiceMove {
     /// Whether new replicas can start on other hosts before these stop. `Err`: why not, which means
     /// an interruption.
     pub overlap: Result<(), String>,
+}
+
+impl ServiceMove {
+    /// Returns why the other hosts have no capacity for the replicas, also after these have stopped.
+    pub fn lack_of_capacity(&self) -> Option<&String> {
+        let reason = self.overlap.as_ref().err()?;
+        (![JOB, COMPLETES].contains(&reason.as_str())).then_some(reason)
+    }
 }
 
 /// Something that runs on the host and cannot run on any other.
@@ -124,9 +135,7 @@ pub fn draining(
                 image: images::image_of(service).filter(images::is_in_no_registry),
                 data: data(service),
                 overlap: match Replicas::of(&service.spec, tasks.iter().filter(|task| task.service_id == service.id)) {
-                    replicas if replicas.completed > 0 => {
-                        Err("its replicas run to completion and would do their work twice".to_owned())
-                    }
+                    replicas if replicas.completed > 0 => Err(COMPLETES.to_owned()),
                     _ => check_capacity(&service.spec, &fitting, on, here),
                 },
             }),
@@ -205,14 +214,16 @@ fn check_capacity(
 ) -> Result<(), String> {
     let replicated = spec.mode.as_ref().is_none_or(|mode| mode.replicated.is_some());
     if !replicated {
-        return Err("it is a job".to_owned());
+        return Err(JOB.to_owned());
     }
     let ports = spec
         .endpoint_spec
         .as_ref()
         .and_then(|endpoint| endpoint.ports.as_deref());
-    let host_port = (ports.unwrap_or_default().iter())
-        .find(|port| port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST));
+    let host_port = (ports.unwrap_or_default().iter()).find(|port| {
+        port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST)
+            && port.published_port.is_some_and(|number| number > 0)
+    });
     if let Some(port) = host_port
         && fitting.iter().filter(|node| on(node) == 0).count() < more
     {

@@ -42,7 +42,7 @@ pub(crate) fn find(builder: &mut PlanBuilder<'_>, service: &Service, runtime: &R
         },
     };
     let publishes = service.ports.iter().any(|port| port.published.is_some());
-    if publishes || !data::of_service(builder.project(), service).is_empty() {
+    if publishes || !data::exclusive(builder.project(), service).is_empty() {
         let steps = former.remove(builder, service, &[]);
         builder.before_service(&service.name, &steps);
     }

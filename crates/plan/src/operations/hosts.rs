@@ -44,12 +44,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     let resources = |removed: bool| {
         let resources = situation.resources.iter();
         let wanted = resources.filter(move |resource| (resource.change == ResourceAction::Remove) == removed);
-        wanted.map(|resource| {
-            let action = Action::ChangeResource {
-                resource: resource.clone(),
-            };
-            step(action, resource.why.clone())
-        })
+        wanted.cloned().map(Step::from)
     };
     let create = difference.create.iter().map(|request| {
         let provider = ProviderKind::of(&request.settings).as_str();

@@ -1,5 +1,6 @@
 //! Plans the changes of each operation, such as `up`, `down` or a rolling upgrade.
 
+pub mod cloud_volumes;
 pub mod down;
 pub mod draining;
 pub(crate) mod former_runtime;

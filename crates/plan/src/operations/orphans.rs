@@ -90,7 +90,7 @@ fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &
         return None;
     }
     let mounted = orphan.volumes();
-    let mut sources = data::of_service(builder.project(), service);
+    let mut sources = data::exclusive(builder.project(), service);
     sources.retain(|source| !source.is_path() || builder.pins().of_service(service).is_some());
     let shared = sources
         .into_iter()

@@ -32,15 +32,19 @@ pub struct VolumeMove {
     pub services: Vec<String>,
     /// Marks of earlier moves that are no longer valid.
     pub stale_marks: Vec<String>,
+    /// Cinder volumes, which are attached instead of copied.
+    pub attached: Vec<super::cloud_volumes::VolumeChange>,
 }
 
 impl VolumeMove {
     /// Returns whether all volumes are already on the new host. Then only the services may still
     /// have to start there.
     pub fn is_complete(&self) -> bool {
-        self.volumes
-            .iter()
-            .all(|moving_volume| moving_volume.stage == Stage::OnTarget)
+        self.attached.is_empty()
+            && self
+                .volumes
+                .iter()
+                .all(|moving_volume| moving_volume.stage == Stage::OnTarget)
     }
 }
 
@@ -192,6 +196,7 @@ pub fn volume_move(
             .filter(|name| names.contains(name.as_str()))
             .collect(),
         stale_marks,
+        attached: Vec::new(),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::constraint::Constraint;
 use crate::error::PlanError;
-use hoist_compose::model::Service;
+use hoist_compose::model::{Service, cinder};
 use hoist_engine::observation::ObservedNode;
 
 /// A host's fitness for a service. `Err` contains the rule that excludes the host.
@@ -17,7 +17,9 @@ pub fn fitness<'a>(
     service: &Service,
     nodes: &'a [ObservedNode],
 ) -> Result<Vec<(&'a ObservedNode, Fitness)>, PlanError> {
-    let constraints = parsed(&service.name, &service.deploy.constraints)?;
+    let mut constraints = parsed(&service.name, &service.deploy.constraints)?;
+    // A Cinder volume that no host has yet can go to any.
+    constraints.retain(|(text, own)| cinder::of_constraint(text).is_none() || nodes.iter().any(|node| own.holds(node)));
     Ok(nodes.iter().map(|node| (node, node_fits(node, &constraints))).collect())
 }
 

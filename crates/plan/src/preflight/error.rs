@@ -58,6 +58,13 @@ pub enum PreflightError {
     /// The driver creates networks on one host only.
     #[error("network `{key}`: its driver `{driver}` cannot connect the hosts of a cluster")]
     NetworkDriver { key: String, driver: String },
+    /// The replicas would wait for ever.
+    #[error("volume `{key}`: no host of service `{service}` has the driver `{driver}`")]
+    VolumeDriver {
+        service: String,
+        key: String,
+        driver: String,
+    },
     /// Networks of a cluster always have IPv4 addresses.
     #[error("network `{key}`: `enable_ipv4: false` is not possible in a cluster")]
     ClusterNeedsIpv4 { key: String },
@@ -203,6 +210,7 @@ impl PreflightError {
             }
             PreflightError::NetworkName { key, .. } => format!("networks.{key}.name"),
             PreflightError::HostnameTooLong { service, .. } => format!("services.{service}.hostname"),
+            PreflightError::VolumeDriver { key, .. } => format!("volumes.{key}.driver"),
             PreflightError::NetworkDriver { key, .. } => format!("networks.{key}.driver"),
             PreflightError::AuxiliaryAddresses { key } => format!("networks.{key}.ipam.config"),
             PreflightError::LinkLocalAddresses { service, key } => {
@@ -250,6 +258,9 @@ impl PreflightError {
             }
             PreflightError::NetworkName { .. } => "set another `name` for the network".into(),
             PreflightError::HostnameTooLong { .. } => "use a shorter name".into(),
+            PreflightError::VolumeDriver { .. } => "install it on the hosts with `docker plugin install`, or remove \
+                `driver`; on OpenStack, `driver: cinder` needs no plugin"
+                .into(),
             PreflightError::NetworkDriver { .. } => "remove `driver` to use an overlay network".into(),
             PreflightError::AuxiliaryAddresses { .. } => "remove `aux_addresses`, and set an `ip_range` that excludes \
                 these addresses"

@@ -59,7 +59,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -
     let several = || changing().filter(|workload| workload.replicas > 1 && !is_global(workload.service));
     for (key, volume) in &builder.project().volumes {
         let per_replica = placeholders::first(&volume.name).is_some() && volume.name.contains(".Task.");
-        if volume.shared || per_replica || !volume.is_local() {
+        if volume.shared || per_replica || !(volume.is_local() || volume.cinder.is_some()) {
             continue;
         }
         let writes = |mount: &Mount| {

@@ -10,7 +10,7 @@ use crate::Intent;
 use crate::plan_builder::PlanBuilder;
 use crate::preflight::placeholders;
 use crate::{Action, Plan, data, placement};
-use hoist_compose::model::{MountKind, Project, Service};
+use hoist_compose::model::{MountKind, Project, Service, cinder};
 
 /// A host path that the replicas of a service bind.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,7 +84,12 @@ pub(crate) fn copy_project_files(builder: &mut PlanBuilder<'_>, services: &[&Ser
             } else {
                 &found.current
             };
-            let fitting = placement::fitting(service, &cluster.nodes).unwrap_or_default();
+            let mut unattached = (*service).clone();
+            unattached
+                .deploy
+                .constraints
+                .retain(|text| cinder::of_constraint(text).is_none());
+            let fitting = placement::fitting(&unattached, &cluster.nodes).unwrap_or_default();
             let hosts = fitting.iter().map(|node| node.host_name().to_owned());
             let mut hosts: Vec<String> = hosts.filter(|host| !done.contains(host)).collect();
             // Other sources must be wherever a move may take the service.

@@ -5,6 +5,7 @@ use crate::ingress::network_of;
 use crate::operations::orphans;
 use crate::{Readiness, ServicePlan, Step, digest};
 use hoist_compose::Project;
+use hoist_compose::model::cinder;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Observation, labels, models};
 
@@ -20,7 +21,12 @@ pub fn has_routes_to_lose(current: &ObservedService, planned: &ServicePlan) -> b
 pub fn is_possible(project: &Project, planned: &ServicePlan) -> bool {
     let is_pinned = (planned.spec.labels.as_ref()).is_some_and(|own| own.contains_key(labels::PINNED_TO));
     let order = |name: &str| project.services.get(name)?.deploy.update.as_ref()?.order.as_deref();
-    !is_pinned && order(&planned.service) != Some("stop-first")
+    let mut volumes = project
+        .services
+        .get(&planned.service)
+        .into_iter()
+        .flat_map(cinder::of_service);
+    !is_pinned && volumes.next().is_none() && order(&planned.service) != Some("stop-first")
 }
 
 /// Returns the service of a trial replica for the new specification of a service. It publishes no

@@ -55,7 +55,7 @@ pub(crate) fn blocker_of_container(
     same_host: bool,
     cluster: bool,
 ) -> Option<String> {
-    let mut sources = data::of_service(project, service).into_iter();
+    let mut sources = data::exclusive(project, service).into_iter();
     if let Some(source) = sources.find(|source| !source.is_path() || cluster && same_host) {
         return Some(one_at_a_time(&source.key));
     }

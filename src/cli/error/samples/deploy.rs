@@ -307,6 +307,16 @@ pub fn host_changes() -> Vec<Sample> {
             wanted: 2,
             reason: "no suitable node (insufficient resources on 1 node)".into()
         },
+        ServerLogin {
+            error: Box::new(hoist_bootstrap::BootstrapError::NoSsh {
+                host: "lab-2".into(),
+                address: "198.51.100.7".into(),
+                seconds: Some(120),
+                reason: "Connection timed out".into()
+            }),
+            hint: "check that `allow` (203.0.113.7/32) has the address from which this machine reaches it".into(),
+            console: lines(["lab-2 login:"])
+        },
         NotUpdated {
             host: "lab-2".into(),
             reason: "host `lab-3` does not answer, and at most 1 host may be unavailable at the same time \

@@ -60,7 +60,8 @@ pub fn providers() -> Vec<Sample> {
         Cloud(Box::new(CloudError::Ambiguous {
             kind: "network",
             name: "app".into(),
-            count: 2
+            count: 2,
+            ids: vec!["6f1c2a9e".into(), "b04d77c3".into()]
         })),
         Unsupported {
             group: "web".into(),
@@ -135,7 +136,8 @@ pub fn clouds() -> Vec<Sample> {
         Ambiguous {
             kind: "image",
             name: "debian-12".into(),
-            count: 2
+            count: 2,
+            ids: vec!["3e57d0b1".into(), "c9a48f26".into()]
         },
         ServerFault {
             server: "dev-web-1".into(),

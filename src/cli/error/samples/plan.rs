@@ -175,6 +175,11 @@ pub fn preflight() -> Vec<Sample> {
             service: "web".into(),
             length: 70
         },
+        VolumeDriver {
+            service: "db".into(),
+            key: "data".into(),
+            driver: "rexray".into()
+        },
         NetworkDriver {
             key: "front".into(),
             driver: "macvlan".into()

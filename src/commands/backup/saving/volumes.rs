@@ -277,6 +277,9 @@ fn why_left_out(found: &ObservedVolume, projects: &[(Project, Observation)]) -> 
     if found.driver != "local" {
         return Some(format!("the driver `{}` stores it", found.driver));
     }
+    if hoist_compose::model::cinder::is_device(found.options.get("device")) {
+        return Some("Cinder stores it; use `openstack volume backup create`".to_owned());
+    }
     if !found.options.is_empty() {
         return Some("its `driver_opts` mount a share, a disk or a path of the host".to_owned());
     }

@@ -54,7 +54,11 @@ impl FailureDomain {
             FailureDomain::Label(key) => node.labels.get(key).map(String::as_str),
             FailureDomain::Zone => {
                 let group = pool.rules.groups.iter().find(|group| group.name == group_of(node));
-                group?.zone.as_deref()
+                let own = node
+                    .labels
+                    .get(hoist_compose::model::ZONE_LABEL)
+                    .filter(|_| group.is_some_and(|group| group.has_flavor));
+                group?.zone.as_ref().or(own).map(String::as_str)
             }
         }
     }

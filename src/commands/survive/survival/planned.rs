@@ -17,6 +17,7 @@ impl PoolModel {
             hosts_change |= self.change_hosts(&step.action);
             self.change_services(project, &step.action);
         }
+        hoist_plan::operations::cloud_volumes::relabel(&mut self.nodes, &plan.cloud_volumes);
         for record in plan.data_records.iter().filter(|record| data::is_path(&record.name)) {
             for host in record.holders.keys() {
                 self.add_volume(&record.name, host);

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use hoist_plan::operations::cloud_volumes::named_in;
+
 use super::failures::{Failure, Question};
 use super::fit::{Capacity, Fit};
 use super::model::{PoolModel, Recovery, Workload};
@@ -70,6 +72,8 @@ pub enum Cause {
     NoQuorum,
     /// A local volume pins the service to the failed host.
     Pinned,
+    /// Its Cinder volume outlives the host, but only a command attaches it elsewhere.
+    CloudVolume,
     NoEligibleHost,
     /// Reservations, host ports or `max_replicas_per_node`.
     NoCapacity,
@@ -239,6 +243,7 @@ fn of_workload(workload: &Workload, lost: u64, fit: Option<Fit>, findings: &mut 
         (Recovery::NotRestarted, _) => Cause::NotRestarted,
         _ if workload.is_pinned() => Cause::Pinned,
         (_, None) => Cause::NoQuorum,
+        _ if named_in(&workload.constraints).next().is_some() => Cause::CloudVolume,
         (_, Some(Fit { has_hosts: false, .. })) => Cause::NoEligibleHost,
         (_, Some(_)) => Cause::NoCapacity,
     };

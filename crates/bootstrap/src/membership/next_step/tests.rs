@@ -41,6 +41,7 @@ fn member(engine: EngineState, node: Option<NodeState>) -> Member {
         own: true,
         leaves: false,
         joined_now: false,
+        zone: None,
     }
 }
 
@@ -361,4 +362,14 @@ fn manager_count_is_odd_if_hosts_are_missing() {
     assert_eq!(possible(2), [1, 2, 2, 2, 2]);
     assert_eq!(possible(3), [1, 1, 3, 3, 3]);
     assert_eq!(possible(5), [1, 1, 3, 3, 5]);
+}
+
+#[test]
+fn next_manager_is_in_the_zone_with_the_fewest() {
+    let members = [(leader(), 0), (worker(), 0), (manager(), 1), (worker(), 2)];
+    let members = members.map(|(member, zone)| Member {
+        zone: Some(zone),
+        ..member
+    });
+    assert_eq!(next_step(&members, 3), MembershipStep::Promote(3));
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 
 use super::{ended, interrupted, needs_groups, nodes_of};
+use crate::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::hosts::drain_host::{self, Purpose};
 use crate::hosts::outages;
@@ -129,11 +130,18 @@ impl Planner for Drain<'_> {
         let context = session.step_context();
         let manager = context.manager()?;
         let nodes: Vec<&ObservedNode> = hosts.iter().map(|(node, _)| node).collect();
+        let evacuation = Evacuation {
+            operator: &session.operator,
+            providers: session.providers.as_deref(),
+            engines: &session.pool.engines,
+        };
+        let names: Vec<&str> = nodes.iter().map(|node| node.host_name()).collect();
+        let moved = evacuation.leave(&names, Stranded::Stays).await?;
         let closed = match nodes.len() {
             1 => Vec::new(),
             _ => drain_host::close(manager, nodes.clone()).await?,
         };
-        let (mut failed, mut changed) = (Vec::new(), 0);
+        let (mut failed, mut changed) = (Vec::new(), moved);
         for (turn, node) in nodes.iter().enumerate() {
             match drain_host::drain(
                 node.host_name(),

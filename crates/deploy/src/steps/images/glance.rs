@@ -143,6 +143,9 @@ impl Loader<'_> {
         let Some(host) = self.context.hosts.iter().find(|host| host.name == name) else {
             return Ok(None);
         };
+        if !self.glance.can_lend_token().await {
+            return Ok(None);
+        }
         let failed = |error: BootstrapError| StepError::Glance {
             image: self.written.to_owned(),
             reason: cause_chain(&error),

@@ -11,6 +11,7 @@ fn inputs(directory: &Path, variables: &[(&str, &str)]) -> CloudInputs {
     CloudInputs {
         variables,
         directory: directory.join("here"),
+        ask_password: Some(|_| Some("typed".to_owned())),
     }
 }
 
@@ -41,43 +42,53 @@ clouds:
   oidc: {auth_type: v3oidcpassword, auth: {auth_url: 'https://q'}}
 ";
 
+fn region(access: &CloudAccess) -> String {
+    access.of_service(&[], "region_name").unwrap()
+}
+
+fn password(access: &CloudAccess) -> &Value {
+    &access.credentials.request["auth"]["identity"]["password"]["user"]["password"]
+}
+
 #[test]
 fn first_clouds_yaml_is_merged_with_secure_yaml() {
     let folder = tempfile::tempdir().unwrap();
+    let access = || inputs(folder.path(), &[]).access(&cloud("dev")).unwrap();
     write(&folder.path().join("home/.config/openstack/clouds.yaml"), CLOUDS);
+    assert_eq!(password(&access()), "typed");
     write(
         &folder.path().join("home/.config/openstack/secure.yaml"),
         "clouds: {dev: {auth: {password: hunter2}}}",
     );
-    let access = inputs(folder.path(), &[]).access(&cloud("dev")).unwrap();
-    assert_eq!(access.auth_url, "https://one.example.org:5000/v3");
-    let auth = serde_json::to_value(access.config.auth.unwrap()).unwrap();
-    assert_eq!(
-        (auth["username"].as_str(), auth["password"].as_str()),
-        (Some("ops"), Some("hunter2"))
-    );
-    assert_eq!(access.config.region_name.as_deref(), Some("RegionOne"));
+    assert_eq!(access().auth_url.as_str(), "https://one.example.org:5000/v3");
+    assert_eq!(password(&access()), "hunter2");
+    assert_eq!(region(&access()), "RegionOne");
     write(
         &folder.path().join("here/clouds.yaml"),
-        "clouds: {dev: {auth: {auth_url: 'https://here'}}}",
+        "clouds: {dev: {auth: {auth_url: 'https://here', username: ops}}}",
     );
-    assert_eq!(
-        inputs(folder.path(), &[]).access(&cloud("dev")).unwrap().auth_url,
-        "https://here"
-    );
+    assert_eq!(access().auth_url.as_str(), "https://here/");
 }
 
 #[test]
 fn os_client_config_file_is_the_only_file_read() {
     let folder = tempfile::tempdir().unwrap();
     write(&folder.path().join("here/clouds.yaml"), CLOUDS);
-    write(
-        &folder.path().join("mine.yaml"),
-        "clouds: {mine: {auth: {auth_url: 'https://mine'}}}",
+    let file = folder.path().join("mine.yaml");
+    let inputs = inputs(
+        folder.path(),
+        &[("OS_CLIENT_CONFIG_FILE", file.to_str().unwrap()), ("OS_CLOUD", "mine")],
     );
-    let file = folder.path().join("mine.yaml").display().to_string();
-    let inputs = inputs(folder.path(), &[("OS_CLIENT_CONFIG_FILE", &file), ("OS_CLOUD", "mine")]);
-    assert_eq!(inputs.access(&Openstack::default()).unwrap().auth_url, "https://mine");
+    let error = inputs.access(&Openstack::default()).err().unwrap();
+    assert!(
+        error.to_string().ends_with("mine.yaml, which does not exist"),
+        "{error}"
+    );
+    write(&file, "clouds: {mine: {auth: {auth_url: 'https://mine', token: t}}}");
+    assert_eq!(
+        inputs.access(&Openstack::default()).unwrap().auth_url.as_str(),
+        "https://mine/"
+    );
     let error = inputs.access(&cloud("dev")).err().unwrap();
     assert!(error.to_string().starts_with("no cloud `dev` in "), "{error}");
     assert_eq!(error.hint().as_deref(), Some("use an existing entry: mine"));
@@ -86,20 +97,21 @@ fn os_client_config_file_is_the_only_file_read() {
 #[test]
 fn cloud_can_be_configured_by_environment_variables() {
     let folder = tempfile::tempdir().unwrap();
+    write(&folder.path().join("home/ca.pem"), "certificate");
     let variables = [
         ("OS_AUTH_URL", "https://v:5000/v3"),
         ("OS_USERNAME", "ops"),
         ("OS_PASSWORD", "p"),
         ("OS_TENANT_NAME", "shop"),
         ("OS_ENDPOINT_TYPE", "internalURL"),
-        ("OS_CACERT", "/ca.pem"),
+        ("OS_CACERT", "~/ca.pem"),
         ("OS_INSECURE", "true"),
     ];
     let access = inputs(folder.path(), &variables).access(&Openstack::default()).unwrap();
-    assert_eq!(access.config.interface.as_deref(), Some("internal"));
-    assert_eq!(access.config.cacert.as_deref(), Some("/ca.pem"));
-    assert_eq!(access.config.verify, None, "only a file can disable the verification");
-    assert_eq!(access.config.auth.unwrap().project_name.as_deref(), Some("shop"));
+    assert_eq!(access.of_service(&[], "interface").unwrap(), "internalURL");
+    assert_eq!(access.cacert.as_deref(), Some("certificate"));
+    assert!(!access.insecure, "only a file can disable the verification");
+    assert_eq!(access.credentials.request["auth"]["scope"]["project"]["name"], "shop");
 }
 
 #[test]
@@ -111,9 +123,12 @@ fn application_credentials_omit_the_project() {
         "public-clouds: {vendor: {region_name: far, auth: {auth_url: 'https://vendor', project_name: x}}}",
     );
     let access = inputs(folder.path(), &[]).access(&cloud("other")).unwrap();
-    assert_eq!(access.config.auth_type.as_deref(), Some("v3applicationcredential"));
-    assert_eq!(access.config.region_name.as_deref(), Some("far"));
-    assert_eq!(access.config.auth.unwrap().project_name, None);
+    assert_eq!(
+        access.credentials.request["auth"]["identity"]["methods"][0],
+        "application_credential"
+    );
+    assert_eq!(access.credentials.request["auth"].get("scope"), None);
+    assert_eq!(region(&access), "far");
 }
 
 #[test]
@@ -121,14 +136,24 @@ fn token_verify_and_numeric_password_are_parsed() {
     let folder = tempfile::tempdir().unwrap();
     write(&folder.path().join("here/clouds.yaml"), CLOUDS);
     let inputs = inputs(folder.path(), &[]);
-    let quick = inputs.access(&cloud("quick")).unwrap().config;
-    assert_eq!(
-        (quick.auth_type.as_deref(), quick.verify),
-        (Some("v3token"), Some(false))
+    let quick = inputs.access(&cloud("quick")).unwrap();
+    assert_eq!((quick.credentials.token(), quick.insecure), (Some("t"), true));
+    assert_eq!(password(&inputs.access(&cloud("numbers")).unwrap()), "12345");
+}
+
+#[test]
+fn region_selects_the_keystone_of_a_known_profile() {
+    let folder = tempfile::tempdir().unwrap();
+    write(
+        &folder.path().join("here/clouds.yaml"),
+        "clouds: {t: {profile: otc, auth: {token: t}}}",
     );
-    assert_eq!(quick.interface.as_deref(), Some("internal"));
-    let numbers = inputs.access(&cloud("numbers")).unwrap().config.auth.unwrap();
-    assert_eq!(serde_json::to_value(numbers).unwrap()["password"], "12345");
+    let keystone = |variables| inputs(folder.path(), variables).access(&cloud("t")).unwrap().auth_url;
+    assert_eq!(keystone(&[]).as_str(), "https://iam.eu-de.otc.t-systems.com/v3");
+    assert_eq!(
+        keystone(&[("OS_REGION_NAME", "eu-nl")]).as_str(),
+        "https://iam.eu-nl.otc.t-systems.com/v3"
+    );
 }
 
 #[test]
@@ -141,12 +166,12 @@ fn group_settings_override_clouds_yaml() {
         insecure: true,
         ..cloud("dev")
     };
-    let config = inputs(folder.path(), &[]).access(&settings).unwrap().config;
-    assert_eq!(config.region_name.as_deref(), Some("RegionTwo"));
-    assert_eq!(
-        (config.interface.as_deref(), config.verify),
-        (Some("admin"), Some(false))
-    );
+    let access = inputs(folder.path(), &[("OS_REGION_NAME", "other")])
+        .access(&settings)
+        .unwrap();
+    assert_eq!(region(&access), "RegionTwo");
+    assert_eq!(access.of_service(&[], "interface").unwrap(), "admin");
+    assert!(access.insecure);
 }
 
 #[test]
@@ -160,6 +185,19 @@ fn unusable_configuration_is_rejected_with_a_reason() {
         "no `clouds.yaml` found for cloud `dev`"
     );
     write(&folder.path().join("here/clouds.yaml"), CLOUDS);
+    let windows = inputs(folder.path(), &[("OS_AUTH_TYPE", "password\r")]);
+    assert_eq!(
+        refusal(&cloud("dev"), &windows),
+        "`OS_AUTH_TYPE` ends with a carriage return"
+    );
+    let unattended = CloudInputs {
+        ask_password: None,
+        ..nothing.clone()
+    };
+    assert_eq!(
+        refusal(&cloud("dev"), &unattended),
+        "cloud `dev`: `password` is missing"
+    );
     assert!(refusal(&cloud("certificate"), &nothing).contains("client certificate"));
     assert!(refusal(&cloud("oidc"), &nothing).contains("`v3oidcpassword` is not supported"));
     write(

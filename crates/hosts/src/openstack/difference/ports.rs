@@ -18,8 +18,7 @@ impl<'a> CloudComparison<'a> {
     pub(super) fn port(&mut self, host: &PlannedHost<'_>) -> Result<Option<&'a NeutronPort>, CloudError> {
         let port = self.existing_port(host)?;
         let settings = &self.cloud_spec.groups[host.group];
-        let by_default = network_of(self.cloud_spec, self.observed)?.and_then(|network| network.port_security_enabled);
-        let secure = settings.port_security.or(by_default).unwrap_or(true);
+        let secure = self.has_port_security(settings);
         let groups = settings.security_groups.iter().map(|wanted| {
             named(&self.observed.security_groups, wanted, "security group", |group| {
                 (&group.id, &group.name)
@@ -61,7 +60,10 @@ impl<'a> CloudComparison<'a> {
             let fields = [
                 ("fixed_ips", address.or(subnet)),
                 ("mac_address", recorded(mark::MAC_ADDRESS).map(Into::into)),
-                ("port_security_enabled", settings.port_security.map(Into::into)),
+                (
+                    "port_security_enabled",
+                    (secure != self.port_security_by_default()).then(|| secure.into()),
+                ),
             ];
             let fields: Map<_, _> = fields
                 .into_iter()
@@ -130,7 +132,8 @@ impl<'a> CloudComparison<'a> {
     fn security_groups(&self, port: &NeutronPort, of_file: &[&SecurityGroup]) -> Option<Difference> {
         let own = own_security_group(self.cloud_spec, self.observed);
         let wanted: BTreeSet<&String> = of_file.iter().copied().chain(own).map(|group| &group.id).collect();
-        if own.is_some() && wanted == port.security_groups.iter().collect() {
+        let is_missing = own.is_none() && self.has_own_group();
+        if !is_missing && (wanted.is_empty() || wanted == port.security_groups.iter().collect()) {
             return None;
         }
         let old = port.security_groups.iter().map(|id| {
@@ -138,7 +141,10 @@ impl<'a> CloudComparison<'a> {
             found.map_or(id, |group| &group.name)
         });
         let own = mark::shared_resource(&self.cloud_spec.pool, None);
-        let new = of_file.iter().map(|group| &group.name).chain([&own]);
+        let new = of_file
+            .iter()
+            .map(|group| &group.name)
+            .chain(self.has_own_group().then_some(&own));
         Some(Difference::of(
             "security_groups",
             &one_line(&sorted(old)),

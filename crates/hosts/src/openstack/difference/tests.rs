@@ -34,6 +34,8 @@ fn cloud_spec() -> CloudSpec {
             },
         },
         published: Vec::new(),
+        hosts_filter: false,
+        bastion: None,
         docker_port: None,
         encrypt: false,
         labels: IndexMap::new(),

@@ -48,7 +48,8 @@ impl CloudComparison<'_> {
             .filter(|address| self.is_unneeded(*address))
         {
             let is_free = !is_used_elsewhere(observed, pool, address);
-            let host = host_of_address(observed, pool, address).filter(|_| is_free);
+            let host = host_of_address(observed, pool, address)
+                .filter(|host| is_free && !self.cloud_spec.keeps_address(Some(host), &address.address));
             found.extend(host.map(|host| (host, FLOATING_IP, &address.id, address.address.as_str())));
         }
         for port in observed.ports.iter().filter(|port| self.is_unneeded(*port)) {

@@ -1,6 +1,6 @@
 //! Streams the data of images to and from Glance, and computes its checksums.
 //!
-//! The SDK's client is not used, because it has one time limit for a whole call.
+//! The session's client is not used, because it has one time limit for a whole call.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,11 +15,11 @@ use tokio::io::AsyncWriteExt;
 
 use super::{Checksum, CloudError, SignedRequest};
 use crate::openstack::request::message;
+use crate::openstack::session::http_client;
 use hoist_engine::error::cause_chain;
 
 pub(super) const DOWNLOAD: &str = "download the image";
 pub(super) const UPLOAD: &str = "upload the image";
-const CONNECT_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum time without progress of a download.
 const STALL_LIMIT: Duration = Duration::from_secs(120);
 /// Time limit for an upload. Glance responds only after it has stored all data.
@@ -90,17 +90,8 @@ fn prepare(
     read_limit: Duration,
     action: &'static str,
 ) -> Result<RequestBuilder, CloudError> {
-    let mut client = reqwest::Client::builder()
-        .connect_timeout(CONNECT_LIMIT)
-        .read_timeout(read_limit)
-        // A redirect would pass the token to another server.
-        .redirect(reqwest::redirect::Policy::none())
-        .tls_danger_accept_invalid_certs(request.insecure);
-    if let Some(pem) = &request.cacert {
-        let certificates = reqwest::Certificate::from_pem_bundle(pem.as_bytes());
-        client = client.tls_certs_merge(certificates.map_err(no_answer(action))?);
-    }
-    let client = client.build().map_err(no_answer(action))?;
+    let client = http_client(request.cacert.as_deref(), request.insecure).map_err(no_answer(action))?;
+    let client = client.read_timeout(read_limit).build().map_err(no_answer(action))?;
     let mut token = http::HeaderValue::from_str(request.token.expose_secret()).map_err(no_answer(action))?;
     token.set_sensitive(true);
     Ok(client.request(method, &request.url).header("X-Auth-Token", token))

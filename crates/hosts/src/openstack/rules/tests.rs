@@ -26,6 +26,8 @@ fn cloud_spec() -> CloudSpec {
             protocol: "tcp",
             port: 80,
         }],
+        hosts_filter: false,
+        bastion: None,
         docker_port: Some(2376),
         encrypt: false,
         labels: IndexMap::new(),

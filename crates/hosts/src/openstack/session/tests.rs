@@ -60,6 +60,7 @@ impl Cloud {
         let inputs = CloudInputs {
             variables,
             directory: "/".into(),
+            ask_password: None,
         };
         inputs.access(&Openstack::default()).unwrap()
     }
@@ -125,11 +126,6 @@ fn answer(method: &str, path: &str, body: &str, port: u16, script: &Mutex<Script
             ),
             None => Some((201, "X-Subject-Token: t\r\n".into(), token(port).to_string())),
         };
-    }
-    if !path.contains("/network/") {
-        let link = format!("http://127.0.0.1:{port}/v3/");
-        let version = json!({"id": "v3.14", "status": "stable", "links": [{"rel": "self", "href": link}]});
-        return plain(200, json!({"version": version}));
     }
     script.calls.push(format!("{method} {}", path.trim_end_matches('?')));
     match script.answers.pop_front() {
@@ -326,7 +322,7 @@ async fn rejected_login_fails_and_server_error_is_retried() {
     assert!(matches!(error, CloudError::Login { .. }), "{error}");
     assert!(!error.to_string().contains("secret"));
     assert_eq!(cloud.logins().len(), 1);
-    cloud.script.lock().unwrap().logins.push_back(503);
+    cloud.script.lock().unwrap().logins.extend([503, 429]);
     CloudSession::open(&cloud.access(&login), Caller::default())
         .await
         .unwrap();
@@ -346,4 +342,36 @@ async fn endpoints_are_selected_by_interface_and_region() {
         assert!(error.to_string().contains(setting.1), "{error}");
         assert!(error.hint().unwrap().ends_with("`public` in `R`, `internal` in `R`"));
     }
+}
+
+#[tokio::test]
+async fn wrong_address_of_keystone_is_not_called_temporary() {
+    let cloud = Cloud::start([]).await;
+    cloud.script.lock().unwrap().logins.push_back(405);
+    let opened = CloudSession::open(&cloud.access(&[("OS_TOKEN", "t")]), Caller::default()).await;
+    assert!(opened.unwrap_err().to_string().starts_with("no Keystone at"));
+    assert_eq!(cloud.logins().len(), 1);
+}
+
+#[tokio::test]
+async fn billed_resource_that_appears_late_is_not_doubled() {
+    let cloud = Cloud::start([ScriptedResponse::Json(504, json!({}))]).await;
+    let lists = Mutex::new(vec![Some(json!({"id": "late"})), None]);
+    let find = || async { Ok(lists.lock().unwrap().pop().unwrap()) };
+    assert_eq!(
+        cloud.session().await.create_billed(&post(), find).await.unwrap()["id"],
+        "late"
+    );
+    assert_eq!(cloud.calls().len(), 1);
+}
+
+#[tokio::test]
+async fn server_groups_are_read_by_offset() {
+    let pages = [json!([{"id": "1"}]), json!([{"id": "2"}]), json!([])];
+    let cloud = Cloud::start(pages.map(|page| ScriptedResponse::Json(200, json!({"server_groups": page})))).await;
+    assert_eq!(
+        cloud.session().await.list(&get(), "server_groups").await.unwrap().len(),
+        2
+    );
+    assert!(cloud.calls()[2].ends_with("?offset=2"));
 }

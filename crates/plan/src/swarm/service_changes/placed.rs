@@ -13,6 +13,7 @@ use crate::{
     Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
     pre_start,
 };
+use hoist_compose::model::cinder;
 use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels, models};
@@ -51,8 +52,12 @@ impl<'a> PlacedService<'a> {
         let explained = |error| builder.missing_host(service).unwrap_or(error);
         let mut fitting = placement::fitting(service, &cluster.nodes).map_err(explained)?;
         fitting.retain(|node| pinned_to.is_empty() || pinned_to.iter().any(|host| host == node.host_name()));
+        let stays_with_data = !pinned_to.is_empty() || cinder::of_service(service).next().is_some();
         let capacity = update_order::Capacity {
-            volume: (pinned_to.first()).and_then(|_| Some(data::of_service(project, service).first()?.key.clone())),
+            volume: data::exclusive(project, service)
+                .first()
+                .filter(|_| stays_with_data)
+                .map(|source| source.key.clone()),
             host_port: service_spec::host_port(service, ipvs),
             replicas,
             hosts: fitting.len() as u64,
