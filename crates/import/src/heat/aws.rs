@@ -148,9 +148,7 @@ fn report(others: &Mapping, name: &str, conversion: &mut Conversion) {
     for (key, entry) in others {
         let why = match key.as_str() {
             "NetworkInterfaces" => "Hoist creates the ports of its hosts itself; set `network` in `x-openstack`",
-            "Volumes" | "BlockDeviceMappings" => {
-                "Hoist attaches only boot volumes to hosts; store data in `volumes` of the services"
-            }
+            "Volumes" | "BlockDeviceMappings" => crate::heat::volumes::ATTACHMENT,
             _ => "it has no equivalent in `x-openstack`",
         };
         let shown = entry.value.scalar_text();

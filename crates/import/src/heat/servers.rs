@@ -374,7 +374,7 @@ fn block_devices(
             }
         } else {
             let shown = translator.shown(&device);
-            let why = "Hoist attaches only boot volumes to hosts; store data in `volumes` of the services";
+            let why = crate::heat::volumes::ATTACHMENT;
             translator
                 .conversion
                 .not_converted_value(here.clone(), property, Some(&shown), why, &device.place);

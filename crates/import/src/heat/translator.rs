@@ -253,6 +253,10 @@ impl<'a> Translator<'a> {
         }
     }
 
+    pub(crate) fn is_used(&self, name: &str) -> bool {
+        self.used.contains(name)
+    }
+
     /// Marks a resource as translated or reported.
     pub(crate) fn mark_used(&mut self, name: &str) {
         self.used.insert(name.to_owned());

@@ -437,25 +437,16 @@ pub(crate) const TYPES: &[HeatType] = &[
             ("image", TAKEN),
             ("source_volid", "Hoist creates boot volumes from the image"),
             ("scheduler_hints", CLOUD),
-            ("read_only", "a boot volume must be writable"),
-            ("multiattach", "a boot volume is attached to only one host"),
+            ("read_only", "Hoist attaches volumes writable"),
+            ("multiattach", "Hoist attaches a volume to only one host"),
         ],
     },
     HeatType {
         name: VOLUME_ATTACHMENT,
         properties: &[
-            (
-                "instance_uuid",
-                "Hoist creates only boot volumes; store data in `volumes` of the services",
-            ),
-            (
-                "volume_id",
-                "Hoist creates only boot volumes; store data in `volumes` of the services",
-            ),
-            (
-                "mountpoint",
-                "Hoist creates only boot volumes; store data in `volumes` of the services",
-            ),
+            ("instance_uuid", crate::heat::volumes::ATTACHMENT),
+            ("volume_id", crate::heat::volumes::ATTACHMENT),
+            ("mountpoint", crate::heat::volumes::ATTACHMENT),
         ],
     },
 ];

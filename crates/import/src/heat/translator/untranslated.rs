@@ -82,7 +82,7 @@ impl Translator<'_> {
             None => "no resource uses it".to_owned(),
             Some(user) if resource.kind == types::VOLUME => {
                 format!(
-                    "`{user}` uses it, but Hoist creates only boot volumes; store data in `volumes` of the services"
+                    "`{user}` uses it, but Hoist creates only empty volumes; name an existing one with `driver: cinder`"
                 )
             }
             Some(user) => format!("only `{user}` uses it"),
