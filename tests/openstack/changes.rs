@@ -43,10 +43,10 @@ const REPLACING: &[(&str, &str, &str)] = &[
     ("port", "2222", "port: 22 → 2222"),
 ];
 
-/// Settings that need new servers, which the lab cannot create.
+/// Settings that need new servers, and are not applied here.
 const ONLY_PLANNED: &[(&str, &str, &str)] = &[
     ("image", r#""debian-99""#, "image: debian-12 → debian-99"),
-    ("availability_zone", r#""moon""#, "availability_zone: nova → moon"),
+    ("availability_zone", r#""a""#, "availability_zone: nova → a"),
     ("root_disk", "900", " → 900"),
     ("boot_volume", r#"{"size": 5}"#, "boot_volume: (not set) → {size: 5,"),
     ("user", r#""admin""#, "user: debian → admin"),
@@ -158,6 +158,10 @@ impl Pool {
             *path.split('.').fold(&mut settings, |at, key| &mut at[key]) = serde_json::from_str(value).unwrap();
         }
         let (count, pool) = if self.serves { (2, "") } else { (1, STOPS_AT_DOCKER) };
+        let pool = match settings.get("port_security") {
+            Some(_) => "x-pool: {docker: {install: never}, firewall: true, allow: [10.20.0.1/32]}",
+            None => pool,
+        };
         let hosts = format!("x-hosts: {{web: {{count: {count}, openstack: {{}}}}}}");
         self.lab.write_file(
             "project/compose.yaml",

@@ -47,7 +47,7 @@ impl Cloud {
             PathBuf::from,
         );
         let state = cache.join("hoist/openstack-lab/state");
-        for file in ["faults", "hold"] {
+        for file in ["faults", "hold", "switches", "harm"] {
             fs::remove_file(state.join(file)).ok();
         }
         let inventories = Command::new(lab.join("inventory"))
@@ -117,8 +117,12 @@ impl Cloud {
     /// Passes these lines to the interactive mode of the official client and returns its output.
     /// The exit code does not show whether the commands succeeded.
     pub fn typed(&self, lines: &str) -> String {
+        self.typed_by("lab", lines)
+    }
+
+    fn typed_by(&self, cloud: &str, lines: &str) -> String {
         let mut client = self
-            .command("lab")
+            .command(cloud)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -154,6 +158,22 @@ impl Cloud {
     /// format.
     pub fn faults(&self, lines: &[&str]) {
         fs::write(self.state.join("faults"), lines.join("\n") + "\n").unwrap();
+    }
+
+    /// Makes the cloud differ as `tests/openstack-lab/README.md` describes.
+    pub fn switch(&self, words: &str) {
+        fs::write(self.state.join("switches"), words).unwrap();
+    }
+
+    /// Kills a server. Nova still reports it as ACTIVE.
+    pub fn crash(&self, server: &str) {
+        let mut hook = inside(lab().join("hosts/booted-host").to_str().unwrap());
+        run(hook.arg("crash").arg(self.state.join("nova/instances").join(server))).succeeds();
+    }
+
+    /// Does the same as [`Cloud::typed`] as the cloud's administrator.
+    pub fn typed_by_admin(&self, lines: &str) -> String {
+        self.typed_by("lab-admin", lines)
     }
 
     /// Returns the faults that no API call has triggered.
@@ -192,8 +212,7 @@ impl Drop for Hold {
 pub struct Calls([(&'static str, PathBuf, u64); 4]);
 
 impl Calls {
-    /// Returns the API calls of Hoist, such as `nova GET /servers/detail?…`. Calls of other clients
-    /// have a user agent in the log.
+    /// Returns the API calls of Hoist, such as `nova GET /servers/detail?…`.
     pub fn of_hoist(&self) -> Vec<String> {
         let mut all = Vec::new();
         for (service, log, from) in &self.0 {
@@ -201,7 +220,7 @@ impl Calls {
             let mut text = String::new();
             file.seek(SeekFrom::Start(*from)).unwrap();
             file.read_to_string(&mut text).unwrap();
-            let own = text.lines().filter_map(|line| line.strip_suffix(" -"));
+            let own = text.lines().filter_map(|line| line.strip_suffix(" hoist"));
             all.extend(own.map(|line| format!("{service} {line}")));
         }
         all

@@ -57,6 +57,33 @@ impl Lab {
         self.write_file("project/compose.yaml", &text);
     }
 
+    pub fn read(&self) -> String {
+        fs::read_to_string(self.folder.path().join("project/compose.yaml")).unwrap()
+    }
+
+    /// Replaces a text that the Compose file must contain.
+    #[track_caller]
+    pub fn edit(&self, old: &str, new: &str) {
+        assert!(self.read().contains(old), "no `{old}` in {}", self.read());
+        self.write_file("project/compose.yaml", &self.read().replace(old, new));
+    }
+
+    /// Runs `hoist`, which must succeed and print these texts.
+    #[track_caller]
+    pub fn says(&self, arguments: &[&str], parts: &[&str]) {
+        let output = self.succeed(arguments);
+        assert!(parts.iter().all(|part| output.contains(part)), "{parts:?}: {output}");
+    }
+
+    /// Returns a command for another program of the same user, in the project's folder.
+    pub fn program(&self, program: &str) -> Command {
+        let mut command = inside(program);
+        isolate(&mut command, self.folder.path())
+            .current_dir(self.folder.path().join("project"))
+            .envs(self.variables.iter().cloned());
+        command
+    }
+
     pub fn write_file(&self, name: &str, text: &str) {
         let path = self.folder.path().join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -79,12 +106,11 @@ impl Lab {
 
     /// Returns a `hoist` command that runs in a folder next to the home folder, such as `project`.
     pub fn command_in(&self, folder: &str, arguments: &[&str]) -> Command {
-        let mut command = inside(env!("CARGO_BIN_EXE_hoist"));
-        isolate(&mut command, self.folder.path())
-            .args(["--progress", "plain", "--ssh-timeout", "120"])
+        let mut command = self.program(env!("CARGO_BIN_EXE_hoist"));
+        command
+            .args(["--progress", "plain"])
             .args(arguments)
-            .current_dir(self.folder.path().join(folder))
-            .envs(self.variables.iter().cloned());
+            .current_dir(self.folder.path().join(folder));
         command
     }
 

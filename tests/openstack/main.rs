@@ -6,7 +6,10 @@
 #![expect(clippy::print_stdout, reason = "a test that kills at random points prints them")]
 
 mod attacks;
+mod bastion;
 mod changes;
+mod cinder;
+mod cinder_kills;
 mod cloud;
 mod example;
 mod faults;
@@ -14,8 +17,10 @@ mod glance;
 mod interruption;
 mod keys;
 mod lab;
+mod logins;
 mod mission;
 mod parallel_servers;
 mod ports;
+mod providers;
 mod refusals;
 mod restore;

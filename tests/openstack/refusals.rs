@@ -39,8 +39,8 @@ fn unknown_cloud_resources_are_reported_with_suggestions() {
     assert_rejected(&lab, &["no availability zone `moon` in the cloud", "`nova`"]);
     lab.write(&compose("{openstack: {keypair: lost}}"));
     assert_rejected(&lab, &["no keypair `lost` in the cloud"]);
-    lab.write(&compose("{openstack: {boot_volume: {size: 5}}}"));
-    assert_rejected(&lab, &["`boot_volume` needs the volume service"]);
+    lab.write(&compose("{openstack: {boot_volume: {type: tape}}}"));
+    assert_rejected(&lab, &["no volume type `tape` in the cloud", "`ssd`"]);
     lab.write(&compose("{openstack: {user_data: ./first-boot}}"));
     assert_rejected(&lab, &["reading the `user_data` file", "first-boot"]);
     lab.write_file("project/first-boot", "packages: [vim]\n");
