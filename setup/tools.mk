@@ -12,7 +12,7 @@ simulated-waits: ## list the waits and retries of hoist-deploy that the simulati
 	@setup/packages waits
 	@setup/simulated-waits
 
-planted-bugs: ## check that the simulation finds six bugs that are planted in a copy of the sources
+planted-bugs: ## check that the simulation finds seven bugs that are planted in a copy of the sources
 	@setup/planted-bugs
 
 record-version: ## record what this version stores in a pool, for the tests of later versions
