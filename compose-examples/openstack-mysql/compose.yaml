@@ -51,7 +51,7 @@ services:
       placement: {constraints: [node.labels.tier == front]}
 
 volumes:
-  data:
+  data: {driver: cinder, driver_opts: {size: 5}}
 
 secrets:
   password: {environment: MYSQL_PASSWORD}
