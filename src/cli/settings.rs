@@ -3,7 +3,6 @@
 //! Commands do not read environment variables themselves.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -335,9 +334,11 @@ fn user(environment: &Environment) -> String {
     given
         .map(str::to_owned)
         .or_else(|| {
-            let id = std::fs::metadata("/proc/self").ok()?.uid();
+            let id = rustix::process::geteuid().as_raw();
             name_of_user(&std::fs::read_to_string("/etc/passwd").ok()?, id)
         })
+        // macOS and directory services keep their accounts elsewhere.
+        .or_else(|| hoist_base::machine::ask("id", &["-un"]))
         .unwrap_or_else(|| "unknown".to_owned())
 }
 
@@ -351,12 +352,7 @@ fn name_of_user(accounts: &str, id: u32) -> Option<String> {
 
 /// Returns the machine's host name, as `hostname` prints it.
 fn machine(environment: &Environment) -> String {
-    let kernel = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let given = Some(kernel.trim()).filter(|name| !name.is_empty());
-    given
-        .or_else(|| environment.get("HOSTNAME"))
-        .unwrap_or("this machine")
-        .to_owned()
+    hoist_base::machine::host_name().unwrap_or_else(|| environment.get("HOSTNAME").unwrap_or("this machine").to_owned())
 }
 
 fn docker_context(environment: &Environment, home: &Path) -> ContextInputs {
