@@ -6,6 +6,7 @@
 
 pub mod cli;
 mod commands;
+pub mod open_files;
 mod public_paths;
 pub mod ui;
 

@@ -9,6 +9,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     hoist::cli::panic::report_and_exit();
+    hoist::open_files::raise_limit();
     // Two TLS stacks in this process must use the same cryptography provider. Install it before
     // either of them is used.
     let _already_set = rustls::crypto::aws_lc_rs::default_provider().install_default();

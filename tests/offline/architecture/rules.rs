@@ -6,7 +6,12 @@ use crate::architecture::imports::{Imports, module_of};
 
 /// The modules of `src/`, from the lowest layer to the highest. The layers below them are crates,
 /// whose manifests say what they may use.
-const LAYERS: [&[&str]; 4] = [&["ui"], &["cli", "commands"], &["public_paths"], &["main"]];
+const LAYERS: [&[&str]; 4] = [
+    &["ui", "open_files"],
+    &["cli", "commands"],
+    &["public_paths"],
+    &["main"],
+];
 /// The only import upwards: `ui` exports the output of some commands under its own path.
 const RE_EXPORT: (&str, &str) = ("src/ui/mod.rs", "src/public_paths.rs");
 
