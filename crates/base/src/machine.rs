@@ -3,22 +3,18 @@
 //! Linux has them in `/proc`, which is fast and also exists in a container without any programs.
 //! Other systems, such as macOS, are asked through their standard programs.
 
-use std::process::{Command, Output};
+use std::process::Command;
 
-/// Runs a program of the operating system. The user's search path, language and time zone do not
-/// affect its output. Returns `None` if it does not start.
-pub fn run(program: &str, arguments: &[&str]) -> Option<Output> {
-    Command::new(program)
+/// Returns the trimmed output of a program of the operating system; `None` if it fails or prints
+/// nothing. The user's search path, language and time zone do not affect it.
+pub fn ask(program: &str, arguments: &[&str]) -> Option<String> {
+    let output = Command::new(program)
         .args(arguments)
         .env_clear()
         .envs([("PATH", "/usr/bin:/bin:/usr/sbin:/sbin"), ("TZ", "UTC0")])
         .output()
         .ok()
-}
-
-/// Like [`run`], but returns the trimmed output; `None` if the program fails or prints nothing.
-pub fn ask(program: &str, arguments: &[&str]) -> Option<String> {
-    let output = run(program, arguments).filter(|output| output.status.success())?;
+        .filter(|output| output.status.success())?;
     trimmed(&output.stdout)
 }
 

@@ -3,8 +3,20 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::LazyLock;
 
+use hoist_base::machine;
 use hoist_engine::labels;
+
+/// The namespace on a system without `/proc`, such as macOS. There, `ps` describes the processes.
+const NO_NAMESPACE: &str = "none";
+
+static THIS_PROCESS: LazyLock<ProcessIdentity> = LazyLock::new(|| match std::fs::read_link("/proc/self/ns/pid") {
+    Ok(namespace) => ProcessIdentity::of_this(&namespace.to_string_lossy()),
+    // Linux has namespaces even if it hides them.
+    Err(_) if cfg!(target_os = "linux") => ProcessIdentity::of_this(""),
+    Err(_) => ProcessIdentity::of_this(NO_NAMESPACE),
+});
 
 /// The holder of a lock: one run of Hoist.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,7 +36,8 @@ pub struct Holder {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct ProcessIdentity {
     id: String,
-    /// Start time of the process in clock ticks since boot (`/proc/PID/stat`, field 22).
+    /// Start time of the process in clock ticks since boot (`/proc/PID/stat`, field 22), or as
+    /// `ps` prints it in UTC.
     start: String,
     /// The machine's boot id, which is new after each boot.
     boot: String,
@@ -41,7 +54,7 @@ impl Holder {
             machine: machine.to_owned(),
             command: command.to_owned(),
             since: now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-            process: ProcessIdentity::of_this(),
+            process: THIS_PROCESS.clone(),
         }
     }
 
@@ -98,18 +111,7 @@ impl Holder {
     /// Returns whether the process has certainly ended. This is only known for processes of this
     /// machine since its last boot.
     pub(super) fn is_gone(&self) -> bool {
-        let (holder, own) = (&self.process, ProcessIdentity::of_this());
-        let comparable = [&holder.id, &holder.start, &holder.boot, &holder.namespace];
-        if comparable.iter().any(|value_of| value_of.is_empty())
-            || (&holder.boot, &holder.namespace) != (&own.boot, &own.namespace)
-        {
-            return false;
-        }
-        // If the processes of other users are hidden (`hidepid`), an invisible one may still run.
-        if stat("1").is_none() {
-            return false;
-        }
-        stat(&holder.id).is_none_or(|(state, start)| matches!(state, 'Z' | 'X') || start != holder.start)
+        self.process.has_ended(&THIS_PROCESS)
     }
 }
 
@@ -143,22 +145,55 @@ impl fmt::Display for Holder {
 }
 
 impl ProcessIdentity {
-    fn of_this() -> ProcessIdentity {
-        let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default().trim().to_owned();
-        let namespace = std::fs::read_link("/proc/self/ns/pid").unwrap_or_default();
-        let id = std::process::id().to_string();
+    fn of_this(namespace: &str) -> ProcessIdentity {
+        let id = std::process::id();
+        let [own] = states(namespace, [id]);
         ProcessIdentity {
-            start: stat(&id).map(|(_, start)| start).unwrap_or_default(),
-            id,
-            boot: read("/proc/sys/kernel/random/boot_id"),
-            namespace: namespace.display().to_string(),
+            id: id.to_string(),
+            start: own.map(|(_, start)| start).unwrap_or_default(),
+            boot: machine::boot_id().unwrap_or_default(),
+            namespace: namespace.to_owned(),
         }
+    }
+
+    /// Returns whether the running process `own` can tell that this one has ended.
+    fn has_ended(&self, own: &ProcessIdentity) -> bool {
+        let Ok(id) = self.id.parse::<u32>() else {
+            return false;
+        };
+        let comparable = [&self.start, &self.boot, &self.namespace];
+        if self == own
+            || comparable.iter().any(|value| value.is_empty())
+            || (&self.boot, &self.namespace) != (&own.boot, &own.namespace)
+        {
+            return false;
+        }
+        // Process 1 always exists. Without it, `ps` has failed or the processes of other users are
+        // hidden (`hidepid`), so an invisible one may still run.
+        let [init, holder] = states(&self.namespace, [1, id]);
+        init.is_some() && holder.is_none_or(|(state, start)| matches!(state, 'Z' | 'X') || start != self.start)
     }
 }
 
-/// Returns the state and start time of a process.
-fn stat(id: &str) -> Option<(char, String)> {
-    parse_stat(&std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?)
+/// Returns the state and start time of each process; `None` for one that is not visible.
+fn states<const N: usize>(namespace: &str, ids: [u32; N]) -> [Option<(char, String)>; N] {
+    if namespace == NO_NAMESPACE {
+        let table = machine::ask("ps", &["-A", "-o", "pid=", "-o", "state=", "-o", "lstart="]).unwrap_or_default();
+        return ids.map(|id| parse_ps(&table, id));
+    }
+    ids.map(|id| parse_stat(&std::fs::read_to_string(format!("/proc/{id}/stat")).ok()?))
+}
+
+/// Finds a process in lines such as `4711 S+ Mon May  4 10:11:12 2026`.
+fn parse_ps(table: &str, id: u32) -> Option<(char, String)> {
+    table.lines().find_map(|line| {
+        let mut fields = line.split_whitespace();
+        if fields.next()?.parse::<u32>().ok()? != id {
+            return None;
+        }
+        let state = fields.next()?.chars().next()?;
+        Some((state, fields.collect::<Vec<_>>().join(" ")))
+    })
 }
 
 /// Parses `/proc/PID/stat` (`proc(5)`). The second field is the program's name in parentheses,
@@ -211,6 +246,30 @@ mod tests {
         let mut in_a_container = ended;
         in_a_container.process.namespace = "pid:[1]".to_owned();
         assert!(!in_a_container.is_gone());
+    }
+
+    #[test]
+    fn proc_and_ps_tell_a_live_process_from_a_dead_one() {
+        for own in [THIS_PROCESS.clone(), ProcessIdentity::of_this(NO_NAMESPACE)] {
+            let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+            let [found] = states(&own.namespace, [child.id()]);
+            let holder = ProcessIdentity {
+                id: child.id().to_string(),
+                start: found.map(|(_, start)| start).unwrap_or_default(),
+                ..own.clone()
+            };
+            let before = holder.has_ended(&own);
+            child.kill().unwrap();
+            child.wait().unwrap();
+            assert_eq!((before, holder.has_ended(&own)), (false, true), "{holder:?}");
+        }
+    }
+
+    #[test]
+    fn process_is_found_in_the_output_of_ps() {
+        let table = "    1 Ss   Sun May  3 08:00:00 2026    \n 4711 Z+   Mon May  4 10:11:12 2026    ";
+        assert_eq!(parse_ps(table, 4711), Some(('Z', "Mon May 4 10:11:12 2026".to_owned())));
+        assert_eq!(parse_ps(table, 47), None);
     }
 
     #[test]
