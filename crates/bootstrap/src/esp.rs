@@ -15,13 +15,14 @@ pub async fn check(session: &SshSession) -> Result<(), BootstrapError> {
 }
 
 /// Checks a local host before it exists. It uses the kernel of this machine, and cannot load
-/// modules.
+/// modules. On other systems than Linux it runs in a virtual machine, so only [`check`] can tell.
 ///
 /// # Errors
 ///
 /// [`BootstrapError::Unprotected`].
 pub fn check_local(host: &str) -> Result<(), BootstrapError> {
-    require(host, Path::new("/sys/module/esp4").exists())
+    let shares_kernel = cfg!(target_os = "linux");
+    require(host, !shares_kernel || Path::new("/sys/module/esp4").exists())
 }
 
 fn require(host: &str, has_esp: bool) -> Result<(), BootstrapError> {

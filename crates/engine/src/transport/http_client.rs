@@ -360,6 +360,10 @@ impl Service<Uri> for Dialer {
 /// Creates a connector that detects an unreachable host within half a minute instead of hours, with
 /// keepalive and the user timeout. The user timeout also closes a connection if the other end is
 /// alive but reads nothing for that long (tcp(7)).
+#[cfg_attr(
+    not(target_os = "linux"),
+    expect(unused_variables, reason = "only Linux has the user timeout")
+)]
 fn tcp_connector(limit: Option<Duration>) -> HttpConnector {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);

@@ -39,7 +39,7 @@ impl LocalProvider {
 /// Returns what kind of engine this is, if its networks are usually not those of this machine.
 async fn remote_kind(engine: &Engine) -> Option<&'static str> {
     let info = engine.info().await.ok()?;
-    let own_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let own_name = hoist_base::machine::host_name().unwrap_or_default();
     if info
         .operating_system
         .is_some_and(|system| system.contains("Docker Desktop"))
@@ -53,7 +53,7 @@ async fn remote_kind(engine: &Engine) -> Option<&'static str> {
     {
         Some("a rootless engine has a network namespace of its own")
     } else {
-        (info.name.as_deref() != Some(own_name.trim())).then_some("the engine runs on another or a virtual machine")
+        (info.name.as_deref() != Some(own_name.as_str())).then_some("the engine runs on another or a virtual machine")
     }
 }
 

@@ -126,12 +126,10 @@ pub fn run_faults<'a>(
 }
 
 /// Returns whether processes wait so long for a processor that hosts may miss heartbeats without
-/// any fault. Only Linux reports this.
+/// any fault.
 fn is_overloaded() -> bool {
-    let averages = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    let last_minute = averages.split(' ').next().and_then(|load| load.parse::<f64>().ok());
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    last_minute.is_some_and(|load| load > 8.0 * processors as f64)
+    hoist_base::machine::load_average().is_some_and(|load| load > 8.0 * processors as f64)
 }
 
 fn addresses(pool: &Pool, faulty: Option<&str>) -> Vec<String> {
