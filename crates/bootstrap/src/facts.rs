@@ -299,6 +299,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "runs a script for Linux hosts")]
     fn script_detects_the_enabled_security_module() {
         let profiles = ("/sys/kernel/security/apparmor/profiles", "");
         let enabled = |answer| ("/sys/module/apparmor/parameters/enabled", answer);

@@ -26,8 +26,10 @@ const FIXED: [(&str, &str); 5] = [
 
 /// Creates the folder of a new user, for [`isolate`].
 pub fn user_folder() -> TempDir {
+    // On macOS, the path has a symbolic link, and programs print it resolved.
+    let parent = std::env::temp_dir().canonicalize().unwrap();
     // Hoist creates sockets in this folder, and the path of a socket must be short.
-    let folder = tempfile::Builder::new().prefix("hoist-").tempdir().unwrap();
+    let folder = tempfile::Builder::new().prefix("hoist-").tempdir_in(parent).unwrap();
     for part in ["home", "run"] {
         std::fs::create_dir(folder.path().join(part)).unwrap();
     }

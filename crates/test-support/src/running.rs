@@ -210,9 +210,10 @@ mod tests {
     #[test]
     fn dropped_program_is_killed() {
         let running = start("exec sleep 60");
-        let process = format!("/proc/{}", running.id());
-        assert!(std::path::Path::new(&process).exists());
+        let script = format!("kill -0 {}", running.id());
+        let exists = || run(Command::new("sh").args(["-c", &script])).code == Some(0);
+        assert!(exists());
         drop(running);
-        assert!(!std::path::Path::new(&process).exists());
+        assert!(!exists());
     }
 }

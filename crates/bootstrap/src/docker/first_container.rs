@@ -294,6 +294,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "runs a Linux program")]
     fn test_program_runs_on_this_machine() {
         let program = written(std::env::consts::ARCH);
         // A child process of another test may briefly hold the file open for writing.

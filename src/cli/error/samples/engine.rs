@@ -92,5 +92,7 @@ pub fn not_running() -> EngineError {
 }
 
 fn refused_connection() -> Box<io::Error> {
-    Box::new(io::Error::from_raw_os_error(111))
+    // The number differs between systems.
+    let message = "Connection refused (os error 111)";
+    Box::new(io::Error::new(io::ErrorKind::ConnectionRefused, message))
 }

@@ -90,6 +90,7 @@ fn pair(first: &str, second: &str) -> (Script, Script) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "runs a script for Linux hosts")]
 fn changed_block_does_not_reach_the_next_engine() {
     let keys = key_lines(2).unwrap();
     let (mut first, mut second) = pair(&keys[0], &keys[1]);
@@ -110,6 +111,7 @@ fn changed_block_does_not_reach_the_next_engine() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "runs a script for Linux hosts")]
 fn hosts_refuse_a_key_that_they_do_not_know() {
     let (keys, others) = (key_lines(2).unwrap(), key_lines(2).unwrap());
     // An attacker has a key of its own, and trusts the right certificates.
