@@ -10,8 +10,11 @@ permissions:
 
 jobs:
   build:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
       - name: Compare the tag with the version in Cargo.toml
@@ -21,13 +24,16 @@ jobs:
             echo "::error::the tag is $GITHUB_REF_NAME, but the version in Cargo.toml is $version"
             exit 1
           fi
-      # Another Rust version produces other files.
-      - run: rustup default "$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)"
+      # Another Rust version produces other files. The override precedes rust-toolchain.toml.
+      - run: |
+          rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$rust" --profile minimal
+          rustup override set "$rust"
       - run: make dist
       - uses: actions/upload-artifact@v4
         with:
-          name: dist
-          path: target/dist
+          name: dist-${{ matrix.runner }}
+          path: target/dist/hoist*
           if-no-files-found: error
 
   # A separate job, so that the build scripts of dependencies never run with these permissions.
@@ -43,8 +49,11 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          name: dist
+          pattern: dist-*
+          merge-multiple: true
           path: dist
+      - run: sha256sum hoist* >SHA256SUMS
+        working-directory: dist
       - uses: actions/attest-build-provenance@v3
         with:
           subject-path: dist/*
