@@ -324,6 +324,18 @@ fn hosts_to_remove_are_excluded_from_placement() {
 }
 
 #[test]
+fn new_host_is_planned_with_the_processor_of_the_pool() {
+    let existing = ObservedNode {
+        architecture: "riscv64".into(),
+        ..node(1, &[])
+    };
+    let mut observed = Observation::default();
+    observed.cluster.get_or_insert_default().nodes = vec![existing];
+    apply_host_changes(&mut observed, &changes(2, &[host(1, "debian:12")]));
+    assert_eq!(observed.cluster.unwrap().nodes[1].architecture, "riscv64");
+}
+
+#[test]
 fn node_without_host_name_is_not_ready() {
     let found = changes(1, &[host(1, "debian:12")]);
     let nameless = ObservedNode {

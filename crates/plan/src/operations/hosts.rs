@@ -169,7 +169,7 @@ pub fn nodes_after_start(nodes: &[ObservedNode], difference: &HostDifference) ->
                 reachable: node.reachable.map(|_| true),
                 ..node.clone()
             },
-            _ => assumed(&host.name, &host.labels),
+            _ => assumed(&host.name, &host.labels, likely_architecture(nodes, difference)),
         });
     kept.chain(started).collect()
 }
@@ -186,10 +186,11 @@ pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifferenc
         .map(|host| (&host.name, &host.labels))
         .chain(difference.create.iter().map(|request| (&request.name, &request.labels)));
     let wanted: BTreeMap<&String, &BTreeMap<String, String>> = wanted.collect();
+    let architecture = likely_architecture(nodes, difference);
     let missing: Vec<ObservedNode> = wanted
         .iter()
         .filter(|(name, _)| !nodes.iter().any(|node| node.host_name() == name.as_str()))
-        .map(|(name, labels)| assumed(name, labels))
+        .map(|(name, labels)| assumed(name, labels, architecture))
         .collect();
     nodes.extend(missing);
     for node in nodes {
@@ -220,7 +221,20 @@ fn assume_images(observed: &mut Observation, difference: &HostDifference) {
     }
 }
 
-fn assumed(name: &str, labels: &BTreeMap<String, String>) -> ObservedNode {
+/// Guesses the processor of new hosts: that of an existing host, otherwise that of most servers.
+/// Only local hosts have that of this machine.
+fn likely_architecture<'a>(nodes: &'a [ObservedNode], difference: &HostDifference) -> &'a str {
+    let kept = difference.keep.iter().map(|host| host.provider);
+    let created = difference.create.iter().map(|host| ProviderKind::of(&host.settings));
+    let is_local = kept.chain(created).all(|provider| provider == ProviderKind::Local);
+    match nodes.iter().find(|node| !node.architecture.is_empty()) {
+        Some(node) => node.architecture.as_str(),
+        None if is_local => std::env::consts::ARCH,
+        None => "x86_64",
+    }
+}
+
+fn assumed(name: &str, labels: &BTreeMap<String, String>, architecture: &str) -> ObservedNode {
     ObservedNode {
         name: name.to_owned(),
         labels: labels.clone(),
@@ -228,7 +242,7 @@ fn assumed(name: &str, labels: &BTreeMap<String, String>) -> ObservedNode {
         ready: true,
         active: true,
         operating_system: "linux".to_owned(),
-        architecture: std::env::consts::ARCH.to_owned(),
+        architecture: architecture.to_owned(),
         ..ObservedNode::default()
     }
 }
