@@ -5,6 +5,7 @@ mod bad_input;
 mod cloud_keys;
 mod completion;
 mod host_planning;
+mod init;
 mod loading;
 mod log;
 mod packing;

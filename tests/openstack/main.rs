@@ -14,6 +14,7 @@ mod cloud;
 mod example;
 mod faults;
 mod glance;
+mod init;
 mod interruption;
 mod keys;
 mod lab;

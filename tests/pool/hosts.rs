@@ -1,6 +1,8 @@
 //! Tests local hosts on a real engine: creation, reuse, restart, repair and removal. The tests log
 //! in to the hosts with `ssh`.
 
+mod init;
+
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::sync::Mutex;

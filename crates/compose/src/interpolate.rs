@@ -107,6 +107,12 @@ pub(crate) struct InterpolationError {
     pub hint: Option<String>,
 }
 
+/// Replaces the expressions of a text with these variables; `None` if an expression fails.
+pub fn with_variables(text: &str, variables: &BTreeMap<String, String>) -> Option<String> {
+    let lookup = |name: &str| variables.get(name).cloned();
+    substitute(text, &lookup, &mut |_| {}).ok().map(Cow::into_owned)
+}
+
 /// Replaces the expressions of a text. Calls `unset` for each missing variable without a default.
 ///
 /// # Errors

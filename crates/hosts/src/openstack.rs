@@ -20,6 +20,7 @@ mod login_key;
 mod lookup;
 mod mark;
 mod observed;
+pub mod offers;
 mod ownership;
 mod planning;
 mod quota;

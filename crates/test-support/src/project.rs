@@ -1,5 +1,6 @@
 //! Provides a project folder, and runs `hoist` in it like a user does.
 
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -176,6 +177,18 @@ impl Project {
     /// Sets an environment variable for all further commands.
     pub fn set(&mut self, name: &str, value: &str) {
         self.variables.push((name.to_owned(), value.to_owned()));
+    }
+
+    /// Gives `ssh` these settings and its own `ssh/known_hosts` next to the project folder. OpenSSH
+    /// ignores `HOME`, so a script in `PATH` passes them.
+    pub fn configure_ssh(&mut self, settings: &str) {
+        let folder = self.user.path().join("ssh").display().to_string();
+        let configuration = format!("UserKnownHostsFile {folder}/known_hosts\n{settings}\n");
+        self.write("../ssh/config", &configuration);
+        let script = format!("#!/bin/sh\nPATH=${{PATH#*:}}\nexec ssh -F '{folder}/config' \"$@\"\n");
+        self.write("../ssh/ssh", &script);
+        std::fs::set_permissions(self.path("../ssh/ssh"), std::fs::Permissions::from_mode(0o755)).unwrap();
+        self.set("PATH", &format!("{folder}:{}", std::env::var("PATH").unwrap()));
     }
 
     /// Returns a `hoist` command that runs in the project folder.

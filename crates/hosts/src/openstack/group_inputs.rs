@@ -274,7 +274,7 @@ fn is_id(text: &str) -> bool {
 
 /// Returns the default login user of a distribution's cloud images. Uses the image's properties
 /// first and then its name.
-fn usual_user(image: &Value) -> Option<String> {
+pub fn usual_user(image: &Value) -> Option<String> {
     const USERS: &[(&str, &str)] = &[
         ("debian", "debian"),
         ("ubuntu", "ubuntu"),

@@ -52,7 +52,7 @@ pub fn name(project: &str, service: &str) -> String {
 
 /// Returns how a port is published: as in the file, or on the host if the routing mesh is not
 /// available for it.
-pub(crate) fn port_mode(service: &Service, port: &Port, ipvs: bool) -> PortMode {
+pub fn port_mode(service: &Service, port: &Port, ipvs: bool) -> PortMode {
     let round_robin = service.deploy.endpoint_mode == Some(EndpointMode::DnsRoundRobin);
     if !ipvs || round_robin || port.host_ip.is_some() {
         PortMode::Host

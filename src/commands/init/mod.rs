@@ -1,0 +1,77 @@
+//! Implements `hoist init`. It writes one Compose file, after all questions and checks.
+
+mod cloud;
+mod compose_file;
+mod differences;
+mod dockerfile;
+mod host_choice;
+mod insertion;
+mod next_command;
+mod questions;
+mod service;
+
+use clap::Args;
+
+use crate::cli::error::CliError;
+use crate::cli::settings::Settings;
+use crate::ui::output::Output;
+use compose_file::ComposeFile;
+use host_choice::HostChoice;
+use questions::Questions;
+
+/// Add hosts to a Compose file, or write a new one.
+///
+/// An existing Compose file gets `x-hosts`, and keeps its comments and order. A folder with only a
+/// Dockerfile gets a `compose.yaml` that serves the port of `EXPOSE` on port 80 of the hosts.
+/// Nothing else changes. Without an option, Hoist asks for the hosts.
+#[derive(Debug, Args)]
+pub struct InitArguments {
+    /// Use an existing machine; repeat for several
+    #[arg(long, value_name = "USER@HOST", conflicts_with_all = ["openstack", "local"])]
+    ssh: Vec<String>,
+    /// Use servers in this cloud of `clouds.yaml` [default: the `OS_*` variables]
+    #[arg(long, value_name = "CLOUD", conflicts_with = "local")]
+    openstack: Option<Option<String>>,
+    /// Use N containers on this machine as hosts, for a trial
+    #[arg(long, value_name = "N", value_parser = host_choice::parse_count)]
+    local: Option<u32>,
+}
+
+/// Adds the pool to the Compose file, says what differs on a pool, and names the next command.
+pub async fn init(arguments: InitArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let questions = Questions::new(output);
+    let given = HostChoice::of(arguments)?;
+    let file = ComposeFile::find(settings, &questions, output)?;
+    let before = file.load(file.text())?;
+    let choice = if before.data.get("x-hosts").is_some() {
+        let message = format!("the project of `{}` already has", file.name);
+        let Some(choice) = given.filter(|choice| choice.is_in(&before.data)) else {
+            return Err(usage(
+                format!("{message} `x-hosts`"),
+                "edit `x-hosts` to change the hosts, then run `hoist up`",
+            ));
+        };
+        output.remark(&format!("Nothing to change: {message} these hosts."));
+        choice
+    } else {
+        let choice = given.map_or_else(|| HostChoice::ask(&questions), Ok)?;
+        let pool = match &choice {
+            HostChoice::Ssh(entries) => host_choice::ssh_pool(entries),
+            HostChoice::Local(count) => host_choice::local_pool(*count),
+            HostChoice::Openstack(name) => Box::pin(cloud::pool(name.as_deref(), &before, settings, output)).await?,
+        };
+        let after = file.add(&pool, &before, output)?;
+        differences::report(&before, &after, output);
+        choice
+    };
+    let command = next_command::up(&choice.ssh_hosts()?, settings);
+    output.remark(&format!("\nNext, run `{command}`"));
+    Ok(())
+}
+
+fn usage(message: impl Into<String>, hint: impl Into<String>) -> CliError {
+    CliError::Usage {
+        message: message.into(),
+        hint: Some(hint.into()),
+    }
+}
