@@ -157,10 +157,13 @@ impl Pool {
         for (path, value, _) in changes {
             *path.split('.').fold(&mut settings, |at, key| &mut at[key]) = serde_json::from_str(value).unwrap();
         }
-        let (count, pool) = if self.serves { (2, "") } else { (1, STOPS_AT_DOCKER) };
-        let pool = match settings.get("port_security") {
-            Some(_) => "x-pool: {docker: {install: never}, firewall: true, allow: [10.20.0.1/32]}",
-            None => pool,
+        let count = if self.serves { 2 } else { 1 };
+        let pool = match (self.serves, settings.get("port_security")) {
+            (true, Some(_)) => "x-pool: {firewall: true, allow: [10.20.0.1/32]}",
+            // Hoist removes a firewall only on request.
+            (true, None) => "x-pool: {firewall: false}",
+            (false, Some(_)) => "x-pool: {docker: {install: never}, firewall: true, allow: [10.20.0.1/32]}",
+            (false, None) => STOPS_AT_DOCKER,
         };
         let hosts = format!("x-hosts: {{web: {{count: {count}, openstack: {{}}}}}}");
         self.lab.write_file(
