@@ -94,7 +94,7 @@ pub fn is_stdin(file: &Path) -> bool {
 }
 
 /// Reads a file for the loader.
-pub(super) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
+pub(crate) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     limits::read(std::fs::File::open(path)?)
 }
 

@@ -178,7 +178,9 @@ impl CliError {
 
     fn hint(&self) -> Option<String> {
         Some(match self {
-            CliError::NoFile { .. } => "create a `compose.yaml`, or use `-f` to specify another file".into(),
+            CliError::NoFile { .. } => {
+                "create a `compose.yaml`, or run `hoist init` next to a Dockerfile; `-f` names another file".into()
+            }
             CliError::NotSurvived { .. } => "make the changes that the output lists, then run `hoist up`".into(),
             CliError::DrillFailed { .. } => {
                 "keep data in named volumes, and give services the restart policy `always`".into()
@@ -305,7 +307,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
             "leave out `--host`, or run `hoist hosts drain` to move all replicas off a host".into()
         }
         DeployError::PreStopFailed { .. } => "fix the hook; the containers were stopped anyway".into(),
-        DeployError::NoGroups { .. } => "add hosts under `x-hosts`".into(),
+        DeployError::NoGroups { .. } => "add hosts under `x-hosts`, or run `hoist init`".into(),
         DeployError::DrillOnCluster { .. } => "choose an engine that is not in a cluster with `DOCKER_CONTEXT`".into(),
         DeployError::Drill { .. } => "run the drill with `--keep` to inspect the twin".into(),
         DeployError::WholePool { .. } => "run `hoist hosts down` to remove the whole pool".into(),

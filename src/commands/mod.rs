@@ -24,6 +24,7 @@ pub mod history;
 pub mod hosts;
 pub mod image;
 pub mod import;
+pub mod init;
 pub mod kill;
 pub mod logs;
 pub mod ls;
@@ -70,6 +71,7 @@ use crate::ui::output::Output;
 // Help texts of the commands are the doc comments of their argument types.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    Init(init::InitArguments),
     Up(up::UpArguments),
     Down(down::DownArguments),
     Start(start::StartArguments),
@@ -136,6 +138,7 @@ pub enum Command {
 pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Result<(), CliError> {
     tracing::debug!(version = env!("CARGO_PKG_VERSION"), directory = %settings.environment.directory.display(), "started");
     match command {
+        Command::Init(arguments) => Box::pin(init::init(arguments, settings, output)).await,
         Command::Up(arguments) => up::up(arguments, settings, output).await,
         Command::Down(arguments) => down::down(arguments, settings, output).await,
         Command::Start(arguments) => start::start(arguments, settings, output).await,

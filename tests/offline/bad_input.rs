@@ -167,7 +167,7 @@ fn missing_compose_file_is_reported_with_hint() {
         9,
         &[
             "error: no Compose file in ",
-            "hint: create a `compose.yaml`, or use `-f` to specify another file",
+            "hint: create a `compose.yaml`, or run `hoist init`",
         ],
     );
 }

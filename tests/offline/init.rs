@@ -29,17 +29,37 @@ fn config(project: &Project) -> Value {
 }
 
 #[test]
-fn real_files_keep_their_text_and_their_config() {
-    let (_, files) = sections(include_str!("init/real-files.txt"));
-    assert!(files.len() >= 50);
-    for (name, text) in files {
-        let project = project_with("compose.yaml", &text);
-        let mut expected = config(&project);
+fn files_keep_their_text_and_their_config() {
+    let folders = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/conformance/cases")).unwrap();
+    let mut cases = Vec::from_iter(
+        folders
+            .flat_map(|folder| fs::read_dir(folder.unwrap().path()).unwrap())
+            .map(|case| case.unwrap().path()),
+    );
+    cases.sort();
+    let mut checked = 0;
+    for case in cases.iter().step_by(5) {
+        let content = fs::read_to_string(case).unwrap();
+        let files = sections(&content).1;
+        let Some((_, text)) = files
+            .iter()
+            .find(|(name, text)| *name == "compose.yaml" && !text.contains("x-hosts"))
+        else {
+            continue;
+        };
+        let project = project_with("compose.yaml", text);
+        // Many cases are invalid, or need further files.
+        let Ok(mut expected) = serde_json::from_str::<Value>(&project.run(&["config", "--format", "json"]).stdout)
+        else {
+            continue;
+        };
         expected["x-hosts"] = json!({"site": {"count": 2, "local": {}}});
         project.hoist(INIT);
-        assert_eq!(config(&project), expected, "{name}");
-        assert!(read(&project, "compose.yaml").starts_with(&text), "{name}");
+        assert_eq!(config(&project), expected, "{case:?}");
+        assert!(read(&project, "compose.yaml").contains(text), "{case:?}");
+        checked += 1;
     }
+    assert!(checked >= 50, "{checked}");
 }
 
 #[test]

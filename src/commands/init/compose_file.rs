@@ -1,6 +1,6 @@
 //! Finds, loads and writes the Compose file that gets the pool: the first file of the project.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::questions::Questions;
 use super::{insertion, service, usage};
-use crate::cli::discovery::{self, ProjectFiles};
+use crate::cli::discovery::{self, ProjectFiles, read_bytes};
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -129,10 +129,6 @@ impl ComposeFile {
         output.remark(&format!("{action} `{}`.", self.name));
         Ok(after)
     }
-}
-
-pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
-    hoist_compose::limits::read(File::open(path)?)
 }
 
 fn create(path: &Path, text: &str) -> io::Result<()> {

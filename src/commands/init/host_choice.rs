@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::questions::{self, Questions};
-use super::{InitArguments, compose_file, insertion, usage};
+use super::{InitArguments, insertion, usage};
 use crate::cli::error::CliError;
 use hoist_compose::model::{GroupProvider, SshHost};
 use hoist_compose::{LoadRequest, Stages};
@@ -123,7 +123,7 @@ fn load_group(pool: &Value) -> Result<Option<GroupProvider>, CliError> {
         profiles: Vec::new(),
         services: Vec::new(),
         stages: Stages::default(),
-        read: &compose_file::read_bytes,
+        read: &crate::cli::discovery::read_bytes,
     };
     let findings = match hoist_compose::load(&request) {
         Ok(loaded) if loaded.refused.is_empty() => {
