@@ -15,7 +15,8 @@ pub fn table(records: &[AuditRecord]) -> String {
         "PROJECT",
         "COMMAND",
         "RESULT",
-    ]);
+    ])
+    .dropping(&["CERTIFICATE", "FROM", "PROJECT"]);
     for record in records {
         let cells = [
             record.number.to_string(),

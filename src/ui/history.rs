@@ -10,7 +10,7 @@ use hoist_plan::operations::revision::{DiffSection, FailedChange, Obsolete, Revi
 /// Renders `hoist history`, newest first. Failed changes have no number, because a rollback cannot
 /// restore them.
 pub fn table(history: &History) -> String {
-    let mut table = Table::new(["REVISION", "WHEN", "WHO", "COMMAND", "CHANGED", "RESULT"]);
+    let mut table = Table::new(["REVISION", "WHEN", "WHO", "COMMAND", "CHANGED", "RESULT"]).dropping(&["CHANGED"]);
     for entry in entries(history) {
         match entry {
             HistoryEntry::Applied(revision) => table.row([

@@ -63,7 +63,7 @@ pub fn list(rows: &[Row<'_>], on_pool: bool) -> (String, String) {
         "CREATED",
         "IN USE",
     ];
-    let mut table = Table::new(headings);
+    let mut table = Table::new(headings).dropping(&["PLATFORM", "CREATED", "IMAGE ID"]);
     let mut objects = Vec::new();
     for Row { found, repository, tag } in rows {
         let image = &found.image;

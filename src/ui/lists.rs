@@ -62,7 +62,9 @@ pub fn usage(rows: &[(ObservedContainer, ContainerUsage)], on_pool: bool, whole:
         "NET I/O",
         "BLOCK I/O",
         "PIDS",
-    ]);
+    ])
+    .dropping(&["CONTAINER ID", "BLOCK I/O", "PIDS", "MEM %", "NET I/O"])
+    .whole(whole);
     let mut objects = Vec::new();
     for (container, usage) in rows {
         let id = if whole {
@@ -106,7 +108,9 @@ pub fn images(rows: &[(ObservedContainer, models::ImageInspect)], on_pool: bool)
         "SIZE",
         "CREATED",
     ];
-    let mut table = Table::new(headings).spaced(17, 3);
+    let mut table = Table::new(headings)
+        .spaced(17, 3)
+        .dropping(&["PLATFORM", "CREATED", "IMAGE ID"]);
     let mut objects = Vec::new();
     for (container, image) in rows {
         let (repository, tag) = repository_and_tag(container, image);

@@ -341,8 +341,7 @@ impl SharedDisplay {
             }
         };
         if let Some(status_text) = status_text {
-            let width = self.output.width(Stream::Stderr);
-            self.output.message(&text::hanging(&status_text, width));
+            self.output.message(&status_text);
         }
     }
 

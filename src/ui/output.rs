@@ -166,7 +166,15 @@ impl Output {
 
     /// Prints a message to stderr, even in quiet mode.
     pub fn message(&self, text: &str) {
-        self.write(Stream::Stderr, &ended(text), false);
+        self.prose(Stream::Stderr, text);
+    }
+
+    /// Prints sentences. On a terminal, long lines are wrapped at spaces.
+    pub fn prose(&self, stream: Stream, text: &str) {
+        match self.size(stream).filter(|_| !text.is_empty()) {
+            Some((width, _)) => self.write(stream, &(text::hanging(text, width) + "\n"), false),
+            None => self.line(stream, text),
+        }
     }
 
     /// Prints `warning: …` with its hint to stderr.

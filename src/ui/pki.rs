@@ -9,7 +9,8 @@ use hoist_deploy::commands::pki::migrate::Migration;
 use hoist_deploy::commands::pki::status::PoolIdentity;
 
 pub fn status(identities: &[PoolIdentity]) -> String {
-    let mut table = Table::new(["KIND", "NAME", "STATE", "GENERATION", "EXPIRES", "FINGERPRINT", "NOTE"]);
+    let mut table = Table::new(["KIND", "NAME", "STATE", "GENERATION", "EXPIRES", "FINGERPRINT", "NOTE"])
+        .dropping(&["GENERATION", "NOTE"]);
     let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     for one in identities {
         table.row([

@@ -15,7 +15,8 @@ use hoist_plan::resources::images::short_id;
 pub fn table(rows: &[ReplicaStatus], on_pool: bool, whole: bool) -> String {
     let mut table = Table::like_docker([
         "NAME", "HOST", "IMAGE", "COMMAND", "SERVICE", "CREATED", "STATUS", "PORTS",
-    ]);
+    ])
+    .dropping(&["COMMAND", "CREATED", "SERVICE", "IMAGE"]);
     for row in rows {
         let container = &row.container;
         table.row([
@@ -29,7 +30,7 @@ pub fn table(rows: &[ReplicaStatus], on_pool: bool, whole: bool) -> String {
             ports(&row.ports()),
         ]);
     }
-    table.optional("HOST", on_pool).render()
+    table.optional("HOST", on_pool).whole(whole).render()
 }
 
 /// Renders one object per line.

@@ -37,6 +37,15 @@ pub fn paint(style: Style, text: &str) -> String {
     )
 }
 
+/// Applies the style with which `styled` starts to a text.
+pub fn paint_like(styled: &str, text: &str) -> String {
+    let code = OWN_CODE.as_str();
+    match styled.strip_prefix(code).and_then(|rest| rest.split_once('m')) {
+        Some((parameters, _)) => format!("{code}{parameters}m{text}{code}0m"),
+        None => text.to_owned(),
+    }
+}
+
 /// Marks all style codes in a text as Hoist's own. The text must contain none from outside.
 pub fn trusted(text: &str) -> String {
     text.replace(OWN_CODE.as_str(), CODE).replace(CODE, &OWN_CODE)

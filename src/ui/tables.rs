@@ -1,7 +1,9 @@
 //! Renders tables for `hosts ls` and other lists, and the same rows as JSON.
 //!
-//! The format is that of Docker: headings in capitals, three spaces between columns, no lines. Rows
-//! are never wrapped or cut, so that programs can search and split them.
+//! The format is that of Docker: headings in capitals, three spaces between columns, no lines. In a
+//! file or a pipe, rows are never wrapped or cut, so that programs can search and split them.
+
+mod fit;
 
 use std::collections::BTreeMap;
 
@@ -11,6 +13,16 @@ use super::{style, text};
 use hoist_deploy::commands::status::{HostStatus, VolumeStatus};
 use hoist_plan::operations::rebalance::ReplicaMove;
 
+tokio::task_local! {
+    /// The columns of the terminal that shows the tables of a command. `None` for a file or a pipe.
+    pub static TERMINAL_WIDTH: Option<usize>;
+}
+
+/// Returns [`TERMINAL_WIDTH`], or `None` outside a command.
+pub(crate) fn terminal_width() -> Option<usize> {
+    TERMINAL_WIDTH.try_get().ok().flatten()
+}
+
 /// Rows with headings. Cells may contain escape codes.
 #[derive(Debug, Clone)]
 pub struct Table {
@@ -18,6 +30,8 @@ pub struct Table {
     rows: Vec<Vec<String>>,
     narrowest: usize,
     gap: usize,
+    width: Option<usize>,
+    dispensable: &'static [&'static str],
 }
 
 impl Table {
@@ -27,6 +41,8 @@ impl Table {
             rows: Vec::new(),
             narrowest: 0,
             gap: 3,
+            width: terminal_width(),
+            dispensable: &[],
         }
     }
 
@@ -38,6 +54,17 @@ impl Table {
     /// Sets the least width of a column, and the spaces between two.
     pub fn spaced(self, narrowest: usize, gap: usize) -> Self {
         Table { narrowest, gap, ..self }
+    }
+
+    /// Names the columns that a narrow terminal leaves out, the least useful first.
+    pub fn dropping(self, dispensable: &'static [&'static str]) -> Self {
+        Table { dispensable, ..self }
+    }
+
+    /// With `whole`, ignores the width of the terminal.
+    pub fn whole(self, whole: bool) -> Self {
+        let width = if whole { None } else { self.width };
+        Table { width, ..self }
     }
 
     /// Removes a column from all rows, unless it is `shown`.
@@ -63,19 +90,32 @@ impl Table {
 
     /// Renders the table. The headings are printed even without rows.
     pub fn render(&self) -> String {
-        let columns = self.headings.len();
-        let every_row = || std::iter::once(&self.headings).chain(&self.rows);
-        let widths: Vec<usize> = (0..columns)
-            .map(|column| {
-                every_row()
-                    .filter_map(|row| row.get(column))
-                    .map(|cell| text::width(cell))
-                    .max()
-            })
-            .map(|width| width.unwrap_or(0).max(self.narrowest))
-            .collect();
+        match self.width {
+            Some(width) if self.total(&self.widths()) > width => self.clone().fitted(width).lines(),
+            _ => self.lines(),
+        }
+    }
+
+    fn every_row(&self) -> impl Iterator<Item = &Vec<String>> {
+        std::iter::once(&self.headings).chain(&self.rows)
+    }
+
+    fn widths(&self) -> Vec<usize> {
+        let widest = |column: usize| {
+            let cells = self.every_row().filter_map(|row| row.get(column));
+            cells.map(|cell| text::width(cell)).fold(self.narrowest, usize::max)
+        };
+        (0..self.headings.len()).map(widest).collect()
+    }
+
+    fn total(&self, widths: &[usize]) -> usize {
+        widths.iter().sum::<usize>() + self.gap * widths.len().saturating_sub(1)
+    }
+
+    fn lines(&self) -> String {
+        let widths = self.widths();
         let mut rendered = String::new();
-        for row in every_row() {
+        for row in self.every_row() {
             let cells = row.iter().zip(&widths).map(|(cell, width)| text::pad(cell, *width));
             rendered.push_str(cells.collect::<Vec<_>>().join(&" ".repeat(self.gap)).trim_end());
             rendered.push('\n');
@@ -117,7 +157,7 @@ pub fn hosts(rows: &[HostStatus]) -> String {
     let headings = [
         "NAME", "GROUP", "PROVIDER", "ADDRESS", "ROLE", "STATE", "ENGINE", "REPLICAS", "LABELS",
     ];
-    let mut table = Table::new(headings);
+    let mut table = Table::new(headings).dropping(&["LABELS", "GROUP", "PROVIDER", "ENGINE"]);
     for row in rows {
         table.row([
             row.name.clone(),
@@ -158,7 +198,7 @@ pub fn host_names(rows: &[HostStatus]) -> String {
 
 /// Renders `hoist volumes ls`.
 pub fn volumes(rows: &[VolumeStatus]) -> String {
-    let mut table = Table::new(["NAME", "VOLUME", "HOST", "DRIVER", "SERVICES"]);
+    let mut table = Table::new(["NAME", "VOLUME", "HOST", "DRIVER", "SERVICES"]).dropping(&["DRIVER", "VOLUME"]);
     for row in rows {
         table.row([
             row.name.clone(),
@@ -184,7 +224,7 @@ pub fn volumes_json(rows: &[VolumeStatus]) -> String {
     }))
 }
 
-fn host_state(state: &str) -> String {
+pub(super) fn host_state(state: &str) -> String {
     let tone = match state {
         "ready" => style::GOOD,
         "down" | "stopped" => style::BAD,

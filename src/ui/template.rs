@@ -108,7 +108,7 @@ impl RowTemplate {
             return Ok(lines.into_iter().map(|line| line + "\n").collect());
         }
         let headings: Vec<String> = self.source.split('\t').map(heading).collect();
-        let mut table = Table::like_docker(headings.iter().map(String::as_str));
+        let mut table = Table::like_docker(headings.iter().map(String::as_str)).whole(true);
         for line in lines.iter().flat_map(|line| line.split('\n')) {
             table.row(line.splitn(headings.len(), '\t').map(str::to_owned));
         }

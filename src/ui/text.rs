@@ -36,12 +36,22 @@ pub fn cut(text: &str, to: usize) -> String {
     kept
 }
 
+/// Splits a line at spaces, except between backticks: a command must stay whole to be copied.
+pub fn words(line: &str) -> impl Iterator<Item = &str> {
+    let mut paired = line.matches('`').count() / 2 * 2;
+    let is_break = move |character: char| {
+        paired = paired.saturating_sub(usize::from(character == '`'));
+        character.is_whitespace() && paired.is_multiple_of(2)
+    };
+    line.split(is_break).filter(|word| !word.is_empty())
+}
+
 /// Wraps a plain text at spaces into lines of at most the width. A longer word exceeds it.
 pub fn wrap(text: &str, to: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for paragraph in text.lines() {
         let mut line = String::new();
-        for word in paragraph.split_whitespace() {
+        for word in words(paragraph) {
             if !line.is_empty() && line.width() + 1 + word.width() > to {
                 lines.push(std::mem::take(&mut line));
             }
@@ -61,10 +71,14 @@ pub fn hanging(text: &str, to: usize) -> String {
     const INDENT: &str = "      ";
     let mut lines: Vec<String> = Vec::new();
     for paragraph in text.lines() {
+        if width(paragraph) <= to {
+            lines.push(paragraph.to_owned());
+            continue;
+        }
         let start = paragraph.len() - paragraph.trim_start().len();
         let mut line = paragraph[..start].to_owned();
         let mut is_empty = true;
-        for word in paragraph.split_whitespace() {
+        for word in words(paragraph) {
             if !is_empty && width(&line) + 1 + width(word) > to {
                 lines.push(std::mem::replace(&mut line, INDENT.to_owned()));
                 is_empty = true;
@@ -135,6 +149,18 @@ mod tests {
         assert_eq!(
             log_line("  \x1b[31mat\x1b[0m x\x07"),
             r"  \u001b[31mat\u001b[0m x\u0007"
+        );
+    }
+
+    #[test]
+    fn commands_are_never_split() {
+        assert_eq!(
+            wrap("run `hoist up -d`, it`s ok", 8),
+            ["run", "`hoist up -d`,", "it`s ok"]
+        );
+        assert_eq!(
+            hanging("a  b\nhint: run `hoist up`", 16),
+            "a  b\nhint: run\n      `hoist up`"
         );
     }
 }

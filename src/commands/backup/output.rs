@@ -9,7 +9,7 @@ use hoist_plan::resources::{images, project_files};
 
 /// Renders the output of `hoist save` and `hoist restore`.
 pub fn table(inventory: &Inventory) -> String {
-    let mut table = Table::new(["KIND", "NAME", "SAVED FROM", "CONTENT", "CHECKSUM"]);
+    let mut table = Table::new(["KIND", "NAME", "SAVED FROM", "CONTENT", "CHECKSUM"]).dropping(&["CHECKSUM"]);
     let mut row = |kind: &str, name: &str, host: &str, content: &str, checksum: &str| {
         table.row([kind, name, host, content, checksum.get(..12).unwrap_or("-")].map(text::one_line));
     };

@@ -1,4 +1,4 @@
-//! Tests the output of `hosts ls`.
+//! Tests the layout of tables, and the output of `hosts ls`.
 
 use super::*;
 
@@ -37,4 +37,26 @@ fn hosts_are_rendered_as_table_json_and_names() {
     ]
     "#);
     assert_eq!(host_names(&some_hosts()), "lab-1\nlab-2\n");
+}
+
+#[test]
+fn narrow_table_drops_then_wraps_then_cuts() {
+    let render = |width| {
+        let mut table = TERMINAL_WIDTH.sync_scope(width, || Table::new(["NAME", "AGE", "ADVICE"]).dropping(&["AGE"]));
+        table.row(["a-name-of-20-letters", "1 day", "it is down: run `hoist logs web`"].map(str::to_owned));
+        table.render()
+    };
+    assert_eq!(render(None), render(Some(63)));
+    insta::assert_snapshot!([61, 60, 40, 32].map(|width| render(Some(width))).concat(), @"
+    NAME                  AGE    ADVICE
+    a-name-of-20-letters  1 day  it is down: run `hoist logs web`
+    NAME                  ADVICE
+    a-name-of-20-letters  it is down: run `hoist logs web`
+    NAME                  ADVICE
+    a-name-of-20-letters  it is down: run
+                          `hoist logs web`
+    NAME            ADVICE
+    a-name-of-20-…  it is down: run
+                    `hoist logs web`
+    ");
 }
