@@ -1,5 +1,7 @@
 //! Finds the engines that `x-build` names, and the images that they have built.
 
+pub(crate) mod deployed;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -90,6 +92,11 @@ impl Builders {
         });
         let found = operator.unless_interrupted("builders", try_join_all(found)).await??;
         Ok(Builders(found.into_iter().collect()))
+    }
+
+    pub(super) fn with(mut self, more: Option<Builders>) -> Self {
+        self.0.extend(more.into_iter().flat_map(|more| more.0));
+        self
     }
 
     pub(super) fn of(&self, image: &ImageName) -> Option<&PlatformBuilds> {

@@ -26,6 +26,7 @@ use std::time::Instant;
 pub use planner::Planned;
 pub use planner::{Hosts, Locking, Planner};
 
+use crate::builders::Builders;
 use crate::error::{DeployError, HostFailure};
 use crate::operator::Operator;
 use crate::session::Session;
@@ -122,6 +123,8 @@ struct Run<'a> {
     host_count: usize,
     images_before: Option<ImagesBefore>,
     built: Vec<ImageName>,
+    /// The images of the hosts that make builds on this machine needless.
+    deployed_builds: Option<Builders>,
     /// The number of changes, without those of hosts.
     changes: usize,
 }
@@ -146,6 +149,7 @@ impl<'a> Run<'a> {
             host_count: 0,
             images_before: None,
             built: Vec::new(),
+            deployed_builds: None,
             changes: 0,
         }
     }

@@ -141,30 +141,39 @@ pub fn compare<'a>(
                 sections,
             });
         }
-        let (configs, secrets) = match contents_now(project, operator) {
-            Ok(names) => names,
-            Err(error) => {
-                operator.events.emit(Event::Warning {
-                    message: format!("contents of configs and secrets are not compared: {error}"),
-                    hint: None,
-                });
-                (old.applied.configs.clone(), old.applied.secrets.clone())
-            }
-        };
-        let text = project.canonical.loadable_yaml();
-        let file = Side {
-            project: &text,
-            services: None,
-            configs: &configs,
-            secrets: &secrets,
-        };
-        let sections = differences(&project.name, old.applied.side(), file)?;
+        let sections = differences_to_file(project, operator, &old)?;
         Ok(RevisionComparison {
             old,
             new: None,
             sections,
         })
     })
+}
+
+/// Compares a revision with the Compose file.
+pub(super) fn differences_to_file(
+    project: &Project,
+    operator: &Operator,
+    old: &Revision,
+) -> Result<Vec<DiffSection>, DeployError> {
+    let (configs, secrets) = match contents_now(project, operator) {
+        Ok(names) => names,
+        Err(error) => {
+            operator.events.emit(Event::Warning {
+                message: format!("contents of configs and secrets are not compared: {error}"),
+                hint: None,
+            });
+            (old.applied.configs.clone(), old.applied.secrets.clone())
+        }
+    };
+    let text = project.canonical.loadable_yaml();
+    let file = Side {
+        project: &text,
+        services: None,
+        configs: &configs,
+        secrets: &secrets,
+    };
+    differences(&project.name, old.as_seen_from(project, &text).side(), file)
 }
 
 /// Rolls the whole project back to a revision and records the result as a new one.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Hosts, Locking, Planner, Run, builds};
-use crate::builders::Builders;
+use crate::builders::{Builders, deployed};
 use crate::cloud_volumes::of_project;
 use crate::data;
 use crate::error::DeployError;
@@ -15,7 +15,7 @@ use crate::state::brought_images::ImagesBefore;
 use crate::state::contents::Contents;
 use crate::state::{audit, known_projects};
 use hoist_bootstrap::BootstrapError;
-use hoist_compose::model::{GroupProvider, HostGroup};
+use hoist_compose::model::{DockerInstall, GroupProvider, HostGroup};
 use hoist_engine::{Engine, ImageName, Observation};
 use hoist_hosts::groups::HostDifference;
 use hoist_plan::operations::{host_updates, hosts};
@@ -114,6 +114,20 @@ impl Run<'_> {
             builder,
         } = survey;
         let (project, intent) = (self.project, planner.intent());
+        self.deployed_builds = match (&surveyed, intent) {
+            // Otherwise the host that has an image may be about to go.
+            (Some(survey), Some(intent)) if survey.is_settled(intent.has(|options| options.replace_hosts)) => {
+                Box::pin(deployed::find(
+                    project,
+                    &self.operator,
+                    &survey.engines,
+                    builder.as_ref(),
+                    intent.images(),
+                ))
+                .await?
+            }
+            _ => None,
+        };
         let pool = match (&mut surveyed, planner.hosts(project)) {
             (Some(survey), Hosts::AsInFile(options)) if self.is_dry_run() => {
                 Box::pin(self.foresee_hosts(survey, &options)).await?
@@ -144,7 +158,7 @@ impl Run<'_> {
     }
 
     async fn build(&self, builder: Option<&Engine>, intent: Option<&Intent>) -> Result<Vec<ImageName>, DeployError> {
-        let Some(intent) = intent.filter(|_| !self.is_dry_run()) else {
+        let Some(intent) = intent.filter(|_| !self.is_dry_run() && self.deployed_builds.is_none()) else {
             return Ok(Vec::new());
         };
         let building = builds::on_this_machine(self.project, &self.operator, builder, intent);
@@ -186,13 +200,15 @@ impl Run<'_> {
         let (project, operator, engines) = (self.project, &self.operator, &session.pool.engines);
         if self.is_dry_run() {
             let builders = Builders::find(project, operator, engines).await?;
-            return Ok(session.with_images(builders, intent));
+            return Ok(session.with_images(builders.with(self.deployed_builds.take()), intent));
         }
         let before = ImagesBefore::list(project, engines).await;
         self.images_before.get_or_insert(before);
         let (builders, built) = builds::on_builders(project, operator, engines, intent).await?;
         self.built.extend(built);
-        let pulling = session.with_images(builders, intent).with_pull_policies(intent);
+        let pulling = session
+            .with_images(builders.with(self.deployed_builds.take()), intent)
+            .with_pull_policies(intent);
         operator.events.phase("apply pull policies", pulling).await
     }
 
@@ -200,7 +216,10 @@ impl Run<'_> {
     async fn foresee_hosts(&mut self, survey: &mut PoolSurvey, options: &HostOptions) -> Result<Pool, DeployError> {
         let (project, operator) = (self.project, &self.operator);
         let has_cluster = survey.compare_over_ssh(project, operator).await;
-        let (steps, notes) = survey.plan(&project.pool.name, options.replace).await?;
+        let (steps, mut notes) = survey.plan(&project.pool.name, options.replace).await?;
+        if project.pool.docker.install != DockerInstall::Never {
+            notes.extend(hosts::installation_note(&steps, &survey.nodes));
+        }
         let repairs = |step: &&Step| {
             matches!(step.action, Action::StartHost { .. } | Action::ChangeResource { .. })
                 || !step.reason.differences.is_empty()

@@ -12,7 +12,7 @@ use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, labels};
 use hoist_plan::operations::in_service;
-use hoist_plan::operations::revision::{self, Applied, Revision};
+use hoist_plan::operations::revision::{self, Revision};
 
 impl Session {
     /// Stores the deployed state as a revision, unless it equals the last one. If that fails, only
@@ -134,12 +134,11 @@ impl Session {
         }
         let is_taken = |service: &Service| taken.contains(&service.name);
         let applied = revision::applied_with(project, services, self.digests(), &all, &is_taken).map_err(unusable)?;
-        if before == Some(&applied) || applied.services.is_empty() {
+        let before = last.map(|last| last.as_seen_from(project, &applied.project));
+        if before.as_ref() == Some(&applied) || applied.services.is_empty() {
             return revisions.drop_old(all).await;
         }
-        let changed = applied
-            .changed_since(before.unwrap_or(&Applied::default()))
-            .map_err(unusable)?;
+        let changed = applied.changed_since(&before.unwrap_or_default()).map_err(unusable)?;
         let revision = Revision {
             number: last.map_or(0, |last| last.number) + 1,
             at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
@@ -151,7 +150,8 @@ impl Session {
             changed,
             applied,
         };
-        revisions.add(&revision).await?;
+        let sources = Box::pin(self.sources_digest(observed, &revision.applied)).await;
+        revisions.add_with_sources(&revision, sources).await?;
         all.push(revision);
         revisions.drop_old(all).await
     }

@@ -1,11 +1,13 @@
 //! Finds images that are older than their sources, and foresees builds in a dry run.
 
 use super::Session;
+use crate::builders::deployed;
 use crate::state::built_from;
 use crate::steps::builds::inputs;
 use hoist_compose::Service;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{ImageName, Observation, labels};
+use hoist_plan::operations::revision::Applied;
 use hoist_plan::resources::images;
 use hoist_plan::{Intent, Note, Plan};
 
@@ -44,6 +46,29 @@ impl Session {
             ),
         };
         built_from::is_current(&self.operator, name, found, &build).await
+    }
+
+    /// Returns [`labels::REVISION_SOURCES`] for a new revision. Unless this machine has built what runs
+    /// from its present sources, the former value stays: it matches only as long as its images run.
+    pub(super) async fn sources_digest(&self, observed: &Observation, applied: &Applied) -> Option<String> {
+        let own = async {
+            observed.cluster.as_ref()?;
+            let (builds, builder) = (deployed::builds(&self.project, applied)?, self.builder.as_ref()?);
+            for one in &builds {
+                let image = images::name(&self.project, one.service);
+                let built = images::local_image_id(observed, Some(&builder.name), one.service, &image)?;
+                (built == one.exact && self.is_current(one.service, observed).await?).then_some(())?;
+            }
+            deployed::sources_digest(&self.project, &self.operator, &builds).await
+        };
+        own.await.or_else(|| {
+            observed
+                .last_revision
+                .as_ref()?
+                .labels
+                .get(labels::REVISION_SOURCES)
+                .cloned()
+        })
     }
 
     /// Returns a note for each image that the command leaves older than its source.

@@ -87,12 +87,17 @@ impl Revisions {
         Ok(found)
     }
 
-    /// Returns the services of the last revision. The observation of a cluster contains it.
+    /// Returns the services of the last revision.
     pub(crate) async fn last_services(
         &self,
         observed: &Observation,
     ) -> Result<Option<BTreeMap<String, AppliedService>>, DeployError> {
-        let last = match &self.storage {
+        Ok(self.last(observed).await?.map(|revision| revision.applied.services))
+    }
+
+    /// Returns the last revision. The observation of a cluster contains it.
+    pub(crate) async fn last(&self, observed: &Observation) -> Result<Option<Revision>, DeployError> {
+        Ok(match &self.storage {
             Storage::Cluster(_) => match &observed.last_revision {
                 Some(config) => {
                     let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
@@ -101,21 +106,47 @@ impl Revisions {
                 None => None,
             },
             Storage::Folder(_) => self.all().await?.pop(),
-        };
-        Ok(last.map(|revision| revision.applied.services))
+        })
     }
 
     /// Stores a revision.
     pub async fn add(&self, revision: &Revision) -> Result<(), DeployError> {
+        self.add_with_sources(revision, None).await
+    }
+
+    /// Returns the last revision of a cluster, if it has [`labels::REVISION_SOURCES`], with that.
+    pub(crate) async fn last_with_sources(&self) -> Result<Option<(Revision, String)>, DeployError> {
+        let Storage::Cluster(manager) = &self.storage else {
+            return Ok(None);
+        };
+        let all = manager
+            .versioned_configs(&[&format!("{}={}", labels::REVISION, self.project)])
+            .await?;
+        let last = all
+            .iter()
+            .max_by_key(|config| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok());
+        let found = last.and_then(|config| Some((config, config.labels.get(labels::REVISION_SOURCES)?)));
+        found
+            .map(|(config, sources)| Ok((self.read(&config.id, &config.content())?, sources.clone())))
+            .transpose()
+    }
+
+    /// Stores a revision, in a cluster with [`labels::REVISION_SOURCES`].
+    pub(crate) async fn add_with_sources(
+        &self,
+        revision: &Revision,
+        sources: Option<String>,
+    ) -> Result<(), DeployError> {
         let content = compressed(revision).map_err(|error| self.unreadable(revision.number, &error))?;
         match &self.storage {
             Storage::Cluster(manager) => {
                 let names: Vec<&str> = objects(&revision.applied).collect();
-                let labels = BTreeMap::from([
+                let mut labels = BTreeMap::from([
                     (labels::REVISION.to_owned(), self.project.clone()),
                     (labels::REVISION_NUMBER.to_owned(), revision.number.to_string()),
                     (labels::REVISION_OBJECTS.to_owned(), names.join(",")),
                 ]);
+                labels.extend(sources.map(|digest| (labels::REVISION_SOURCES.to_owned(), digest)));
                 let name = object_name(&format!("hoist-revision-{}-{}", self.project, revision.number));
                 manager.ensure_config(&name, &labels, &content).await?;
             }

@@ -1,5 +1,6 @@
 //! Tells whether the inputs of a build on this machine have changed.
 
+use std::io::BufRead;
 use std::os::unix::fs::MetadataExt;
 
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,48 @@ impl Fingerprint {
             quick: digest(build, false)?,
             exact: digest(build, true)?,
         })
+    }
+
+    /// Returns a digest that all checkouts of the same sources have, on any machine. `None` if the
+    /// build has inputs outside its context, asks to be repeated, or cannot be read.
+    pub fn of_sources(build: &Build) -> Option<String> {
+        if is_remote(&build.context)
+            || !build.additional_contexts.is_empty()
+            || build.no_cache
+            || build.pull
+            || !build.no_cache_filter.is_empty()
+        {
+            return None;
+        }
+        let mut all = Sha256::new();
+        let settings = (
+            Vec::from_iter(&build.args),
+            Vec::from_iter(&build.labels),
+            &build.target,
+            &build.platforms,
+        );
+        all.update(serde_json::json!([settings, read_dockerfile(build).ok()?]).to_string());
+        let visited = ContextPlan::new(build).ok()?.visit(|entry| {
+            let (path, found) = (entry.path, &entry.metadata);
+            // Each clone has another `.git`, and the umask decides all permissions but one.
+            if entry.name.iter().any(|part| part == ".git") {
+                return Ok(());
+            }
+            all.update(format!("\0{}\0", entry.name.display()));
+            if found.is_symlink() {
+                all.update(format!("link {}", std::fs::read_link(path)?.display()));
+            } else if found.is_file() {
+                all.update(format!("{} {}\0", found.mode() & 0o100, found.len()));
+                let mut file = std::io::BufReader::with_capacity(1 << 16, std::fs::File::open(path)?);
+                while let length @ 1.. = file.fill_buf()?.len() {
+                    all.update(file.buffer());
+                    file.consume(length);
+                }
+            }
+            Ok(())
+        });
+        visited.ok()?;
+        Some(all.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
     }
 
     /// Returns whether a build still has these inputs. `None` if they cannot be read.
@@ -86,5 +129,29 @@ mod tests {
         assert_eq!(before.matches(&build), Some(true));
         build.target = Some("other".to_owned());
         assert_eq!(before.matches(&build), Some(false));
+    }
+
+    #[test]
+    fn checkouts_of_the_same_sources_have_one_digest() {
+        let of = |page: &str, mode, head: &str| {
+            let folder = tempfile::tempdir().unwrap();
+            std::fs::create_dir(folder.path().join(".git")).unwrap();
+            for (name, text) in [("Dockerfile", "FROM scratch"), ("page", page), (".git/HEAD", head)] {
+                std::fs::write(folder.path().join(name), text).unwrap();
+            }
+            std::fs::set_permissions(
+                folder.path().join("page"),
+                std::os::unix::fs::PermissionsExt::from_mode(mode),
+            )
+            .unwrap();
+            Fingerprint::of_sources(&Build {
+                context: folder.path().to_owned(),
+                ..Build::default()
+            })
+            .unwrap()
+        };
+        assert_eq!(of("one", 0o644, "main"), of("one", 0o666, "detached"));
+        assert_ne!(of("one", 0o644, "main"), of("two", 0o644, "main"));
+        assert_ne!(of("one", 0o644, "main"), of("one", 0o755, "main"));
     }
 }

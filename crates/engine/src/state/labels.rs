@@ -196,6 +196,8 @@ pub const REVISION_NUMBER: &str = "dev.hoist.revision.number";
 /// On the same config: names of the configs and secrets that the revision needs, separated by
 /// commas.
 pub const REVISION_OBJECTS: &str = "dev.hoist.revision.objects";
+/// On the same config: a keyed digest of the built images and their sources, in format 1.
+pub const REVISION_SOURCES: &str = "dev.hoist.revision.sources-1";
 /// On a config that describes a failed change of a project: the project.
 pub const FAILED_CHANGE: &str = "dev.hoist.failed-change";
 /// On the same config: the time of the failure in milliseconds since the epoch.

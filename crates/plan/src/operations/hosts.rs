@@ -105,6 +105,21 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
         .collect()
 }
 
+/// Says what the bootstrap does to the hosts of these steps that are new to the cluster.
+pub fn installation_note(steps: &[Step], nodes: &[ObservedNode]) -> Option<Note> {
+    let new = steps.iter().filter_map(|step| match &step.action {
+        Action::CreateHost { host, .. } => Some(host.as_str()),
+        Action::BootstrapHost { host } if ObservedNode::of_host(nodes, host).is_none() => Some(host),
+        _ => None,
+    });
+    let hosts = Vec::from_iter(new).join(", ");
+    (!hosts.is_empty()).then(|| {
+        Note::of(format!(
+            "Docker will be installed where it is missing, and configured: {hosts}"
+        ))
+    })
+}
+
 /// Returns notes about hosts that are neither removed nor replaced, with the reason.
 pub fn notes(situation: &HostsSituation<'_>) -> Vec<Note> {
     let note = |message| Note {

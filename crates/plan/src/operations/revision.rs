@@ -6,6 +6,7 @@
 
 mod difference;
 mod failed;
+mod other_folder;
 mod prune;
 mod redaction;
 #[cfg(test)]
