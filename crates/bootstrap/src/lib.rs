@@ -43,6 +43,7 @@ pub use membership::{
 pub use pki::CertificateStore;
 pub use ready::{bootstrap, prepare};
 pub use ssh::options::{Route, interactive, real_address, route};
+pub use ssh::pipeline;
 pub use ssh::reach::reach;
 pub use ssh::root_shell::RootShell;
 pub use ssh::session::{ScriptOutput, SshSession, in_memory};

@@ -26,6 +26,7 @@ use futures_util::future::{BoxFuture, ready};
 pub use error::HostError;
 pub use groups::{HostDifference, HostReplacement, difference};
 pub use jump::Jump;
+pub use key_pair::KeyPair;
 pub use local::LocalProvider;
 pub use openstack::OpenstackProvider;
 pub use providers::Providers;

@@ -17,6 +17,8 @@ const READ: &str = include_str!("../../../../provision/pki/read-trust.sh");
 const WRITE: &str = include_str!("../../../../provision/pki/write-trust.sh");
 const REQUEST: &str = include_str!("../../../../provision/pki/write-request.sh");
 const RELEASE: &str = include_str!("../../../../provision/pki/release.sh");
+const ADD_KEY: &str = include_str!("../../../../provision/pki/add-pipeline-key.sh");
+const REMOVE_KEYS: &str = include_str!("../../../../provision/pki/remove-pipeline-keys.sh");
 
 /// Time limit for the login to a host that was prepared before.
 const LOGIN_LIMIT: Duration = Duration::from_secs(10);
@@ -184,6 +186,52 @@ impl HostLogin {
         self.report.update(&self.session, store, true).await
     }
 
+    /// Lets a pipeline log in with this public key, as the same user. Returns the host's public keys.
+    ///
+    /// # Errors
+    ///
+    /// The user's `authorized_keys` cannot be written.
+    pub async fn admit_pipeline(&self, name: &str, key: &str) -> Result<Vec<String>, BootstrapError> {
+        let variables = [("name", name), ("key", key)];
+        run_as(
+            User::Login,
+            &self.session,
+            "adding the key of the pipeline",
+            ADD_KEY,
+            &variables,
+        )
+        .await?;
+        // They may be readable only by root.
+        let output = run(
+            &self.session,
+            "reading its SSH host keys",
+            "cat /etc/ssh/ssh_host_*_key.pub",
+            &[],
+        )
+        .await?;
+        let keys = output
+            .stdout
+            .lines()
+            .map(|line| Vec::from_iter(line.split_whitespace().take(2)).join(" "));
+        Ok(keys.collect())
+    }
+
+    /// Removes all SSH keys of a pipeline.
+    ///
+    /// # Errors
+    ///
+    /// A file with one of them cannot be written.
+    pub async fn refuse_pipeline(&self, name: &str) -> Result<(), BootstrapError> {
+        run(
+            &self.session,
+            "removing the key of the pipeline",
+            REMOVE_KEYS,
+            &[("name", name)],
+        )
+        .await
+        .map(drop)
+    }
+
     /// Leaves a signing request on the host.
     ///
     /// # Errors
@@ -198,18 +246,40 @@ impl HostLogin {
     }
 }
 
-/// Deletes the pool key on a machine that has left its pool.
+/// Deletes the pool key and the SSH keys of pipelines on a machine that has left its pool.
 ///
 /// # Errors
 ///
 /// The login fails, or the user cannot become root.
 pub async fn release(host: &Host, runtime_directory: &Path) -> Result<(), BootstrapError> {
     let session = SshSession::connect(host, runtime_directory, LOGIN_LIMIT, &|_| ()).await?;
-    run(&session, "deleting the pool key", RELEASE, &[]).await.map(drop)
+    run(
+        &session,
+        "deleting the pool key",
+        &[RELEASE, REMOVE_KEYS].concat(),
+        &[("name", "")],
+    )
+    .await
+    .map(drop)
 }
 
-/// Runs a script as root. An error quotes only stderr, because stdout may contain keys.
+enum User {
+    Root,
+    Login,
+}
+
 async fn run(
+    session: &SshSession,
+    step: &'static str,
+    script: &str,
+    variables: &[(&str, &str)],
+) -> Result<ScriptOutput, BootstrapError> {
+    run_as(User::Root, session, step, script, variables).await
+}
+
+/// Runs a script. An error quotes only stderr, because stdout may contain keys.
+async fn run_as(
+    user: User,
     session: &SshSession,
     step: &'static str,
     script: &str,
@@ -222,7 +292,10 @@ async fn run(
         output: Vec::new(),
     };
     let script = with_variables(script, variables).map_err(|error| failed(error.to_string()))?;
-    let output = session.run_as_root(step, &script).await?;
+    let output = match user {
+        User::Root => session.run_as_root(step, &script).await?,
+        User::Login => session.run(step, &script).await?,
+    };
     match (output.success(), output.stderr.lines().next_back()) {
         (true, _) => Ok(output),
         (false, reason) => Err(failed(reason.unwrap_or("the SSH connection was lost").to_owned())),

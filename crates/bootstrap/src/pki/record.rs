@@ -67,6 +67,14 @@ impl Enrolment {
         fingerprint(format!("{}\n{}", self.name, String::from(self.key.clone())))
     }
 
+    /// Stands for the machine in the name of a CI pipeline.
+    pub const PIPELINE: &str = "ci-pipeline";
+
+    /// Returns the name that `hoist ci create` got, if this is a pipeline.
+    pub fn pipeline(&self) -> Option<&str> {
+        self.name.strip_suffix(Self::PIPELINE)?.strip_suffix('@')
+    }
+
     /// Converts a text to a name: up to 64 letters, digits and `.@_+-`.
     pub(super) fn valid_name(text: &str) -> String {
         let is_allowed = |character: char| character.is_ascii_alphanumeric() || ".@_+-".contains(character);

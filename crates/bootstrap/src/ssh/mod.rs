@@ -3,6 +3,7 @@
 pub(crate) mod failure;
 pub(crate) mod kept_session;
 pub(crate) mod options;
+pub mod pipeline;
 pub(crate) mod reach;
 pub(crate) mod root_shell;
 pub(crate) mod session;

@@ -6,8 +6,12 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::OnceLock;
 
 use hoist_hosts::{Host, HostKey};
+
+/// The SSH configuration of a CI pipeline. Like `~/.ssh/config`, it holds for the whole process.
+pub(super) static PIPELINE_CONFIGURATION: OnceLock<PathBuf> = OnceLock::new();
 
 /// Returns the `ssh` command line that logs a user in to the host, or runs a command there.
 ///
@@ -71,6 +75,16 @@ pub struct Route {
 
 /// Asks the SSH configuration (`ssh -G`). Assumes a direct way if that fails.
 pub async fn route(host: &Host) -> Route {
+    let text = configuration(host).await;
+    let setting = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
+    Route {
+        address: setting("hostname ").unwrap_or(&host.login.address).to_owned(),
+        is_indirect: setting("proxyjump ").or(setting("proxycommand ")).is_some(),
+    }
+}
+
+/// Returns the output of `ssh -G`, or nothing if that fails.
+pub(super) async fn configuration(host: &Host) -> String {
     let mut ssh = tokio::process::Command::new("ssh");
     ssh.arg("-G")
         .args(login_options(host, None))
@@ -80,14 +94,9 @@ pub async fn route(host: &Host) -> Route {
         Some(_) => None,
         None => ssh.stdin(Stdio::null()).kill_on_drop(true).output().await.ok(),
     };
-    let text = output
+    output
         .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())
-        .unwrap_or_default();
-    let setting = |name: &str| text.lines().find_map(|line| line.strip_prefix(name));
-    Route {
-        address: setting("hostname ").unwrap_or(&host.login.address).to_owned(),
-        is_indirect: setting("proxyjump ").or(setting("proxycommand ")).is_some(),
-    }
+        .unwrap_or_default()
 }
 
 /// Returns the options that lead through the jump host of a login. `ProxyJump` would use neither its
@@ -137,7 +146,10 @@ pub(crate) fn login_options(host: &Host, known_hosts: Option<&Path>) -> Vec<OsSt
         (HostKey::KnownHosts, _) => option("StrictHostKeyChecking=yes".into()),
         (HostKey::AcceptNew(_), _) => option("StrictHostKeyChecking=accept-new".into()),
     }
-    if let Some(file) = &login.identity_file {
+    // A bastion outside the pool has no group, and does not know the key of a pipeline.
+    if let Some(file) = PIPELINE_CONFIGURATION.get().filter(|_| !host.group.is_empty()) {
+        words.extend(["-F".into(), file.into()]);
+    } else if let Some(file) = &login.identity_file {
         option("IdentitiesOnly=yes".into());
         words.push("-i".into());
         words.push(file.into());

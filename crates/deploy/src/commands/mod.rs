@@ -4,6 +4,7 @@ pub mod access;
 pub mod attach;
 pub mod attached_up;
 pub mod audit;
+pub mod ci;
 pub mod contexts;
 pub mod cp;
 pub mod debug;

@@ -36,7 +36,7 @@ pub fn protect(project: &Project, operator: &Operator, protection: Protection) -
 }
 
 /// Surveys the pool, even if its engines refuse this machine, and logs in to its hosts.
-async fn log_in(project: &Project, operator: &Operator) -> Result<(PoolSurvey, HostSessions), DeployError> {
+pub(super) async fn log_in(project: &Project, operator: &Operator) -> Result<(PoolSurvey, HostSessions), DeployError> {
     needs_groups(project)?;
     let survey = pool::survey_unchecked(project, operator).await?;
     let logins = HostSessions::refresh(&survey.existing, &survey.certificate_store, operator).await?;
@@ -44,7 +44,7 @@ async fn log_in(project: &Project, operator: &Operator) -> Result<(PoolSurvey, H
 }
 
 /// Returns this machine's trust in the pool, or the reason why it has none.
-fn known(survey: &PoolSurvey) -> Result<Arc<Trust>, DeployError> {
+pub(super) fn known(survey: &PoolSurvey) -> Result<Arc<Trust>, DeployError> {
     let pool = survey.certificate_store.pool();
     match (survey.certificate_store.trust().map_err(of_pool(pool))?, &survey.access) {
         (Some(trust), _) => Ok(trust),
@@ -53,7 +53,7 @@ fn known(survey: &PoolSurvey) -> Result<Arc<Trust>, DeployError> {
     }
 }
 
-fn refused(project: &Project, reason: impl Into<String>, hint: &'static str) -> DeployError {
+pub(super) fn refused(project: &Project, reason: impl Into<String>, hint: &'static str) -> DeployError {
     let reason = reason.into();
     of_pool(&project.pool.name)(TrustError::Refused { reason, hint })
 }

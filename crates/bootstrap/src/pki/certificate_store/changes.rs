@@ -1,6 +1,7 @@
 //! Changes the trust record on this machine: creates it, takes it from hosts, or signs a new
 //! version.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{CAS, CERTIFICATE, CertificateStore, KEY, NEXT_KEY, POOL_KEY, RECORD, Trust};
@@ -70,6 +71,26 @@ impl CertificateStore {
         let signing_ca = self.signing_ca(&record)?;
         change(&mut record);
         self.sign(record, &signing_ca)
+    }
+
+    /// Enrols a new operator, and returns the files of its folder by name. The CA key is not one.
+    pub fn enrol_other(&self, name: &str) -> Result<BTreeMap<String, String>, TrustError> {
+        let pair = rcgen::KeyPair::generate()?;
+        let other = Enrolment {
+            name: Enrolment::valid_name(name),
+            key: PublicKey::of(&pair),
+        };
+        let trust = self.update(|record| record.operators.push(other.clone()))?;
+        let certificate = self
+            .signing_ca(trust.record())?
+            .sign_operator(&other.name, &other.key, now())?;
+        let files = [
+            (RECORD, trust.signed.text.clone()),
+            (POOL_KEY, hex::encode(self.pool_key()?.unwrap_or_default())),
+            (KEY, pair.serialize_pem()),
+            (CERTIFICATE, certificate.pem),
+        ];
+        Ok(files.map(|(name, text)| (name.to_owned(), text)).into())
     }
 
     /// Replaces the CA and revokes operators, in one change. With `key_is_lost`, this works without

@@ -90,7 +90,7 @@ pub fn rotate<'a>(
 }
 
 /// Writes the rotation to this machine's trust record. Returns `false` if there is nothing to do.
-fn start(
+pub(crate) fn start(
     project: &Project,
     operator: &Operator,
     survey: &PoolSurvey,
@@ -164,7 +164,7 @@ fn operators(project: &Project, trust: &Trust, names: &[String]) -> Result<Vec<E
 }
 
 /// Fails if the update of the hosts would also create or remove some.
-pub(super) fn check_hosts(project: &Project, survey: &PoolSurvey) -> Result<(), DeployError> {
+pub(crate) fn check_hosts(project: &Project, survey: &PoolSurvey) -> Result<(), DeployError> {
     let created = survey.difference.create.iter().map(|request| &request.name);
     let new = created.filter(|name| !survey.existing.iter().any(|host| host.name == **name));
     match new.chain(survey.difference.remove.iter().map(|host| &host.name)).next() {
@@ -179,7 +179,7 @@ pub(super) fn check_hosts(project: &Project, survey: &PoolSurvey) -> Result<(), 
 
 /// Updates all hosts to match the trust record, and ends the rotation. Returns the number of
 /// changed hosts.
-pub(super) async fn update_hosts(
+pub(crate) async fn update_hosts(
     project: &Project,
     operator: &Operator,
     before: &PoolSurvey,

@@ -1,0 +1,145 @@
+//! Defines the one secret of a pipeline. Format 1 is `hoist1.` and compressed JSON in Base64 for URLs,
+//! which CI systems can mask in their logs.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::path::{Component, Path};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use flate2::read::{GzDecoder, GzEncoder};
+use serde::{Deserialize, Serialize};
+
+use hoist_base::private_file;
+use hoist_bootstrap::CertificateStore;
+use hoist_bootstrap::pipeline::{self, ResolvedLogin};
+
+const PREFIX: &str = "hoist1.";
+const LARGEST: u64 = 4 << 20;
+/// Local hosts expect the key under this name.
+const SSH_KEY: &str = "id_ed25519";
+/// The files and folders that say which cluster, cloud and machines are the pool's. They have no secret.
+const RECORDS: [&str; 4] = ["cluster", "cloud", "local", "openstack"];
+
+/// All that a pipeline needs to use a pool. It has no `Debug`, because it is secret.
+#[derive(Serialize, Deserialize)]
+pub struct Credentials {
+    pub name: String,
+    pub pool: String,
+    /// The pipeline's folder of the pool.
+    files: BTreeMap<String, String>,
+    logins: Vec<ResolvedLogin>,
+}
+
+impl Credentials {
+    pub(super) fn new(
+        name: &str,
+        store: &CertificateStore,
+        mut files: BTreeMap<String, String>,
+        ssh_key: String,
+        logins: Vec<ResolvedLogin>,
+    ) -> io::Result<Credentials> {
+        files.insert(SSH_KEY.to_owned(), ssh_key);
+        for record in RECORDS {
+            let path = store.folder().join(record);
+            if path.is_dir() {
+                for entry in std::fs::read_dir(path)? {
+                    let entry = entry?;
+                    files.insert(
+                        format!("{record}/{}", entry.file_name().display()),
+                        std::fs::read_to_string(entry.path())?,
+                    );
+                }
+            } else if path.exists() {
+                files.insert(record.to_owned(), std::fs::read_to_string(path)?);
+            }
+        }
+        Ok(Credentials {
+            name: name.to_owned(),
+            pool: store.pool().to_owned(),
+            files,
+            logins,
+        })
+    }
+
+    /// Returns the value of the secret: one word.
+    pub fn encode(&self) -> String {
+        let (text, mut packed) = (serde_json::json!(self).to_string(), Vec::new());
+        GzEncoder::new(text.as_bytes(), flate2::Compression::best())
+            .read_to_end(&mut packed)
+            .expect("both are in memory");
+        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(packed))
+    }
+
+    /// Reads a value. Ignores the spaces and line breaks that copying adds.
+    ///
+    /// # Errors
+    ///
+    /// What is wrong, without any part of the value.
+    pub fn decode(value: &str) -> Result<Credentials, &'static str> {
+        let value = String::from_iter(value.split_whitespace());
+        let packed = value
+            .strip_prefix(PREFIX)
+            .ok_or("it is not from `hoist ci create`, or from a newer version of Hoist")?;
+        let read = || {
+            let (packed, mut text) = (URL_SAFE_NO_PAD.decode(packed).ok()?, Vec::new());
+            GzDecoder::new(packed.as_slice())
+                .take(LARGEST)
+                .read_to_end(&mut text)
+                .ok()?;
+            serde_json::from_slice::<Credentials>(&text).ok()
+        };
+        let is_inside = |name: &String| {
+            Path::new(name)
+                .components()
+                .all(|part| matches!(part, Component::Normal(_)))
+        };
+        read()
+            .filter(|found| found.files.keys().chain([&found.pool]).all(is_inside))
+            .ok_or("it is incomplete or damaged")
+    }
+
+    /// Fills an empty state directory, and makes SSH use the logins for the rest of the process.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be written.
+    pub fn activate(&self, state: &Path) -> io::Result<()> {
+        let folder = state.join("pools").join(&self.pool);
+        for (name, text) in &self.files {
+            private_file::write(&folder.join(name), text)?;
+        }
+        pipeline::activate(&self.logins, &folder.join(SSH_KEY), state)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Format 1, with words in place of keys.
+    const SAMPLE: &str = include_str!("credentials-1.txt");
+
+    #[test]
+    fn format_1_opens() {
+        let found = Credentials::decode(&Credentials::decode(SAMPLE).unwrap().encode()).unwrap();
+        assert_eq!(
+            [&found.name, &found.pool, &found.files[SSH_KEY]],
+            ["github", "shop", "SSH key"]
+        );
+        assert_eq!(
+            (found.logins[0].port, &*found.logins[0].host_keys[0]),
+            (2222, "ssh-ed25519 AAAA")
+        );
+    }
+
+    #[test]
+    fn cut_newer_and_escaping_values_are_refused() {
+        let mut found = Credentials::decode(SAMPLE).unwrap();
+        let whole = found.encode();
+        assert!((0..whole.len()).all(|end| Credentials::decode(&whole[..end]).is_err()));
+        assert!(Credentials::decode(&whole.replace(PREFIX, "hoist2.")).is_err_and(|why| why.contains("newer")));
+        found.files.insert("../../outside".to_owned(), String::new());
+        assert!(Credentials::decode(&found.encode()).is_err());
+    }
+}
