@@ -78,7 +78,7 @@ pub(super) fn explain(root: &Command, words: &[OsString], error: clap::Error) ->
 /// Commands that change nothing, or that honour `--dry-run`. All others refuse it.
 const WITH_DRY_RUN: &str = "attach,audit,build,commit,config,cp,create,debug,diff,down,events,exec,export,history,\
     history prune,hosts ls,hosts survive,images,kill,logs,ls,monitor,pause,pki status,plan,port,ps,pull,push,rebalance,restart,rm,\
-    run,scale,start,stats,stop,top,unpause,upgrade,version,volumes,volumes ls,volumes move,wait,watch,\
+    run,scale,start,stats,status,stop,top,unpause,upgrade,version,volumes,volumes ls,volumes move,wait,watch,\
     drill,image ls,image prune,image push,image rm,image to-glance";
 
 /// Fails if a command would change something in spite of `--dry-run`.

@@ -48,6 +48,7 @@ pub mod run;
 pub mod scale;
 pub mod start;
 pub mod stats;
+pub mod status;
 pub mod stop;
 pub mod survive;
 pub mod top;
@@ -82,6 +83,7 @@ pub enum Command {
     Unpause(unpause::UnpauseArguments),
     Rm(rm::RmArguments),
     Wait(wait::WaitArguments),
+    Status(status::StatusArguments),
     Ps(ps::PsArguments),
     Top(top::TopArguments),
     Stats(stats::StatsArguments),
@@ -149,6 +151,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Unpause(arguments) => unpause::unpause(arguments, settings, output).await,
         Command::Rm(arguments) => rm::rm(arguments, settings, output).await,
         Command::Wait(arguments) => wait::wait(arguments, settings, output).await,
+        Command::Status(arguments) => Box::pin(status::status(arguments, settings, output)).await,
         Command::Ps(arguments) => ps::ps(arguments, settings, output).await,
         Command::Top(arguments) => top::top(arguments, settings, output).await,
         Command::Stats(arguments) => stats::stats(arguments, settings, output).await,

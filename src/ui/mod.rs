@@ -25,6 +25,7 @@ pub mod recovery;
 pub mod rolling;
 #[cfg(test)]
 mod samples;
+pub mod status;
 pub(crate) mod style;
 pub mod support;
 pub mod tables;

@@ -21,11 +21,13 @@ pub mod placement;
 mod plan_builder;
 pub mod pre_start;
 pub mod preflight;
+pub mod problem;
 pub mod registry_mirror;
 pub mod replacement;
 pub mod resources;
 mod running_service;
 pub mod shell;
+pub mod standing_notes;
 pub mod swarm;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -21,31 +21,8 @@ pub use confirmation::Confirmation;
 use examination::{Examination, Replica};
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedService;
+pub use hoist_plan::problem::Severity;
 use hoist_plan::shell::word;
-
-/// How urgent a finding is, from least to most.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Severity {
-    /// Nothing is broken.
-    Note,
-    /// A check could not run.
-    Unknown,
-    /// A failure is near, or the pool has lost redundancy.
-    Warning,
-    /// A part of the pool does not work.
-    Error,
-}
-
-impl Severity {
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Severity::Note => "note",
-            Severity::Unknown => "unknown",
-            Severity::Warning => "warning",
-            Severity::Error => "error",
-        }
-    }
-}
 
 /// The checks. Causes come before their effects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -194,6 +171,9 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
     findings.extend(ingress::check(examined));
     findings.extend(leftovers::check(examined));
     findings.extend(probes::not_run(examined));
+    let notes = examined.kernel_notes.iter().cloned();
+    findings
+        .extend(notes.map(|note| Finding::new(note.severity, Check::Host, &note.subject, note.cause, note.command)));
     findings.extend(examined.data_unchecked.iter().map(|reason| {
         let cause = format!("cannot check whether data is lost: {reason}");
         Finding::new(Severity::Unknown, Check::Data, "pool", cause, "hoist doctor".to_owned())

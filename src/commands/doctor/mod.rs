@@ -77,7 +77,12 @@ pub async fn doctor(arguments: DoctorArguments, settings: &Settings, output: &Ou
     if let Ok(Some(cure)) = diagnosis::cure(findings) {
         output.remark(&format!("`hoist doctor --heal` restarts {}", output::restarted(cure)));
     }
-    match findings.iter().map(|finding| finding.severity).max() {
+    exit_by(findings.iter().map(|finding| finding.severity).max())
+}
+
+/// Ends a command with the exit code of its worst finding.
+pub fn exit_by(worst: Option<Severity>) -> Result<(), CliError> {
+    match worst {
         None | Some(Severity::Note) => Ok(()),
         Some(Severity::Unknown | Severity::Warning) => Err(CliError::Exit(WARNINGS)),
         Some(Severity::Error) => Err(CliError::Exit(ERRORS)),

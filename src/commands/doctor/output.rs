@@ -5,12 +5,25 @@ use serde_json::json;
 use super::diagnosis::{Cure, Finding, Severity};
 use super::run::Diagnosis;
 use crate::ui::plural::count;
-use crate::ui::tables::{Table, array};
+use crate::ui::status::problem;
+use crate::ui::tables::{Table, array, terminal_width};
 
 /// Renders two lines for each finding: its cause, and the command. Nothing without findings.
 pub fn table(findings: &[Finding]) -> String {
     if findings.is_empty() {
         return String::new();
+    }
+    if terminal_width().is_some() {
+        // Columns would leave no space for the commands.
+        let shown = |one: &Finding| {
+            problem(
+                one.severity,
+                &format!("{} ({})", one.subject, one.check.as_str()),
+                &one.cause,
+                &one.command,
+            )
+        };
+        return findings.iter().map(shown).collect();
     }
     let mut table = Table::new(["SEVERITY", "CHECK", "SUBJECT", "CAUSE AND COMMAND"]);
     for finding in findings {

@@ -10,7 +10,7 @@ use ratatui::widgets::{Block, Borders, Paragraph, Row, Table};
 use super::{InputMode, View};
 use crate::ui::measure::{binary_size, decimal_size};
 use crate::visible;
-use hoist_deploy::commands::monitor::MeasuredReplica;
+use hoist_deploy::commands::monitor::{COMPLETED, MeasuredReplica};
 use hoist_engine::observation::Health;
 
 const BOLD: Style = Style::new().add_modifier(Modifier::BOLD);
@@ -61,7 +61,7 @@ impl View {
                 .services
                 .values()
                 .flatten()
-                .filter(|one| one.host == *host)
+                .filter(|one| one.host == *host && one.state != COMPLETED)
                 .collect();
             let row = row([host, &running(&replicas), state], &replicas, Style::new());
             if *state == "ready" { row } else { row.style(Color::Red) }
@@ -116,7 +116,10 @@ fn table(title: &str, first: [&'static str; 2], rows: Vec<Row<'static>>) -> Tabl
 
 fn running(replicas: &[&MeasuredReplica]) -> String {
     let running = replicas.iter().filter(|one| one.state == "running").count();
-    format!("{running}/{} up", replicas.len())
+    match replicas.iter().filter(|one| one.state != COMPLETED).count() {
+        0 if !replicas.is_empty() => COMPLETED.to_owned(),
+        wanted => format!("{running}/{wanted} up"),
+    }
 }
 
 /// Returns a row with the sums of these replicas and their worst health.
@@ -139,4 +142,19 @@ fn row(first: [&str; 3], replicas: &[&MeasuredReplica], style: Style) -> Row<'st
         sum(|one| one.restarts).to_string(),
     ];
     Row::new(first.map(visible::line).into_iter().chain(measured)).style(style.fg(colour))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn completed_replicas_are_not_down() {
+        let [up, done, failed] = ["running", COMPLETED, "exited"].map(|state| MeasuredReplica {
+            state: state.to_owned(),
+            ..MeasuredReplica::default()
+        });
+        assert_eq!(running(&[&done]), "completed");
+        assert_eq!(running(&[&up, &done, &failed]), "1/2 up");
+    }
 }

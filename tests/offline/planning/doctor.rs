@@ -414,3 +414,23 @@ fn nothing_is_restarted_while_a_port_is_blocked() {
         "{stale:?}"
     );
 }
+
+#[test]
+fn findings_fit_80_columns_and_commands_stay_whole() {
+    let shown = |examined: &Examination| {
+        let text =
+            hoist::ui::tables::TERMINAL_WIDTH.sync_scope(Some(80), || hoist::ui::doctor::table(&diagnose(examined)));
+        anstream::adapter::strip_str(&text).to_string()
+    };
+    let mut examined = healthy();
+    let mut nodes = state(&mut examined).nodes.clone();
+    nodes[0].labels.insert(labels::IPVS.into(), "false".into());
+    examined
+        .kernel_notes
+        .extend(hoist::plan::standing_notes::no_ipvs(&nodes));
+    let without_problems = shown(&examined);
+    lose_datagrams(&mut examined, "b", |one| one.sender == 0 && one.port == 4789);
+    insta::with_settings!({prepend_module_to_snapshot => false}, {
+        insta::assert_snapshot!("doctor", [without_problems, shown(&examined)].join("\n"));
+    });
+}

@@ -15,7 +15,7 @@ use crate::hosts::decommission::{ProviderRemoval, decommission, settle_managers}
 use crate::hosts::drain_host;
 use crate::hosts::make_ready::HostOptions;
 use crate::hosts::pool::{PoolSurvey, machines, survey};
-use crate::hosts::{engine_warnings, firewall, make_ready, remove_hosts, serving};
+use crate::hosts::{firewall, make_ready, remove_hosts, serving};
 use crate::operator::Operator;
 use crate::state::lock::{self, Lock};
 use futures_util::future::BoxFuture;
@@ -44,9 +44,6 @@ pub fn up<'a>(
         let pool = make_ready::make_ready(project, operator, options).await?;
         let total = pool.host_count();
         ended(pool.failed, total)?;
-        if pool.changed > 0 {
-            engine_warnings::warn(operator, &pool.nodes);
-        }
         finished("hosts up", project, operator, pool.changed, started);
         Ok(())
     })

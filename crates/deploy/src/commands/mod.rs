@@ -32,6 +32,7 @@ pub mod run;
 pub mod selection;
 pub mod service_images;
 pub mod status;
+pub mod summary;
 pub mod to_glance;
 pub mod up;
 pub mod watch;

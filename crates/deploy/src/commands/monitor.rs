@@ -14,6 +14,9 @@ use hoist_engine::activity::ContainerUsage;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedNode};
 use hoist_engine::{Observation, labels, observe};
 
+/// The state of a job's replica that has done its work. The other states are those of containers.
+pub const COMPLETED: &str = "completed";
+
 /// The state of a project at one time.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
@@ -78,7 +81,12 @@ impl Sampler {
             let mut measured = MeasuredReplica {
                 name: row.name.clone(),
                 host: row.container.host.clone(),
-                state: row.container.state.clone(),
+                state: if row.has_completed(&selection.project) {
+                    COMPLETED
+                } else {
+                    &row.container.state
+                }
+                .to_owned(),
                 health: row.container.health,
                 restarts: former.filter(|task| task.message.is_some()).count() as u64,
                 ..MeasuredReplica::default()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use crate::wait::published::reached_at;
+use hoist_compose::Project;
 use hoist_engine::listing::ListedPort;
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedService, ObservedTask, TaskState};
@@ -42,6 +43,22 @@ pub struct ReplicaStatus {
 }
 
 impl ReplicaStatus {
+    /// Returns whether it runs, and is healthy if it has a healthcheck.
+    pub fn is_ready(&self) -> bool {
+        self.is_current
+            && self.container.state == "running"
+            && matches!(self.container.health, None | Some(Health::Healthy))
+    }
+
+    /// Returns whether it belongs to a job, and has done its work.
+    pub fn has_completed(&self, project: &Project) -> bool {
+        let is_job = |service| replicas::may_complete(project, service);
+        self.container.state == "exited"
+            && self.container.exit_code() == Some(0)
+            && self.message.is_none()
+            && project.services.get(&self.service).is_some_and(is_job)
+    }
+
     /// Returns the sorted ports, with the addresses at which clients reach them.
     pub fn ports(&self) -> Vec<ListedPort> {
         let all = &self.container.details.ports;

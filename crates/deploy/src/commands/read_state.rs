@@ -116,7 +116,7 @@ async fn mesh_ports(engines: &Engines, observed: &Observation) -> Result<MeshPor
 
 /// Removes hosts that neither this machine nor the cluster can reach, and warns about them.
 /// Querying them again would only cost time.
-fn without_lost_hosts(mut survey: PoolSurvey, operator: &Operator) -> PoolSurvey {
+pub(super) fn without_lost_hosts(mut survey: PoolSurvey, operator: &Operator) -> PoolSurvey {
     let PoolSurvey {
         engines, quorum, nodes, ..
     } = &mut survey;
@@ -253,7 +253,7 @@ pub async fn host(project: &Project, operator: &Operator, name: &str) -> Result<
 }
 
 /// Only SSH knows the aliases of its configuration, so they are no addresses of published ports.
-async fn without_aliases(hosts: &[Host]) -> Vec<Host> {
+pub(super) async fn without_aliases(hosts: &[Host]) -> Vec<Host> {
     let resolved = hosts.iter().map(async |host| {
         let mut host = host.clone();
         host.login.address = hoist_bootstrap::real_address(&host).await;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 
 use crate::error::DeployError;
-use crate::hosts::engine_warnings;
 use crate::hosts::make_ready::HostOptions;
 use crate::operator::Operator;
 use crate::pipeline::{Command, Hosts, Locking, Planned, Planner};
@@ -140,9 +139,6 @@ impl Planner for FromFile<'_> {
                 "upgraded, not confirmed: {}; run `hoist confirm` to make the upgrade final, or `hoist rollback` to restore the previous version",
                 names.join(", ")
             ));
-        }
-        if self.intent.has(|options| !options.no_start) && changes + session.pool.changed > 0 {
-            engine_warnings::warn(&session.operator, &session.pool.nodes);
         }
         // A repeated `up --strict` must fail again, although it changes nothing.
         if changes > 0 || self.intent.is_strict() {

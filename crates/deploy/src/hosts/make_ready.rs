@@ -7,7 +7,7 @@ use super::connect::{Connected, HostChangeContext};
 use super::decommission::{ProviderRemoval, decommission, settle_managers};
 use super::drain_host;
 use super::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
-use super::{firewall, protection, resources, serving, trust, update_hosts};
+use super::{firewall, news, protection, resources, serving, trust, update_hosts};
 use crate::cloud_volumes::evacuation::{self, Evacuation, Stranded};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
@@ -86,7 +86,12 @@ pub fn make_ready_from<'a>(
                 (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
             }
         }
-        change_hosts(project, operator, survey, options).await
+        let is_new_pool = matches!(survey.certificate_store.trust(), Ok(None));
+        let changed = change_hosts(project, operator, survey, options).await;
+        if is_new_pool {
+            news::of_ca_key(operator, &survey.certificate_store);
+        }
+        changed
     })
 }
 
@@ -146,7 +151,6 @@ async fn change_with_lock(
         for host in &survey.difference.keep {
             operator.report_host(&host.name, HostProgress::UpToDate);
         }
-        protection::warn_if_unencrypted(project, operator, &survey.nodes);
         return Ok(Pool {
             changed: updated.planned,
             ..survey.as_it_is()
@@ -199,7 +203,7 @@ async fn change_with_lock(
     .await?;
     // A host counts once.
     pool.changed = pool.changed.max(firewalls);
-    protection::warn_if_unencrypted(project, operator, &pool.nodes);
+    news::of_changed_hosts(project, operator, survey, &pool);
     if pool.failed.is_empty() {
         machines::remember(project, operator, &pool.hosts);
         if !(changes.remove.is_empty() && changes.replace.is_empty()) {

@@ -9,6 +9,7 @@ pub mod engine_warnings;
 pub(crate) mod firewall;
 pub(crate) mod host_data;
 pub mod make_ready;
+mod news;
 pub(crate) mod outages;
 pub mod patch_host;
 pub(crate) mod paths;

@@ -5,13 +5,12 @@ use futures_util::future::try_join_all;
 
 use super::firewall::{self, DesiredRules};
 use crate::error::{DeployError, HostFailureCause};
-use crate::event::{Event, HostProgress};
+use crate::event::HostProgress;
 use crate::operator::Operator;
 use hoist_base::difference::Reason;
 use hoist_bootstrap::{BootstrapError, BootstrapProgress, SshSession, esp, host_key};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_hosts::groups::wants_encryption;
 use hoist_hosts::{Host, HostKey, HostRequest, ProviderKind, Providers};
 use hoist_plan::resources::encryption::hosts_without_esp;
 
@@ -71,17 +70,6 @@ pub(super) async fn check(
     });
     let checked = operator.unless_interrupted("the hosts", try_join_all(asked)).await?;
     checked.map(drop).map_err(DeployError::Cluster)
-}
-
-/// Warns if the default asks for encryption, but hosts cannot encrypt.
-pub(super) fn warn_if_unencrypted(project: &Project, operator: &Operator, nodes: &[ObservedNode]) {
-    let hosts = hosts_without_esp(nodes).join(", ");
-    if !hosts.is_empty() && wants_encryption(&project.hosts, &project.pool) {
-        operator.events.emit(Event::Warning {
-            message: format!("overlay networks are NOT encrypted: the kernel of {hosts} has no ESP"),
-            hint: Some("use a kernel with the module `esp4`, or set `x-pool.encrypt: false` to accept this".into()),
-        });
-    }
 }
 
 /// Replaces an exposed host key and checks the kernel, before the host gets any secret. Returns the

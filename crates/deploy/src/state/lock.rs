@@ -424,6 +424,18 @@ impl Lock {
     }
 }
 
+/// Returns who holds the lock with this name, and whether that command still runs.
+pub(crate) async fn peek(
+    name: &str,
+    operator: &Operator,
+    engines: &Engines,
+) -> Result<Option<(Holder, bool)>, DeployError> {
+    match &engines.manager {
+        Some(manager) => Ok(cluster::peek(manager, name).await?),
+        None => file::peek(&file::path(operator, name)),
+    }
+}
+
 /// Renews the lock, and stops the command if the lock is lost.
 ///
 /// A cluster that does not answer does not count as a lost lock. The steps themselves fail then.

@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Readiness, ServicePlan};
-use hoist_compose::model::Service;
+use hoist_compose::model::{Project, Restart, RestartCondition, Service};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Observation, labels, models};
 
@@ -182,6 +182,15 @@ pub fn is_stopped<'a>(running: &ObservedService, tasks: impl IntoIterator<Item =
         .as_deref()
         .is_some_and(|state| state.ends_with("paused"));
     paused && wanted.any(|task| task.is_left_over(running) || !seen.insert(replica_of(&running.spec, task)))
+}
+
+/// Returns whether a replica that exits with code 0 has done its work, and is not down.
+pub fn may_complete(project: &Project, service: &Service) -> bool {
+    let always_runs = match &service.deploy.restart_policy {
+        Some(policy) => policy.condition == Some(RestartCondition::Any),
+        None => matches!(service.restart, Some(Restart::Always | Restart::UnlessStopped)),
+    };
+    crate::plan_builder::readiness(project, service) == Readiness::Completed || !(serves(service) || always_runs)
 }
 
 /// Returns whether the service serves requests. If it does, a replica that exited with code 0 was

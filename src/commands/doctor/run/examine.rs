@@ -22,6 +22,7 @@ use hoist_deploy::state::paused_for_save;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels, observe_reachable};
 use hoist_plan::data::LostData;
+use hoist_plan::standing_notes::{no_encryption, no_ipvs};
 
 /// Time limit for a query of an engine, and for a login.
 const ANSWER_LIMIT: Duration = Duration::from_secs(8);
@@ -81,6 +82,11 @@ pub(super) async fn examine(
         ca_expires: known.map(|known| known.record().ca.certificate.expires),
         hosts,
         cluster,
+        kernel_notes: Vec::from_iter(
+            no_encryption(project, &survey.nodes)
+                .into_iter()
+                .chain(no_ipvs(&survey.nodes)),
+        ),
         ..Examination::default()
     };
     match Box::pin(lost_data(project, operator, &survey)).await {

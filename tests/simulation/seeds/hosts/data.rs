@@ -4,6 +4,7 @@
 mod cases;
 mod markers;
 mod session;
+mod status;
 
 use std::sync::OnceLock;
 

@@ -242,6 +242,20 @@ impl ClusterLock {
     }
 }
 
+/// Returns the holder of a project's lock, and whether it still renews it.
+pub(super) async fn peek(manager: &Engine, project: &str) -> Result<Option<(Holder, bool)>, EngineError> {
+    let Some(found) = manager
+        .versioned_configs(&[&format!("{}={project}", labels::LOCK)])
+        .await?
+        .pop()
+    else {
+        return Ok(None);
+    };
+    let holder = Holder::of_labels(&found.labels);
+    let runs = !holder.is_gone() && !has_run_out(&found.updated_at, &time(manager).await?);
+    Ok(Some((holder, runs)))
+}
+
 /// Removes forged objects and a project's lock, even if another command holds it.
 pub(super) async fn remove(manager: &Engine, project: &str) -> Result<Unlocked, EngineError> {
     let mut forged = manager.remove_forged(project).await?;

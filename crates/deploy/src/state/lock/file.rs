@@ -91,6 +91,13 @@ pub(super) fn path(operator: &Operator, project: &str) -> PathBuf {
     operator.state.join("locks").join(operator.project_on_engine(project))
 }
 
+/// Returns the holder, and whether it may still run. A test of the lock would make others fail.
+pub(super) fn peek(path: &Path) -> Result<Option<(Holder, bool)>, DeployError> {
+    let holder = read(path).map_err(|error| failure(path, &error))?;
+    let runs = holder.as_ref().map(|holder| !holder.is_gone());
+    Ok(holder.zip(runs))
+}
+
 /// Removes a lock, even if another command holds it, and returns its holder.
 pub(super) fn remove(path: &Path) -> Result<Option<Holder>, DeployError> {
     let removed = || {

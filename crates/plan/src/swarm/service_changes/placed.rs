@@ -336,12 +336,8 @@ fn note_host_limitations(builder: &mut PlanBuilder<'_>, service: &Service, ipvs:
             Some(format!("services.{}.{attribute}", service.name)),
         );
     }
-    if !ipvs && service.deploy.endpoint_mode.is_none() {
-        builder.note(
-            "the hosts' kernel has no IPVS: services are found by DNS round robin instead of a virtual IP, and ports are \
-             published on the hosts that run the replicas"
-                .to_owned(),
-            None,
-        );
+    let is_first_deployment = builder.observed().services.is_empty();
+    if !ipvs && service.deploy.endpoint_mode.is_none() && is_first_deployment {
+        builder.note(crate::standing_notes::NO_IPVS.to_owned(), None);
     }
 }

@@ -1,0 +1,58 @@
+//! Finds the limits of a pool that stay until its hosts change. A change of hosts reports those that
+//! it brings about. After that, only `status` and `doctor` show them.
+
+use crate::engine_releases::{self, RECOMMENDED};
+use crate::problem::{Problem, Severity};
+use crate::resources::encryption::hosts_without_esp;
+use crate::shell::word;
+use hoist_compose::Project;
+use hoist_engine::labels;
+use hoist_engine::observation::ObservedNode;
+use hoist_hosts::groups::wants_encryption;
+
+pub(crate) const NO_IPVS: &str = "the hosts' kernel has no IPVS: services are found by DNS round robin instead of a \
+    virtual IP, and ports are published on the hosts that run the replicas";
+
+/// Returns a note if the pool should encrypt its networks, but cannot.
+pub fn no_encryption(project: &Project, nodes: &[ObservedNode]) -> Option<Problem> {
+    let mut hosts = hosts_without_esp(nodes);
+    hosts.sort();
+    let cause = format!(
+        "overlay networks are NOT encrypted: the kernel of {} has no ESP; use one with the module `esp4`, or accept \
+         this with `x-pool.encrypt: false`",
+        hosts.join(", ")
+    );
+    let first = hosts.first()?;
+    wants_encryption(&project.hosts, &project.pool).then(|| missing_module(cause, first, "esp4"))
+}
+
+/// Returns a note if the pool has neither virtual IPs nor a routing mesh.
+pub fn no_ipvs(nodes: &[ObservedNode]) -> Option<Problem> {
+    let lacks = |node: &&ObservedNode| node.labels.get(labels::IPVS).is_some_and(|value| value != "true");
+    let first = nodes.iter().filter(lacks).map(ObservedNode::host_name).min()?;
+    Some(missing_module(NO_IPVS.to_owned(), first, "ip_vs"))
+}
+
+/// Returns a note for each version of Docker that is out of support or has known bugs.
+pub fn old_engines(nodes: &[ObservedNode]) -> Vec<Problem> {
+    let causes = engine_releases::warnings(nodes.iter().map(|node| node.engine_version.as_str()));
+    let note = |cause| {
+        Problem::new(
+            Severity::Note,
+            "pool",
+            cause,
+            format!("hoist hosts patch --engine {RECOMMENDED}"),
+        )
+    };
+    causes.into_iter().map(note).collect()
+}
+
+/// Bootstrap has tried to load the module, so the command shows why that fails.
+fn missing_module(cause: String, host: &str, module: &str) -> Problem {
+    Problem::new(
+        Severity::Note,
+        "pool",
+        cause,
+        format!("hoist hosts ssh {} sudo modprobe {module}", word(host)),
+    )
+}
