@@ -1,14 +1,14 @@
 //! Implements `hoist plan` and `up --dry-run`.
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TextFormat;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::commands::survive::failures::{self, FailureFlags};
 use crate::commands::survive::output as survival;
-use crate::ui::output::Output;
+use crate::commands::survive::survival::Survival;
+use crate::ui::output::{Output, Stream};
 use crate::ui::plan as shown;
 use hoist_compose::Project;
 use hoist_plan::resources::images::ImageOptions;
@@ -36,7 +36,21 @@ pub struct PlanArguments {
     failures: FailureFlags,
     /// Output format
     #[arg(long, value_enum, default_value = "text", value_name = "FORMAT")]
-    format: TextFormat,
+    format: PlanFormat,
+    /// Exit with 58 if the pool differs from the files
+    #[arg(long)]
+    exit_code: bool,
+}
+
+/// The exit code of `--exit-code`.
+pub const DIFFERS: u8 = 58;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum PlanFormat {
+    #[value(alias = "pretty")]
+    Text,
+    Json,
+    Markdown,
 }
 
 /// Loads the project and prints the plan.
@@ -61,24 +75,36 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
         ..UpOptions::default()
     };
     let operator = settings.read_only_operator(output);
-    let print = |plan: &Plan| {
-        output.data(&match arguments.format {
-            TextFormat::Json => shown::render_json(plan),
-            TextFormat::Text => shown::render(plan),
-        })
+    let print = |plan: &Plan, predicted: Option<&Survival>| {
+        let text = shown::render(plan)
+            + &predicted
+                .map(|one| format!("\n{}", survival::render(one)))
+                .unwrap_or_default();
+        match (arguments.format, predicted) {
+            (PlanFormat::Json, None) => output.data(&shown::render_json(plan)),
+            (PlanFormat::Json, Some(one)) => {
+                output.data(&shown::render_json_with(plan, [("survival", survival::json(one))]))
+            }
+            (PlanFormat::Text, _) => output.prose(Stream::Stdout, &text),
+            (PlanFormat::Markdown, _) => {
+                output.data(&shown::markdown::render(&project.name, &shown::summary(plan), &text))
+            }
+        }
     };
-    let plan = hoist_deploy::commands::plan_up::plan(&project, &operator, &Intent::Apply(options), print).await?;
-    let Some(at_once) = arguments.survive else {
-        print(&plan);
-        return Ok(());
-    };
-    let pool = super::survive::run::model(&project, &operator, Some(&plan)).await?;
-    let predicted = arguments.failures.predict(&pool, at_once)?;
-    output.data(&match arguments.format {
-        TextFormat::Json => shown::render_json_with(&plan, [("survival", survival::json(&predicted))]),
-        TextFormat::Text => format!("{}\n{}", shown::render(&plan), survival::render(&predicted)),
-    });
-    failures::check(&predicted)
+    let intent = Intent::Apply(options);
+    let plan = hoist_deploy::commands::plan_up::plan(&project, &operator, &intent, |plan| print(plan, None)).await?;
+    let mut predicted = None;
+    if let Some(at_once) = arguments.survive {
+        let pool = super::survive::run::model(&project, &operator, Some(&plan)).await?;
+        predicted = Some(arguments.failures.predict(&pool, at_once)?);
+    }
+    print(&plan, predicted.as_ref());
+    predicted.as_ref().map_or(Ok(()), failures::check)?;
+    // Notes have the differences that `up` applies only on request.
+    if arguments.exit_code && (!plan.is_empty() || plan.notes.iter().any(|note| !note.differences.is_empty())) {
+        return Err(CliError::Exit(DIFFERS));
+    }
+    Ok(())
 }
 
 /// Prints the plan of a command.
@@ -89,7 +115,7 @@ pub(crate) async fn show(
     output: &Output,
 ) -> Result<(), CliError> {
     let operator = settings.read_only_operator(output);
-    let print = |plan: &Plan| output.data(&shown::render(plan));
+    let print = |plan: &Plan| output.prose(Stream::Stdout, &shown::render(plan));
     print(&hoist_deploy::commands::plan_up::plan(project, &operator, intent, print).await?);
     Ok(())
 }

@@ -3,6 +3,7 @@
 mod addresses;
 pub(super) mod differences;
 mod lines;
+pub(crate) mod markdown;
 
 use serde_json::{Map, Value, json};
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::CliError;
 use super::samples::{Sample, all};
 use crate::cli::{interrupt, panic};
-use crate::commands::doctor;
+use crate::commands::{doctor, plan};
 use crate::ui::output::tests::{captured, plain};
 
 const MESSAGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cli/error/messages.txt");
@@ -57,7 +57,7 @@ fn documentation_lists_all_exit_codes() {
     let listed: Vec<u8> = rows.filter_map(|row| row.split(' ').next()?.parse().ok()).collect();
     assert!(listed.is_sorted(), "{listed:?}");
     let errors = all().into_iter().map(|sample| sample.error.exit_code());
-    let errors = errors.chain([doctor::WARNINGS, doctor::ERRORS]);
+    let errors = errors.chain([doctor::WARNINGS, doctor::ERRORS, plan::DIFFERS]);
     let codes: BTreeSet<u8> = errors.chain([0, panic::EXIT_CODE, interrupt::EXIT_CODE]).collect();
     assert_eq!(listed.into_iter().collect::<BTreeSet<u8>>(), codes);
 }
