@@ -1,8 +1,6 @@
 //! Generates `docs/reference/commands.md` from the help texts, so that they are reviewed as text.
 
-use clap::{Command, CommandFactory};
-
-use super::Arguments;
+use clap::Command;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/commands.md");
 const HEAD: &str = "# Commands
@@ -39,7 +37,7 @@ fn describe(command: &mut Command, name: &str, page: &mut String) {
 /// the page.
 #[test]
 fn page_is_up_to_date() {
-    let mut command = Arguments::command().term_width(100);
+    let mut command = super::help::command().term_width(100);
     command.build();
     let mut fresh = HEAD.to_owned();
     describe(&mut command, "hoist", &mut fresh);

@@ -7,9 +7,11 @@ mod command_line;
 #[cfg(test)]
 mod commands_page;
 pub mod completion;
+mod credentials;
 pub(crate) mod discovery;
 pub mod error;
 pub(crate) mod foreground;
+pub(crate) mod help;
 pub(crate) mod in_service;
 pub(crate) mod interrupt;
 mod log;
@@ -20,10 +22,15 @@ pub(crate) mod project;
 pub mod refusals;
 pub mod settings;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser};
 use tracing::Instrument;
 
 use crate::commands::{Command, carry_out};
+use crate::ui::Stream;
+use crate::ui::style::hint_line;
+use crate::ui::tables::TERMINAL_WIDTH;
+use credentials::Pipeline;
 pub use error::CliError;
 use options::global::GlobalArguments;
 use settings::Settings;
@@ -33,7 +40,7 @@ use settings::Settings;
 /// One file describes the services and, under `x-hosts`, the hosts that they need. Without
 /// `x-hosts`, services run on the engine of the current Docker context.
 #[derive(Debug, Parser)]
-#[command(name = "hoist", version, max_term_width = 100, after_help = EXAMPLES)]
+#[command(name = "hoist", version, max_term_width = 100, after_help = MORE, after_long_help = EXAMPLES)]
 pub struct Arguments {
     #[command(flatten)]
     global: GlobalArguments,
@@ -52,7 +59,14 @@ impl Arguments {
         let root = Self::command();
         let words = command_line::with_globals_first(&root, words);
         let matches = root.clone().try_get_matches_from(&words);
-        let matches = matches.unwrap_or_else(|error| refusals::explain(&root, &words, error).exit());
+        let matches = matches.unwrap_or_else(|error| match error.kind() {
+            ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => help::command()
+                .try_get_matches_from(&words)
+                .err()
+                .unwrap_or(error)
+                .exit(),
+            _ => refusals::explain(&root, &words, error).exit(),
+        });
         let parsed = refusals::check_dry_run(&matches).and_then(|()| Self::from_arg_matches(&matches));
         let parsed = parsed.unwrap_or_else(|error| error.exit());
         Arguments {
@@ -62,12 +76,15 @@ impl Arguments {
     }
 }
 
+const MORE: &str = "Start with `hoist init`. `hoist --help` describes all commands and options.";
+
 const EXAMPLES: &str = "\
 Examples:
-  hoist up                          create hosts, start services, wait until all are healthy
+  hoist init --ssh me@example.org   add hosts to the project in this folder
   hoist plan                        show what `up` would change
+  hoist up                          prepare hosts, and start the services
   hoist -f shop.yaml -p test up     use another file and project name
-  hoist ps                          list replicas and their hosts
+  hoist status                      show problems, services and hosts
   hoist exec web sh                 open a shell in a replica on any host
   hoist down                        remove services, keep data and hosts
   hoist down --volumes --hosts      remove everything";
@@ -82,17 +99,31 @@ const WITH_COMPOSE_EXIT_CODES: &[&str] = &[
 pub async fn run(mut arguments: Arguments) -> u8 {
     let mut environment = settings::Environment::of_this_process();
     environment.variables.extend(arguments.docker_variables);
+    // Compose files must not be able to read it.
+    let secret = environment
+        .variables
+        .remove(credentials::VARIABLE)
+        .filter(|value| !value.is_empty());
     let variables = discovery::own_variables(&Settings::resolve(&arguments.global, environment.clone()));
     let completed = arguments.global.complete(&variables);
-    let settings = Settings::resolve(&arguments.global, environment);
+    let mut settings = Settings::resolve(&arguments.global, environment);
     let output = settings.output();
     output.release_on_panic();
     #[cfg(debug_assertions)]
     panic::on_request().await;
-    if let Err(error) = completed.and_then(|()| log::start(&arguments.global, &settings.environment, &output)) {
-        error.show(&output);
-        return error.exit_code();
-    }
+    let started = completed.and_then(|()| {
+        log::start(&arguments.global, &settings.environment, &output)?;
+        secret
+            .map(|value| Pipeline::start(&value, &arguments.command.name(), &mut settings))
+            .transpose()
+    });
+    let pipeline = match started {
+        Ok(pipeline) => pipeline,
+        Err(error) => {
+            error.show(&output);
+            return error.exit_code();
+        }
+    };
     // The project is known when its files are loaded.
     let span = tracing::info_span!(
         "command",
@@ -105,10 +136,15 @@ pub async fn run(mut arguments: Arguments) -> u8 {
         arguments.command,
         Command::Ps(_) | Command::Logs(_) | Command::Volumes(_)
     );
-    match carry_out(arguments.command, &settings, &output).instrument(span).await {
+    let width = output.size(Stream::Stdout).map(|(columns, _)| columns);
+    let command = Box::pin(carry_out(arguments.command, &settings, &output)).instrument(span);
+    match TERMINAL_WIDTH.scope(width, command).await {
         Ok(()) => 0,
         Err(error) => {
             error.show(&output);
+            if let Some(hint) = pipeline.and_then(|pipeline| pipeline.hint(&error)) {
+                output.message(&hint_line(&hint));
+            }
             let is_unknown = matches!(error, CliError::Deploy(hoist_deploy::DeployError::NoSuchService { .. }));
             if as_compose || (is_list && is_unknown) {
                 error.compose_exit_code()

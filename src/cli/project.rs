@@ -200,6 +200,7 @@ pub struct ProjectTexts {
     found: ProjectFiles,
     texts: Vec<(PathBuf, String)>,
     strict: bool,
+    pipeline_pool: Option<String>,
     output: Output,
 }
 
@@ -223,6 +224,7 @@ impl ProjectTexts {
             found,
             texts,
             strict,
+            pipeline_pool: settings.pipeline_pool.clone(),
             output: output.clone(),
         })
     }
@@ -246,6 +248,16 @@ impl ProjectTexts {
         let mut loaded = hoist_compose::load(&self.request(services, stages)).map_err(CliError::Compose)?;
         loaded.warnings.splice(..0, self.found.unset_variables.iter().cloned());
         announce(&loaded.project, &self.output);
+        let (pool, has_hosts) = (&loaded.project.pool.name, !loaded.project.hosts.is_empty());
+        // The CA key of a new pool would be deleted with the state directory of the pipeline.
+        if let Some(own) = self.pipeline_pool.as_ref().filter(|own| has_hosts && *own != pool) {
+            return Err(CliError::Usage {
+                message: format!("`HOIST_CREDENTIALS` is for pool `{own}`, but the project uses pool `{pool}`"),
+                hint: Some(format!(
+                    "if only the folder has another name, add `name: {own}` to the Compose file"
+                )),
+            });
+        }
         let notices = if self.strict { loaded.notices() } else { Vec::new() };
         if notices.is_empty() {
             return Ok(loaded);

@@ -11,7 +11,7 @@ use etcetera::BaseStrategy;
 use tokio_util::sync::CancellationToken;
 
 use super::options::global::GlobalArguments;
-use crate::bootstrap::pki::CaAccess;
+use crate::bootstrap::pki::{CaAccess, Enrolment};
 use crate::hosts::UnknownHostKeys;
 use crate::hosts::openstack::CloudInputs;
 use crate::ui::output::{Output, Stream};
@@ -92,6 +92,8 @@ pub struct Settings {
     /// Folder for the sockets of connections. Its path must be short, because the length of socket
     /// paths is limited.
     pub runtime: PathBuf,
+    /// The only pool that a CI pipeline has keys for.
+    pub(crate) pipeline_pool: Option<String>,
     /// The user's login name, and the machine's host name.
     user: String,
     machine: String,
@@ -153,6 +155,7 @@ impl Settings {
             progress: arguments.progress.unwrap_or_default(),
             runtime: runtime.unwrap_or_else(|| state.join("run")),
             state,
+            pipeline_pool: None,
             user: user(&environment),
             machine: machine(&environment),
             ansi: arguments.ansi.unwrap_or_default(),
@@ -165,6 +168,13 @@ impl Settings {
             ssh_timeout: Duration::from_secs(arguments.ssh_timeout),
             environment,
         }
+    }
+
+    /// Replaces the user and the folders of this machine by those of a CI pipeline.
+    pub(super) fn act_as_pipeline(&mut self, name: &str, pool: &str, state: &Path) {
+        (self.user, self.machine) = (name.to_owned(), Enrolment::PIPELINE.to_owned());
+        (self.state, self.runtime) = (state.to_owned(), state.join("run"));
+        self.pipeline_pool = Some(pool.to_owned());
     }
 
     /// Returns the folder with the settings of the Docker client.

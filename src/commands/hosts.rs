@@ -123,6 +123,17 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
             let (program, words) = words
                 .split_first()
                 .ok_or_else(|| fail(std::io::ErrorKind::InvalidInput.into()))?;
+            if settings.pipeline_pool.is_some() {
+                // The key of a pipeline exists only as long as this program runs.
+                let status = tokio::process::Command::new(program)
+                    .args(words)
+                    .status()
+                    .await
+                    .map_err(fail)?;
+                return Err(CliError::Exit(
+                    status.code().and_then(|code| code.try_into().ok()).unwrap_or(u8::MAX),
+                ));
+            }
             // `exec` replaces this process, so terminal and exit code are those of ssh.
             Err(fail(std::process::Command::new(program).args(words).exec()))
         }

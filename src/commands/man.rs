@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, CommandFactory};
+use clap::Args;
 use clap_mangen::Man;
 
-use crate::cli::Arguments;
 use crate::cli::error::CliError;
+use crate::cli::help;
 use crate::ui::output::Output;
 
 /// Print the manual page of a command.
@@ -26,7 +26,7 @@ pub struct ManArguments {
 
 /// Prints one page, or writes all.
 pub fn man(arguments: ManArguments, output: &Output) -> Result<(), CliError> {
-    let mut command = without_help(Arguments::command());
+    let mut command = without_help(help::command());
     command.build();
     if let Some(directory) = arguments.directory {
         return std::fs::create_dir_all(&directory)

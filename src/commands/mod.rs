@@ -5,6 +5,7 @@ pub mod audit;
 pub mod backup;
 pub mod build;
 pub mod cancel;
+pub mod ci;
 pub mod commit;
 pub mod config;
 pub mod confirm;
@@ -116,6 +117,7 @@ pub enum Command {
     Hosts(hosts::HostsArguments),
     Context(context::ContextArguments),
     Pki(pki::PkiArguments),
+    Ci(ci::CiArguments),
     Volumes(volumes::VolumesArguments),
     History(history::HistoryArguments),
     Diff(diff::DiffArguments),
@@ -184,6 +186,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Hosts(arguments) => hosts::hosts(arguments, settings, output).await,
         Command::Context(arguments) => context::context(arguments, settings, output).await,
         Command::Pki(arguments) => pki::pki(arguments, settings, output).await,
+        Command::Ci(arguments) => Box::pin(ci::ci(arguments, settings, output)).await,
         Command::Volumes(arguments) => volumes::volumes(arguments, settings, output).await,
         Command::History(arguments) => history::history(arguments, settings, output).await,
         Command::Diff(arguments) => diff::diff(arguments, settings, output).await,

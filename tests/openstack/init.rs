@@ -33,6 +33,16 @@ fn init_and_up_serve_a_page_from_the_cloud() {
 
     let [addresses] = lab.cloud.ask_all(["floating ip list"]);
     assert_eq!(page(addresses[0]["Floating IP Address"].as_str().unwrap()), "Hello\n");
+
+    // A pipeline needs the login to the cloud, but no record and no SSH key of this machine.
+    let secret = lab.hoist(&["ci", "create", "github"]).succeeds().stdout.clone();
+    lab.set("HOIST_CREDENTIALS", &secret);
+    let (keys, aside) = (lab.home().join(".ssh"), lab.home().join("aside"));
+    std::fs::rename(&keys, &aside).unwrap();
+    lab.says(&["up"], &["nothing to change"]);
+    lab.succeed(&["hosts", "ssh", "site-1", "true"]);
+    std::fs::rename(aside, keys).unwrap();
+    lab.unset("HOIST_CREDENTIALS");
     lab.cloud.openstack(&["network", "delete", "office"]);
     lab.remove_all();
 }

@@ -21,7 +21,7 @@ fn global(count: usize) -> String {
     services(count).replace("image: web", "image: web, deploy: {mode: global}")
 }
 
-fn on_one_engine(simulation: &Simulation, name: &str) -> Project {
+pub fn on_one_engine(simulation: &Simulation, name: &str) -> Project {
     let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), name);
     project.set("DOCKER_HOST", &format!("unix://{}/0", simulation.sockets().display()));
     project.compose(&services(2));

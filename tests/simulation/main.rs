@@ -10,6 +10,7 @@ mod handover;
 mod platforms;
 mod read_back;
 mod seeds;
+mod status;
 mod survival;
 
 use std::time::Duration;

@@ -33,6 +33,7 @@ mod newest_engine;
 mod overlay_networks;
 mod package_managers;
 mod paths;
+mod pipelines;
 mod power_loss;
 mod pre_start;
 mod project_lock;

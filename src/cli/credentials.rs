@@ -1,0 +1,82 @@
+//! Runs a command as the CI pipeline of `HOIST_CREDENTIALS`.
+//!
+//! `ssh` reads keys only from files, so the command gets a private state directory that ends with it.
+
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use super::error::CliError;
+use super::settings::Settings;
+use hoist_deploy::commands::ci::Credentials;
+
+pub const VARIABLE: &str = "HOIST_CREDENTIALS";
+
+/// The commands whose results would be lost with the state directory.
+const NOT_FOR_PIPELINES: [&str; 3] = ["ci", "context", "pki"];
+
+/// Dropping it deletes the keys.
+pub struct Pipeline {
+    name: String,
+    _state: TempDir,
+}
+
+impl Pipeline {
+    /// Unpacks the value of the variable, and makes `settings` use it.
+    pub fn start(value: &str, command: &str, settings: &mut Settings) -> Result<Pipeline, CliError> {
+        if NOT_FOR_PIPELINES.contains(&command) {
+            return Err(CliError::Usage {
+                message: format!("`{command}` keeps keys on this machine, so it does not run with `{VARIABLE}`"),
+                hint: Some("run it on the machine of an operator, without the variable".to_owned()),
+            });
+        }
+        let credentials = Credentials::decode(value).map_err(|reason| CliError::Usage {
+            message: format!("invalid value of `{VARIABLE}`: {reason}"),
+            hint: Some("set it to the whole line that `hoist ci create NAME` prints".to_owned()),
+        })?;
+        // That folder is usually in memory.
+        let runtime = settings.environment.get("XDG_RUNTIME_DIR").map(PathBuf::from);
+        let path = runtime.filter(|path| path.is_dir()).unwrap_or_else(std::env::temp_dir);
+        let state = unpack(&credentials, &path).map_err(|source| CliError::FileUnwritable { path, source })?;
+        settings.act_as_pipeline(&credentials.name, &credentials.pool, state.path());
+        Ok(Pipeline {
+            name: credentials.name,
+            _state: state,
+        })
+    }
+
+    /// Returns a hint for the errors of logins, host keys, unknown hosts and certificates.
+    pub fn hint(&self, error: &CliError) -> Option<String> {
+        (matches!(error, CliError::Deploy(_)) && matches!(error.exit_code(), 21..=23 | 27 | 29)).then(|| {
+            format!(
+                "if `{VARIABLE}` was revoked or is older than a host, get a new value with `hoist ci create {}`",
+                self.name
+            )
+        })
+    }
+}
+
+fn unpack(credentials: &Credentials, parent: &Path) -> io::Result<TempDir> {
+    let private = std::fs::Permissions::from_mode(0o700);
+    let state = tempfile::Builder::new()
+        .prefix("hoist-")
+        .permissions(private)
+        .tempdir_in(parent)?;
+    // A cancelled job kills Hoist. The input of this shell ends with the process, however that ends.
+    let cleaner = Command::new("sh")
+        .args(["-c", r#"trap '' HUP INT TERM; read -r _; rm -rf -- "$0""#])
+        .arg(state.path())
+        .env_remove(VARIABLE)
+        .process_group(0)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    std::mem::forget(cleaner);
+    credentials.activate(state.path())?;
+    Ok(state)
+}

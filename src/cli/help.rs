@@ -1,0 +1,186 @@
+//! Arranges the help: commands in groups, and options with the commands that use them.
+//!
+//! The result only renders help. The command line is parsed without it, so every global option works
+//! with every command.
+
+use clap::{Command, CommandFactory};
+
+use super::Arguments;
+use crate::ui::text;
+
+const WIDTH: usize = 80;
+
+/// The title of each group, its everyday commands, and those that `-h` only names.
+const GROUPS: [(&str, &str, &str); 7] = [
+    (
+        "Deploy",
+        "init up plan scale down",
+        "start stop restart create kill pause unpause rm build pull push watch",
+    ),
+    (
+        "Observe",
+        "status ps logs",
+        "doctor monitor stats top events port images ls wait",
+    ),
+    ("Work in containers", "exec run", "cp attach debug export commit"),
+    ("Upgrade", "upgrade rollback", "confirm cancel resume history diff"),
+    ("Hosts", "hosts", "volumes image rebalance context"),
+    ("Protect", "save ci", "restore recover drill pki audit unlock"),
+    ("Other", "config", "import completion man version help"),
+];
+
+/// The global options that only some commands use, with those commands.
+const SCOPES: [(&str, &str); 7] = [
+    ("strict all_resources", "up,plan,create,config"),
+    ("compatibility", "up,plan,create,scale,run,build,config"),
+    (
+        "dry_run",
+        "up,down,create,scale,start,stop,restart,kill,pause,unpause,rm,build,pull,push,watch,exec,run,cp,debug,export,\
+         commit,upgrade,rollback,rebalance,drill,history prune,volumes move,image prune,image push,image rm,\
+         image to-glance",
+    ),
+    (
+        "parallel",
+        "up,down,create,scale,start,stop,restart,build,pull,push,upgrade,rollback,restore",
+    ),
+    ("no_relay", "up,create,scale,watch,upgrade,rollback,restore,image push"),
+    ("adopt", "up,restore,hosts up,hosts trust,pki rotate,pki migrate"),
+    (
+        "accept_new_host_keys ssh_timeout",
+        "up,plan,restore,recover,doctor,hosts up,hosts ssh,hosts trust,hosts patch",
+    ),
+];
+
+/// The global options that only `--help` shows.
+const RARE: [&str; 6] = [
+    "project_directory",
+    "env_files",
+    "profiles",
+    "progress",
+    "ansi",
+    "log_file",
+];
+
+/// Returns the commands as the help and the manual pages show them.
+pub fn command() -> Command {
+    let mut root = Arguments::command();
+    for (options, users) in SCOPES {
+        for id in options.split(' ') {
+            let option = root
+                .get_arguments()
+                .find(|option| option.get_id() == id)
+                .expect("a global option");
+            let option = option.clone().global(false).help_heading(None).display_order(900);
+            root = users
+                .split(',')
+                .fold(root, |root, path| with_option(root, path, &option));
+            root = root.mut_arg(id, |option| option.hide(true));
+        }
+    }
+    root = RARE
+        .iter()
+        .fold(root, |root, id| root.mut_arg(id, |option| option.hide_short_help(true)));
+    let (short, long) = (groups(&root, false), groups(&root, true));
+    let heading = heading(&root, "Global options");
+    let template =
+        format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{{before-help}}{heading}\n{{options}}{{after-help}}");
+    root.before_help(short).before_long_help(long).help_template(template)
+}
+
+fn with_option(command: Command, path: &str, option: &clap::Arg) -> Command {
+    let (name, rest) = path.split_once(' ').unwrap_or((path, ""));
+    if !name.is_empty() {
+        assert!(command.find_subcommand(name).is_some(), "no command `{name}`");
+        // `mut_subcommand` would change the order.
+        command.mut_subcommands(|one| {
+            if one.get_name() == name {
+                with_option(one, rest, option)
+            } else {
+                one
+            }
+        })
+    } else if command.get_arguments().any(|own| own.get_long() == option.get_long()) {
+        command
+    } else {
+        command.arg(option)
+    }
+}
+
+fn heading(root: &Command, title: &str) -> String {
+    let style = root.get_styles().get_header();
+    format!("{style}{title}:{style:#}")
+}
+
+fn groups(root: &Command, describes_all: bool) -> String {
+    let literal = root.get_styles().get_literal();
+    let row = |name: &str, about: &str| {
+        let lines = text::wrap(about, WIDTH - 14).join(&format!("\n{:14}", ""));
+        format!("\n  {literal}{name:12}{literal:#}{lines}")
+    };
+    let described = |name: &str| match root.find_subcommand(name).and_then(Command::get_about) {
+        Some(about) => row(name, &about.to_string()),
+        None => row(name, "Print the help of a command"),
+    };
+    let group = |(title, everyday, others): (&str, &str, &str)| {
+        let rest = if describes_all {
+            others.split(' ').map(described).collect()
+        } else {
+            row("", &format!("Also: {}", others.replace(' ', ", ")))
+        };
+        heading(root, title) + &String::from_iter(everyday.split(' ').map(described)) + &rest
+    };
+    GROUPS.map(group).join("\n\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn help(line: &str) -> String {
+        command()
+            .term_width(WIDTH)
+            .try_get_matches_from(line.split(' '))
+            .unwrap_err()
+            .to_string()
+    }
+
+    #[test]
+    fn each_command_is_in_one_group() {
+        let mut root = command();
+        root.build();
+        let mut names = Vec::from_iter(
+            root.get_subcommands()
+                .filter(|one| !one.is_hide_set())
+                .map(Command::get_name),
+        );
+        let mut grouped = Vec::from_iter(
+            GROUPS
+                .iter()
+                .flat_map(|(_, first, rest)| first.split(' ').chain(rest.split(' '))),
+        );
+        names.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, names);
+    }
+
+    #[test]
+    fn short_help_fits_60_lines_of_80_columns() {
+        let short = help("hoist -h");
+        assert!(
+            short.lines().count() <= 60 && short.lines().all(|line| line.len() <= WIDTH),
+            "{short}"
+        );
+    }
+
+    #[test]
+    fn option_stands_with_its_commands_and_works_with_all() {
+        let shows = ["hoist --help", "hoist ps --help", "hoist up -h", "hoist pki rotate -h"]
+            .map(|line| help(line).contains("  --adopt"));
+        assert_eq!(shows, [false, false, true, true]);
+        assert!(
+            Arguments::command()
+                .try_get_matches_from(["hoist", "ps", "--adopt"])
+                .is_ok()
+        );
+    }
+}
