@@ -70,9 +70,10 @@ impl CommandResult {
     #[track_caller]
     pub fn fails(&self, code: i32, words: &[&str]) -> &CommandResult {
         self.exits(code);
-        // Warnings can precede the progress of hosts, which repeats their errors.
+        // Warnings can precede the progress of hosts and services, which repeats their errors.
         let lines = self.error().split_inclusive('\n');
-        let error: String = lines.filter(|line| !line.starts_with(" host ")).collect();
+        let is_progress = |line: &str| line.starts_with(" host ") || line.starts_with(" service ");
+        let error: String = lines.filter(|line| !is_progress(line)).collect();
         for expected in words {
             let times = error.matches(expected).count();
             assert_eq!(times, 1, "`{expected}` appears {times} times:\n{}", self.stderr);
