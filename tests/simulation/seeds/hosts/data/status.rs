@@ -1,4 +1,4 @@
-//! Tests the summary of a pool, and how it and the lists look on 80 columns.
+//! Tests the summary of a pool, and the output of `status` and the lists on 80 columns.
 
 use std::sync::Arc;
 
