@@ -11,7 +11,7 @@ N ?= 3
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build test test-bare test-full lint docs demo up scale upgrade visit down demo-down install dist
+.PHONY: help setup build test test-bare test-install test-full lint docs demo up scale upgrade visit down demo-down install dist
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub(/%/, "AREA", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -39,6 +39,9 @@ test-bare: ## check in a minimal container that setup/ installs all programs tha
 	@setup/packages
 	@setup/engine
 	@setup/bare-root setup/test-bare
+
+test-install: setup ## install the last commit with cargo and as a Debian package, and deploy with each
+	@setup/test-install
 
 test-full: test-bare ## run all areas but vm
 	@setup/run-tests full

@@ -31,6 +31,14 @@ jobs:
       - run: rustup toolchain install stable --profile minimal
       - run: sudo --preserve-env=PATH,HOME make ${{ github.event_name == 'push' && 'test-full' || 'test' }}
 
+  install:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal
+      - run: sudo --preserve-env=PATH,HOME make test-install
+
   # These runners have no Docker Engine.
   macos:
     runs-on: macos-15

@@ -11,7 +11,7 @@ mod examples;
 mod exec;
 mod failed_host;
 mod global_options;
-mod json;
+pub mod json;
 mod lifecycle;
 mod logs;
 mod monitor;

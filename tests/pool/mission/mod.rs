@@ -16,6 +16,7 @@ const PARTS: &[Part<Site>] = &[
     ("tcp_socket", tcp_socket),
     ("up", up),
     ("second_up", second_up),
+    ("status", status),
     ("exec", exec),
     ("logs", logs),
     ("scale", scale),
@@ -62,6 +63,19 @@ fn second_up(site: &Site) {
     let messages = project.stderr_of(0, &["up"]);
     assert!(messages.contains("nothing to change"), "{messages}");
     assert_eq!(site.replicas("blue"), before);
+}
+
+fn status(site: &Site) {
+    let project = site.deployed();
+    let summary = &crate::everyday::json::listed(project, "status", "status")[0];
+    assert_eq!(summary["services"][0]["ready"], 2, "{summary}");
+    assert_eq!(summary["hosts"][1]["state"], "ready", "{summary}");
+    let mut narrow = project.command(&["hosts", "ls"]);
+    narrow.env("TERM", "xterm");
+    // 80 columns have no space for the labels.
+    crate::everyday::terminal::Terminal::start(narrow)
+        .shows("REPLICAS\r\n")
+        .exits(0);
 }
 
 fn exec(site: &Site) {

@@ -1,10 +1,11 @@
-//! Counts the round trips of `up` with nothing to do, by its duration in virtual time.
+//! Counts the round trips of `status`, and of `up` with nothing to do, by their duration in virtual time.
 
+use hoist::deploy::commands::summary::summary;
 use hoist_simulated_engine::VirtualPool;
 use tokio::time::Instant;
 
 use super::aged_pool::{WITH_SHOP, in_virtual_time, state_directory};
-use super::commands::{Command, Ending, Invocation};
+use super::commands::{Command, Ending, Invocation, operator, project};
 use super::files::{File, Shop};
 
 /// Milliseconds in each direction.
@@ -36,5 +37,26 @@ fn repeated_up_needs_one_round_trip() {
             "{third:?}\n{}",
             pool.trace().join("\n")
         );
+    });
+}
+
+#[test]
+fn repeated_status_needs_one_round_trip() {
+    let snapshot = &*WITH_SHOP;
+    in_virtual_time(async {
+        let (pool, state) = (VirtualPool::new(snapshot, 0, LATENCY..=LATENCY), state_directory());
+        let (project, mut operator) = (project(File::Shop(Shop::default())), operator(state.path()));
+        operator.read_only = true;
+        let mut took = Vec::new();
+        for user in ["first", "second", "third"] {
+            let started = Instant::now();
+            pool.client(user)
+                .run(summary(&project, &operator))
+                .await
+                .unwrap()
+                .unwrap();
+            took.push(started.elapsed().as_millis() as f64 / (2 * LATENCY) as f64);
+        }
+        assert!(took[2] < 1.5, "{took:?}");
     });
 }
