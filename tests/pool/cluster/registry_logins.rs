@@ -84,7 +84,7 @@ fn pool_pulls_from_a_registry_with_a_password() {
     inside(&host.id, "! grep -rs swordfish /etc/docker /root /home");
 
     intervals_are_kept(&project, &registry, host);
-    rate_limit_is_named(&project, &registry);
+    rate_limit_is_named(&project, &registry, host);
 }
 
 /// Sets the shortest interval and lets it pass. Commands can take less time than that.
@@ -124,7 +124,7 @@ fn intervals_are_kept(project: &Project, registry: &Registry, host: &LocalHost) 
     make_pull_due(project, registry);
 }
 
-fn rate_limit_is_named(project: &Project, registry: &Registry) {
+fn rate_limit_is_named(project: &Project, registry: &Registry, host: &LocalHost) {
     let address = &registry.address;
     let limit = format!("the rate limit of {address} is reached");
     let expected = [limit.as_str(), "try again later"];
@@ -143,6 +143,9 @@ fn rate_limit_is_named(project: &Project, registry: &Registry) {
         &format!("  new: {{image: '{address}/new'}}"),
     ));
     project.run(&["up"]).fails(30, &expected);
+    // `up` has pulled the image in advance, because it needs a login.
+    let pulled = host.docker(&["image", "ls", "--quiet", &format!("{address}/idle")]);
+    host.docker(&["image", "rm", &pulled]);
     // This service has its digest already, so Swarm is the first to pull.
     project.run(&["scale", "idle=1"]).fails(30, &expected);
 }

@@ -153,6 +153,20 @@ fn change_in_progress_and_unconfirmed_upgrade_are_shown() {
 }
 
 #[test]
+fn update_that_has_failed_halfway_is_a_warning() {
+    deployed(async |session| {
+        session.services = "web: {image: web, deploy: {replicas: 3}}".to_owned();
+        session.succeed(&[Step::Up]).await;
+        session.services = session
+            .services
+            .replace("deploy", "command: [sh, -c, 'exit 3'], deploy");
+        assert!(matches!(session.run(Step::Up).await, Ending::Failed(_)));
+        let found = problems(&status(session).await);
+        assert!(found.contains(&"warning web: hoist rollback".to_owned()), "{found:?}");
+    });
+}
+
+#[test]
 fn missing_service_ingress_and_leader_are_errors() {
     deployed(async |session| {
         let delete = |session: &Session, path: &str| {
