@@ -23,11 +23,11 @@ setup: ## install missing packages, start a Docker Engine if none answers, prepa
 	@setup/base-images
 
 build: ## build target/debug/hoist
-	cargo build --locked --bin hoist
+	cargo build --locked --bins
 
 # For targets that only run the program: builds it if it is missing, but does not update it.
 $(HOIST):
-	cargo build --locked --bin hoist
+	cargo build --locked --bins
 
 test: ## run cargo test, and each part of the mission once on real hosts
 	@setup/run-tests default

@@ -8,7 +8,7 @@ use crate::cli::settings::Settings;
 use crate::ui::logs::{self as shown, LogPrinter, ReplicaLine};
 use crate::ui::output::{Output, Stream};
 use hoist_deploy::Operator;
-use hoist_deploy::commands::logs::Logs;
+use hoist_deploy::commands::logs::{Logs, SYSTEM_SERVICES};
 use hoist_deploy::commands::selection::Selection;
 use hoist_engine::logs::LogOptions;
 
@@ -57,7 +57,7 @@ fn parse_tail(text: &str) -> Result<Tail, String> {
 
 /// Loads the project and prints the log lines of its replicas.
 pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let mut selection = arguments.scope.declared(settings, output)?;
+    let mut selection = arguments.scope.declared_or(&SYSTEM_SERVICES, settings, output)?;
     selection.index = arguments.index.filter(|index| *index > 0);
     let options = LogOptions {
         follow: arguments.follow,

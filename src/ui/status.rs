@@ -35,6 +35,7 @@ pub fn render(summary: &Summary) -> String {
         sentence(&format!("project `{}`{place} {verdict}", summary.project)) + &listed(&problems),
         services(&summary.services),
         hosts(summary),
+        certificates(summary),
         changes(summary),
         listed(&notes),
     ];
@@ -113,6 +114,15 @@ fn hosts(summary: &Summary) -> String {
         .collect()
 }
 
+fn certificates(summary: &Summary) -> String {
+    let mut table = Table::new(["CERTIFICATE", "STATE", "EXPIRES"]);
+    for one in &summary.certificates {
+        let expires = one.expires.map(|time| time.to_string()).unwrap_or_default();
+        table.row([one.name.clone(), one.state.as_str().to_owned(), expires]);
+    }
+    String::from_iter((!summary.certificates.is_empty()).then(|| table.render()))
+}
+
 fn changes(summary: &Summary) -> String {
     let change = summary.change.as_ref().map(|holder| format!("in progress: {holder}"));
     let revision = summary.revision.as_ref().map(|last| {
@@ -148,6 +158,12 @@ pub fn json(summary: &Summary) -> String {
             "name": one.name, "state": one.state, "role": one.role, "address": one.address, "replicas": one.replicas,
         })
     });
+    let certificates = summary.certificates.iter().map(|one| {
+        json!({
+            "name": one.name, "state": one.state.as_str(), "expires": one.expires.map(|time| time.to_string()),
+            "error": one.error, "next_attempt": one.next_attempt.map(|time| time.to_string()),
+        })
+    });
     let change = summary
         .change
         .as_ref()
@@ -161,6 +177,7 @@ pub fn json(summary: &Summary) -> String {
         "problems": Value::from_iter(problems),
         "services": Value::from_iter(services),
         "hosts": Value::from_iter(hosts),
+        "certificates": Value::from_iter(certificates),
         "change": change,
         "revision": revision,
         "differences": summary.differences,

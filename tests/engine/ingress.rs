@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::Stdio;
 
-use hoist::plan::ingress::{Claim, ClaimedRoute, RouteProtocol, system};
+use hoist::plan::ingress::{Claim, ClaimedRoute, RouteOptions, RouteProtocol, system};
 use hoist_test_support::{docker, docker_command};
 
 /// Returns routes of all kinds, with characters that need quoting in the configuration.
@@ -20,6 +20,7 @@ fn claims() -> Vec<Claim> {
         health: None,
         drain: None,
         certificate: None,
+        options: Default::default(),
     };
     let of = |service: &str, routes| Claim {
         project: "shop".to_owned(),
@@ -36,6 +37,17 @@ fn claims() -> Vec<Claim> {
         sticky: true,
         health: Some("/up?full=1&a='b#".to_owned()),
         certificate: Some("certificate".to_owned()),
+        options: RouteOptions {
+            redirect_from: vec!["www.example.net".to_owned()],
+            hsts: Some(0),
+            users: Some("certificate".to_owned()),
+            allow: vec!["2001:db8::/32".to_owned()],
+            strip_path: true,
+            access_log: true,
+            trusted_proxies: vec!["192.0.2.0/24".to_owned()],
+            proxy_protocol: true,
+            ..RouteOptions::default()
+        },
         ..plain(8000, 443)
     };
     let tcp = |listen: u16, sticky: bool, certificate: Option<&str>| ClaimedRoute {

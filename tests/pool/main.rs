@@ -8,4 +8,5 @@ mod cluster;
 mod everyday;
 mod faults;
 mod hosts;
+mod https;
 mod mission;

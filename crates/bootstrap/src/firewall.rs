@@ -42,6 +42,8 @@ pub struct Sources {
     pub allow: Vec<(IpAddr, u8)>,
     pub publish_to: Vec<(IpAddr, u8)>,
     pub hosts: BTreeSet<IpAddr>,
+    /// Whether `publish_to` may also reach the host's own ports 80 and 443 over IPv6.
+    pub web_over_ipv6: bool,
 }
 
 impl Rules {
@@ -75,6 +77,7 @@ impl Rules {
             filters => self.sources.is_some(),
             ports => api_port(settings).into_iter().chain([ssh_port]).collect::<Vec<_>>(),
             hosts => vec![hosts(true), hosts(false)],
+            web_over_ipv6 => sources.web_over_ipv6,
             allow => matches(&sources.allow),
             publish_to => matches(&sources.publish_to),
         };

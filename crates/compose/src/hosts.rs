@@ -3,6 +3,7 @@
 //! The tree keeps the values as written, for the output of `hoist config`. This module reads
 //! converted copies of them.
 
+mod ingress;
 mod networks;
 mod openstack;
 mod registry_mirror;
@@ -207,7 +208,7 @@ fn port(node: &Node, findings: &mut Findings) -> Option<u16> {
 }
 
 /// Returns the settings of `x-pool`, with defaults.
-pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool {
+pub fn pool(project: &Node, project_name: &str, base: &Base<'_>, findings: &mut Findings) -> Pool {
     let empty = Node::empty_map(&project.place);
     let node = project.get("x-pool").unwrap_or(&empty);
     let node = &schema::converted_copy(node, &schema::POOL_SETTINGS, "x-pool", findings);
@@ -253,6 +254,7 @@ pub fn pool(project: &Node, project_name: &str, findings: &mut Findings) -> Pool
             },
             registry_mirror: registry_mirror::upstream(node, findings),
         },
+        ingress: ingress::settings(node, base, findings),
         host_updates: host_updates(node, findings),
         secrets_in_memory: text(node, "container_secrets").as_deref() == Some("memory"),
         prune: node.get("prune").map(|node| image_pruning(node, findings)),
@@ -327,7 +329,7 @@ fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {
     }
 }
 
-fn cidrs(settings: &Node, key: &str, findings: &mut Findings) -> Option<Vec<Cidr>> {
+pub(crate) fn cidrs(settings: &Node, key: &str, findings: &mut Findings) -> Option<Vec<Cidr>> {
     let mut cidrs = Vec::new();
     for node in settings.get(key)?.as_list()? {
         match node.as_text().map(Cidr::parse) {

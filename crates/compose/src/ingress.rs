@@ -1,6 +1,8 @@
 //! Reads the ingress routes in `x-ingress` of a service. Does not check that certificate files
 //! exist.
 
+mod options;
+
 use super::findings::Findings;
 use super::model::{IngressProtocol, IngressRoute, IngressTls};
 use super::paths::Base;
@@ -23,6 +25,14 @@ pub fn ingress_routes(service: &Node, base: &Base<'_>, findings: &mut Findings) 
     }
 }
 
+/// Returns the values of `basic_auth` in the routes of a service, which name secrets.
+pub fn secret_references(service: &Node) -> impl Iterator<Item = &Node> {
+    let routes = service
+        .get("x-ingress")
+        .map(|node| node.as_list().unwrap_or(std::slice::from_ref(node)));
+    routes.into_iter().flatten().filter_map(|route| route.get("basic_auth"))
+}
+
 fn ingress_route(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Option<IngressRoute> {
     node.as_map()?;
     let text = |key: &str| node.get(key).and_then(Node::as_text).map(str::to_owned);
@@ -31,7 +41,16 @@ fn ingress_route(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Optio
         _ => IngressProtocol::Http,
     };
     if protocol == IngressProtocol::Tcp {
-        for key in ["host", "path", "health"] {
+        for key in [
+            "host",
+            "path",
+            "health",
+            "redirect_from",
+            "hsts",
+            "basic_auth",
+            "strip_path",
+            "access_log",
+        ] {
             if let Some(entry) = node.as_map()?.get(key) {
                 let message = format!("`{key}` requires `protocol: http`");
                 findings.error(message, &entry.key);
@@ -46,15 +65,15 @@ fn ingress_route(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Optio
         })
     });
     let port = port(node, "port", findings)?;
-    let listen = self::port(node, "listen", findings).unwrap_or(match (protocol, &tls) {
+    let listen = self::port(node, "listen", findings).unwrap_or(match (protocol, node.get("tls")) {
         (IngressProtocol::Tcp, _) => port,
         (IngressProtocol::Http, Some(_)) => 443,
         (IngressProtocol::Http, None) => 80,
     });
-    Some(IngressRoute {
+    let route = IngressRoute {
         port,
         listen,
-        hosts: hosts(node, findings),
+        hosts: hosts(node, "host", findings),
         path: path(node, "path", findings),
         protocol,
         sticky: node.get("sticky").is_some_and(Node::is_true),
@@ -63,7 +82,10 @@ fn ingress_route(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Optio
             .get("drain")
             .and_then(|node| units::parse_duration(node.as_text()?)),
         tls,
-    })
+        options: options::read(node, findings),
+    };
+    options::check(&route, node, findings);
+    Some(route)
 }
 
 fn port(node: &Node, key: &str, findings: &mut Findings) -> Option<u16> {
@@ -78,8 +100,8 @@ fn port(node: &Node, key: &str, findings: &mut Findings) -> Option<u16> {
     }
 }
 
-fn hosts(node: &Node, findings: &mut Findings) -> Vec<String> {
-    let Some(node) = node.get("host") else {
+fn hosts(node: &Node, key: &str, findings: &mut Findings) -> Vec<String> {
+    let Some(node) = node.get(key) else {
         return Vec::new();
     };
     let one = std::slice::from_ref(node);
@@ -90,7 +112,7 @@ fn hosts(node: &Node, findings: &mut Findings) -> Vec<String> {
             hosts.push(host.to_ascii_lowercase());
         } else {
             let hint = "write a name such as `shop.example.org` or `*.example.org`, without a port".to_owned();
-            findings.error_hint(format!("`host` cannot be `{host}`"), &item.place, Some(hint));
+            findings.error_hint(format!("`{key}` cannot be `{host}`"), &item.place, Some(hint));
         }
     }
     hosts

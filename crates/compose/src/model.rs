@@ -32,7 +32,7 @@ pub use hosts::{
     LocalHosts, Pool, PoolNetworks, SshHost,
 };
 pub use image::{Build, NamedContext, PullPolicy};
-pub use ingress::{IngressProtocol, IngressRoute, IngressTls};
+pub use ingress::{IngressOptions, IngressProtocol, IngressRoute, IngressTls, PoolIngress};
 pub use limits::{BlockIo, DeviceRate, DeviceRequest, GenericResource, MemoryUse, Scheduling};
 pub use openstack::{
     Bastion, BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy,

@@ -191,6 +191,8 @@ impl UsedResources {
                 .extend(volumes.filter_map(|mount| mount.get("source")?.as_text().map(str::to_owned)));
             used.configs.extend(sources(service.get("configs")));
             used.secrets.extend(sources(service.get("secrets")));
+            let of_routes = crate::ingress::secret_references(service).filter_map(Node::as_text);
+            used.secrets.extend(of_routes.map(str::to_owned));
             used.secrets
                 .extend(sources(service.get("build").and_then(|build| build.get("secrets"))));
         }

@@ -89,7 +89,7 @@ pub fn project(
         configs: objects("configs"),
         secrets: objects("secrets"),
         hosts: hosts::groups(&tree, frame.variables, &frame.directory, findings),
-        pool: hosts::pool(&tree, &frame.name, findings),
+        pool: hosts::pool(&tree, &frame.name, &base, findings),
         openstack: hosts::openstack(&tree, frame.variables, &frame.directory, findings),
         hosts_part: output::hosts_part(&tree),
         canonical: output::Canonical::new(Arc::clone(&tree)),

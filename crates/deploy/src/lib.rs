@@ -7,6 +7,7 @@
 mod builders;
 mod cloud_volumes;
 pub mod commands;
+mod controller_program;
 pub mod data;
 pub mod error;
 pub mod event;

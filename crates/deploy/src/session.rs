@@ -1,6 +1,7 @@
 //! A project on its ready pool: observes it, and plans and executes changes of its services.
 
 mod addresses;
+mod certificates;
 mod pull_policies;
 mod read_back;
 mod revision;

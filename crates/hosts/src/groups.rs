@@ -258,6 +258,7 @@ mod tests {
             host_updates: Default::default(),
             prune: None,
             secrets_in_memory: false,
+            ingress: Default::default(),
         }
     }
 

@@ -147,6 +147,7 @@ mod tests {
             host_updates: Default::default(),
             prune: None,
             secrets_in_memory: false,
+            ingress: Default::default(),
         };
         let asked = SpecInputs {
             groups: &[(group.name.clone(), group.clone())].into(),

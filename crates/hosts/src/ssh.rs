@@ -208,6 +208,7 @@ mod tests {
             host_updates: Default::default(),
             prune: None,
             secrets_in_memory: false,
+            ingress: Default::default(),
         };
         SshProvider::new(&[("db".to_owned(), group)].into(), &pool, &unknown, &[])
     }

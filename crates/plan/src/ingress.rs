@@ -11,15 +11,19 @@
 //! So no port closes and no connection is cut when projects change. Certificates stay secrets of
 //! the cluster. A host that was offline gets the current configuration from the cluster.
 //!
-//! A label of each service contains its routes. No other state is kept.
+//! A label of each service contains its routes. Only `tls: auto` keeps further state.
 
+pub mod automatic;
 mod certificates;
 mod claims;
 mod clash;
 mod difference;
 mod error;
 mod networks;
+mod notes;
+mod options;
 pub mod questions;
+pub mod redirects;
 mod render;
 mod system;
 mod validate;
@@ -30,15 +34,17 @@ pub use claims::{
 pub use difference::{ImageRefresh, IngressChange, IngressPlan, is_outdated, repair};
 pub use error::IngressError;
 pub use networks::{network, network_of};
+pub use options::{RouteOptions, SecretKind};
 pub use system::{System, SystemConfig, system};
 pub use validate::valid_claims;
 
 pub(super) use certificates::missing as missing_certificates;
-pub(super) use claims::of_service;
-pub(super) use difference::{certificates, check, connect_routers_first, settle, settle_without};
+pub(super) use claims::{of_service, parse_label};
+pub(super) use difference::{certificates, check, connect_routers_first, release_port, settle, settle_with_notes};
+pub(super) use system::secret_reference;
 
 /// Name of the overlay network between listeners and routers, and of the routers' service.
-pub const NAME: &str = "hoist-ingress";
+pub const NAME: &str = hoist_engine::acme::ROUTERS;
 
 #[cfg(test)]
 mod tests;

@@ -6,6 +6,7 @@
 mod affinity;
 pub mod comparison;
 pub mod containers;
+pub mod controller;
 pub mod data;
 pub mod dependencies;
 pub mod digest;

@@ -42,11 +42,12 @@ pub use containers::markers::MarkerRead;
 pub use images::ImageConfig;
 
 /// Folders and files that exist on every host.
-const USUAL_PATHS: [&str; 20] = [
+const USUAL_PATHS: [&str; 21] = [
     "/",
     "/bin",
     "/dev",
     "/etc",
+    "/etc/hoist/pool-key",
     "/etc/hosts",
     "/etc/localtime",
     "/etc/timezone",

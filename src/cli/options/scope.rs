@@ -28,6 +28,16 @@ impl ScopeOptions {
         project::select(&self.services, &self.hosts, settings, output)
     }
 
+    /// Does the same as [`Self::declared`], and also accepts these names that no file has.
+    pub fn declared_or(&self, others: &[&str], settings: &Settings, output: &Output) -> Result<Selection, CliError> {
+        let mut own = self.services.clone();
+        own.retain(|name| !others.contains(&name.as_str()));
+        Ok(Selection {
+            services: self.services.clone(),
+            ..project::select(&own, &self.hosts, settings, output)?
+        })
+    }
+
     /// Selects the named services, or all with the project's name. Includes containers of `run`.
     pub fn with_orphans(&self, settings: &Settings, output: &Output) -> Result<Selection, CliError> {
         Ok(Selection {

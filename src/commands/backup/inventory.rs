@@ -19,9 +19,9 @@ use serde_json::Value;
 pub use hoist_deploy::error::BackupError;
 
 use hoist_compose::{Project, plain_yaml, print};
-use hoist_engine::labels;
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::volume_copy::ArchiveDigest;
+use hoist_engine::{acme, labels};
 use hoist_plan::data::DataSource;
 use hoist_plan::operations::revision::{Applied, FailedChange, Revision};
 use hoist_plan::resources::{project_files, volumes};
@@ -31,6 +31,8 @@ use hoist_plan::{ObjectKind, digest};
 pub const FORMAT: u32 = 1;
 /// The format of a backup with other sources, which former versions must not restore in part.
 pub const FORMAT_WITH_PATHS: u32 = 2;
+/// The format of a backup that also has the account and the certificates of `tls: auto`.
+pub const FORMAT_WITH_CERTIFICATES: u32 = 3;
 /// The top-level keys of a Compose file that define its hosts.
 const HOST_KEYS: [&str; 3] = ["x-hosts", "x-openstack", "x-pool"];
 
@@ -50,6 +52,8 @@ pub struct Inventory {
     pub projects: Vec<SavedProject>,
     pub volumes: Vec<SavedVolume>,
     pub images: Vec<SavedImage>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub acme: Vec<SavedAcmeSecret>,
     /// What the pool has and the backup lacks, each with its reason.
     pub not_saved: Vec<String>,
     /// The streams in the order of the file.
@@ -78,6 +82,16 @@ pub struct SavedObject {
     /// Without the labels of Hoist and Docker.
     pub labels: BTreeMap<String, String>,
     pub external: bool,
+    #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
+    pub content: Vec<u8>,
+}
+
+/// The account key or a certificate of `tls: auto`.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SavedAcmeSecret {
+    pub name: String,
+    /// The value of [`labels::ACME`].
+    pub description: String,
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     pub content: Vec<u8>,
 }
@@ -196,7 +210,9 @@ impl Inventory {
             let mut paths = BTreeSet::new();
             (project.files.iter()).all(|source| is_relative(&source.path) && paths.insert(&source.path))
         };
-        if self.projects.iter().all(is_plain) {
+        if !self.acme.is_empty() {
+            FORMAT_WITH_CERTIFICATES
+        } else if self.projects.iter().all(is_plain) {
             FORMAT
         } else {
             FORMAT_WITH_PATHS
@@ -229,7 +245,7 @@ impl Inventory {
             for source in &project.files {
                 let mut entries = source.entries.as_object().into_iter().flatten();
                 let name = match self.format {
-                    FORMAT_WITH_PATHS => without_start(&source.path),
+                    FORMAT_WITH_PATHS.. => without_start(&source.path),
                     _ => source.path.clone(),
                 };
                 let is_below = |path: &Path| is_relative(path) && path.starts_with(&name);
@@ -237,6 +253,9 @@ impl Inventory {
                 require(holds, "path", &source.path.to_string_lossy())?;
                 streams.push(source.archive.stream);
             }
+        }
+        for SavedAcmeSecret { name, .. } in &self.acme {
+            require(is_name(name) && name.starts_with(acme::PREFIX), "name", name)?;
         }
         let mut places = BTreeSet::new();
         for volume in &self.volumes {

@@ -168,6 +168,11 @@ impl Restoring<'_> {
             self.write_volume(volume, engine, &mut reader).await?;
         }
         self.complete_records(records).await?;
+        for saved in &self.inventory.acme {
+            self.manager
+                .store_acme_secret(&saved.name, &saved.description, &saved.content)
+                .await?;
+        }
         if open.is_empty() {
             return Ok(());
         }

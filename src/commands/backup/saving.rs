@@ -18,7 +18,7 @@ use futures_util::stream::BoxStream;
 use tokio::sync::mpsc;
 
 use super::file::{BackupWriter, Recipients};
-use super::inventory::{FORMAT, Inventory, SavedArchive};
+use super::inventory::{FORMAT, Inventory, SavedAcmeSecret, SavedArchive};
 use hoist_compose::Project;
 use hoist_deploy::commands::manage_hosts::needs_groups;
 use hoist_deploy::error::BackupError;
@@ -26,9 +26,10 @@ use hoist_deploy::error::DeployError;
 use hoist_deploy::event::{Event, ResourceKind, ResourceProgress};
 use hoist_deploy::hosts::pool::{self, Pool};
 use hoist_deploy::operator::Operator;
+use hoist_deploy::state::contents::in_cluster;
 use hoist_deploy::state::{audit, lock};
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, EngineError, Engines, Observation, labels, volume_copy};
+use hoist_engine::{Engine, EngineError, Engines, Observation, acme, labels, volume_copy};
 use hoist_plan::data;
 
 /// Number of bytes between two progress reports.
@@ -169,8 +170,30 @@ impl Saving<'_> {
                 ));
             }
         }
+        Box::pin(self.save_certificates()).await?;
         Box::pin(self.save_volumes(&loaded)).await?;
         Box::pin(self.save_images()).await
+    }
+
+    /// Saves the account and the newest certificates, also those of projects that are down.
+    async fn save_certificates(&mut self) -> Result<(), DeployError> {
+        let secrets = self.manager.secrets(&[labels::ACME]).await?;
+        let store = acme::Store::of(&secrets, &[]);
+        let issued = store.certificates.iter().filter(|one| one.directory.is_some());
+        let newest = issued.filter_map(|one| store.best(&one.name, one.directory.as_deref()));
+        let names = BTreeSet::from_iter(newest.map(|one| one.secret.as_str()).chain([acme::ACCOUNT]));
+        let wanted = Vec::from_iter(secrets.iter().filter(|found| names.contains(found.name.as_str())));
+        let contents = in_cluster::secrets(self.engines, &self.member.name, &wanted).await?;
+        let saved = wanted
+            .into_iter()
+            .zip(contents)
+            .map(|(found, content)| SavedAcmeSecret {
+                name: found.name.clone(),
+                description: found.labels.get(labels::ACME).cloned().unwrap_or_default(),
+                content,
+            });
+        self.inventory.acme = saved.collect();
+        Ok(())
     }
 
     fn leave_out(&mut self, what_and_why: String) {

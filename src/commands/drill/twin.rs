@@ -256,6 +256,18 @@ impl Twin {
                     .push(format!("network `{key}` is a new network of the twin, without options"));
             }
         }
+        for service in project.services.values_mut() {
+            for route in &mut service.ingress {
+                let (users, networks) = (
+                    route.options.basic_auth.take(),
+                    std::mem::take(&mut route.options.allow),
+                );
+                if users.is_some() || !networks.is_empty() {
+                    self.changes
+                        .push(format!("a route of `{}` admits all clients", service.name));
+                }
+            }
+        }
         for (kind, objects) in [("config", &mut project.configs), ("secret", &mut project.secrets)] {
             for (key, object) in objects.iter_mut().filter(|(_, object)| object.external) {
                 (object.external, object.source) = (false, FileSource::Content(PLACEHOLDER.to_owned()));

@@ -62,6 +62,7 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
         host_updates: Default::default(),
         prune: None,
         secrets_in_memory: false,
+        ingress: Default::default(),
     };
     difference(&[("lab".to_owned(), group)].into(), &pool, existing)
 }

@@ -22,8 +22,9 @@ const PARTS: &[Part<Site>] = &[
     ("scale", scale),
     ("failed_update", failed_update),
     ("drain", drain),
-    // The other parts need the service that these two remove.
+    // The other parts need the service that these remove.
     ("upgrade", upgrade),
+    ("https", https),
     ("down", down),
 ];
 
@@ -145,6 +146,21 @@ fn upgrade(site: &Site) {
     site.assert_all_hosts_serve("green");
     assert_eq!(["blue", "green"].map(|service| site.replicas(service).len()), [0, 2]);
     assert_eq!(site.services(), format!("{}_green", project.name));
+}
+
+fn https(site: &Site) {
+    let project = site.deployed();
+    site.ca.point("shop.test", &site.machines[1].login.address);
+    let file = std::fs::read_to_string(project.path("compose.yaml")).unwrap();
+    project.compose(&file.replace("{port: 8000}", "{port: 8000, host: shop.test, tls: auto}"));
+    project.hoist(&["up"]);
+    for machine in &site.machines {
+        let options = ["--fail", "--location", "--write-out", "%{url_effective}"];
+        let answer = crate::https::curl(project, &machine.login.address, "http://shop.test/", &options);
+        assert!(answer.succeeds().stdout.ends_with("\nhttps://shop.test/"));
+    }
+    let summary = &crate::everyday::json::listed(project, "status", "status")[0];
+    assert_eq!(summary["certificates"][0]["state"], "valid", "{summary}");
 }
 
 fn down(site: &Site) {

@@ -6,6 +6,7 @@ use hoist::hosts::Host;
 use hoist_test_support::{Project, get, inside, try_inside};
 
 use crate::bare_hosts;
+use crate::https::ca::Ca;
 
 /// The definition of a service whose page is its name.
 const SERVICE: &str = r#"
@@ -30,6 +31,7 @@ const SERVICE: &str = r#"
 pub struct Site {
     pub project: Project,
     pub machines: [Host; 2],
+    pub ca: Ca,
     deployment: OnceCell<()>,
 }
 
@@ -48,6 +50,7 @@ impl Site {
             try_inside(&machine.id, "dockerd --version").exits(127);
         }
         let site = Site {
+            ca: Ca::start(&project, 220, 12, 3600),
             project,
             machines: machines.try_into().unwrap(),
             deployment: OnceCell::new(),
@@ -61,7 +64,9 @@ impl Site {
     pub fn write_compose(&self, service: &str) {
         let machines = bare_hosts::ssh_entries(&self.machines);
         let definition = SERVICE.replace("SERVICE_NAME", service);
-        let text = format!("x-hosts:\n  site:\n    ssh:\n{machines}services:\n  {service}:{definition}");
+        let pool = self.ca.settings();
+        let text =
+            format!("x-pool: {{{pool}}}\nx-hosts:\n  site:\n    ssh:\n{machines}services:\n  {service}:{definition}");
         self.project.compose(&text);
     }
 

@@ -44,6 +44,11 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &m
             }
         }
     }
+    for reference in crate::ingress::secret_references(service) {
+        if let Some(name) = reference.as_text() {
+            whole.defined("secrets", "secret", name, &reference.place, findings);
+        }
+    }
     for (model, entry) in service.get("models").and_then(Node::as_map).into_iter().flatten() {
         whole.defined("models", "model", model, &entry.key, findings);
     }

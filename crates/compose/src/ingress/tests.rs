@@ -16,6 +16,7 @@ fn route_has_defaults() {
         health: None,
         drain: None,
         tls: None,
+        options: Default::default(),
     };
     assert_eq!(loaded(text).project.services["a"].ingress, [expected]);
 }
@@ -60,8 +61,48 @@ fn invalid_routes_are_errors() {
         "4:45 `host` cannot be `a b` [write a name such as `shop.example.org` or `*.example.org`, without a port]",
         "4:58 `path` must be a path such as `/shop`, not `shop`",
         "5:54 `health` requires `protocol: http`",
-        "6:49 `protocol` cannot be `udp` [use one of `http`, `tcp`]",
+        "6:49 `protocol` cannot be `udp` [use one of `http`, `grpc`, `tcp`]",
         "6:61 `drain` must be a duration such as `1m30s`, not `soon`",
     ];
     assert_eq!(errors(text), expected);
+}
+
+#[test]
+fn options_that_do_not_fit_their_route_are_refused() {
+    for (route, expected) in [
+        ("host: '*.a.org', tls: auto", "verifies a wildcard only through DNS"),
+        ("host: 192.0.2.1, tls: auto", "it is an address"),
+        ("tls: auto", "requires an HTTP route with `host`"),
+        ("host: a.org, tls: automatic", "auto"),
+        ("host: a.org, tls: auto, listen: 80", "needs port 80"),
+        ("redirect_from: b.org", "no name to redirect to"),
+        ("host: a.org, redirect_from: A.org", "a name of `host`"),
+        ("hsts: 1h", "requires `tls`"),
+        ("strip_path: true", "requires `path`"),
+        ("protocol: grpc, health: /", "requires `protocol: http`"),
+        ("protocol: tcp, access_log: true", "requires `protocol: http`"),
+        ("allow: []", "has no network"),
+        ("allow: [office]", "must be a network"),
+        ("basic_auth: users", "the secret `users` is not defined"),
+    ] {
+        let found = errors(&format!(
+            "services: {{a: {{image: x, x-ingress: {{port: 80, {route}}}}}}}"
+        ));
+        assert!(found[0].contains(expected), "{route}: {found:?}");
+    }
+}
+
+#[test]
+fn incomplete_settings_of_the_pool_are_refused() {
+    for (pool, expected) in [
+        ("ingress: {proxy_protocol: true}", "requires `trusted_proxies`"),
+        ("acme: {directory: 'http://ca.test'}", "not an HTTPS URL"),
+        ("acme: {email: ann}", "not a mail address"),
+        ("acme: {ca: root.pem}", "requires `directory`"),
+    ] {
+        let found = errors(&format!(
+            "x-hosts: {{a: {{local: {{}}}}}}\nx-pool: {{{pool}}}\nservices: {{a: {{image: x}}}}"
+        ));
+        assert!(found[0].contains(expected), "{pool}: {found:?}");
+    }
 }

@@ -83,6 +83,8 @@ pub struct Pool {
     pub prune: Option<ImagePruning>,
     /// Whether hosts keep the secrets of containers only in memory, so that a reboot loses them.
     pub secrets_in_memory: bool,
+    /// Load balancers in front of the pool, and the CA of `tls: auto`.
+    pub ingress: super::PoolIngress,
 }
 
 /// The settings of `x-pool.networks`.

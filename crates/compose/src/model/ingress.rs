@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::Cidr;
+
 /// An ingress route: the port on the hosts, the matching requests, and the port of the replicas.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IngressRoute {
@@ -24,8 +26,55 @@ pub struct IngressRoute {
     /// The time that a stopping replica has to finish open requests. `None`: its
     /// `stop_grace_period`.
     pub drain: Option<Duration>,
-    /// The certificate for clients. `None`: connections without TLS.
+    /// The certificate for clients. `None`: connections without TLS, or `tls: auto`.
     pub tls: Option<IngressTls>,
+    /// What the routers do besides passing requests on.
+    pub options: IngressOptions,
+}
+
+impl IngressRoute {
+    /// Returns whether this is an HTTP route with TLS.
+    pub fn is_https(&self) -> bool {
+        self.protocol == IngressProtocol::Http && (self.tls.is_some() || self.options.automatic_tls)
+    }
+}
+
+/// Further settings of a route. A TCP route has only `allow`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct IngressOptions {
+    /// `tls: auto`: the pool orders a certificate for each name.
+    pub automatic_tls: bool,
+    /// `protocol: grpc`: the replicas speak HTTP/2 without TLS.
+    pub grpc: bool,
+    /// Names that redirect to the first host name.
+    pub redirect_from: Vec<String>,
+    /// How long browsers refuse plain HTTP for the name.
+    pub hsts: Option<Duration>,
+    /// The key of a secret with lines of `USER:PASSWORD`.
+    pub basic_auth: Option<String>,
+    /// The networks of clients. Empty: all.
+    pub allow: Vec<Cidr>,
+    /// Whether replicas get paths without the route's prefix.
+    pub strip_path: bool,
+    /// Whether the routers log each request.
+    pub access_log: bool,
+}
+
+/// `ingress`, `acme` and `controller` of `x-pool`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct PoolIngress {
+    /// The load balancers that may state the address and the scheme of a client.
+    pub trusted_proxies: Vec<Cidr>,
+    /// Whether their connections start with the PROXY protocol.
+    pub proxy_protocol: bool,
+    /// The URL of the CA's ACME directory. `None`: Let's Encrypt.
+    pub acme_directory: Option<String>,
+    /// The contact of the account.
+    pub acme_email: Option<String>,
+    /// The absolute path of the roots to trust for the directory. `None`: the public ones.
+    pub acme_ca: Option<PathBuf>,
+    /// The image of the controller. `None`: Hoist makes it from its own program.
+    pub controller_image: Option<String>,
 }
 
 /// The protocol of an ingress route.

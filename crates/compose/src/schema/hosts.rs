@@ -46,7 +46,16 @@ const POOL: Object = closed(&[
     key("host_updates", In(&HOST_UPDATES)),
     key("prune", In(&PRUNE)),
     key("container_secrets", choice(&["disk", "memory"])),
+    key("ingress", In(&POOL_INGRESS)),
+    key("acme", In(&ACME)),
+    key("controller", In(&CONTROLLER)),
 ]);
+
+const POOL_INGRESS: Object = closed(&[key("trusted_proxies", DISTINCT_TEXTS), key("proxy_protocol", BOOLEAN)]);
+
+const ACME: Object = closed(&[key("email", TEXT), key("directory", TEXT), key("ca", TEXT)]);
+
+const CONTROLLER: Object = closed(&[key("image", TEXT)]);
 
 const POOL_NETWORKS: Object = closed(&[key("pool", TEXT), key("size", INTEGER), key("mtu", INTEGER)]);
 

@@ -33,6 +33,9 @@ use hoist_engine::logs::{LogLine, LogOptions, log_name};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, labels};
 
+/// The services of the pool whose logs any project can read by name.
+pub const SYSTEM_SERVICES: [&str; 2] = [hoist_plan::ingress::NAME, hoist_plan::controller::NAME];
+
 /// Interval at which the containers are listed. A line also waits this long for older lines.
 const INTERVAL: Duration = Duration::from_secs(1);
 const INTERVAL_ON_ONE_ENGINE: Duration = Duration::from_millis(200);
@@ -112,13 +115,12 @@ impl<'a> Logs<'a> {
     ) -> Result<Logs<'a>, DeployError> {
         let pool = selection.connect(operator).await?;
         pool.warn_of_left_out("logs", |host| selection.has_host(host), operator);
-        if selection
-            .services
-            .iter()
-            .any(|name| !selection.project.services.contains_key(name))
-        {
+        let mut own = selection.clone();
+        own.services
+            .retain(|name| pool.hosts.is_empty() || !SYSTEM_SERVICES.contains(&name.as_str()));
+        if own.services.iter().any(|name| !own.project.services.contains_key(name)) {
             // Only labels can name this service.
-            selection.find(&pool).await?;
+            own.find(&pool).await?;
         }
         let options = LogOptions {
             follow: options.follow && !has_passed(options.until),

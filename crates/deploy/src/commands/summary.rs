@@ -6,6 +6,7 @@ mod services;
 use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
+use hoist_plan::ingress::automatic::{self, CertificateStatus};
 
 pub use self::services::{ServiceState, ServiceSummary};
 use super::history::differences_to_file;
@@ -37,6 +38,8 @@ pub struct Summary {
     pub hosts: Vec<HostStatus>,
     /// Empty if no manager answers.
     pub services: Vec<ServiceSummary>,
+    /// Those of `tls: auto`.
+    pub certificates: Vec<CertificateStatus>,
     /// The command that changes the project or its hosts now.
     pub change: Option<Holder>,
     /// The last one. It has the values of the file, which may be secret.
@@ -97,6 +100,16 @@ async fn read(project: &Project, operator: &Operator) -> Result<Summary, DeployE
         .problems
         .splice(..0, problems::of_pool(project, &survey, &summary.hosts));
     summary.problems.extend(problems::of_ingress(&observed));
+    summary.certificates = automatic::statuses(
+        &observed.services,
+        &observed.ingress,
+        jiff::Timestamp::now().as_second(),
+    );
+    summary.problems.extend(automatic::problems(
+        &summary.certificates,
+        &observed.ingress,
+        observed.nodes(),
+    ));
     for lost in crate::data::lost(project, operator, &survey, observed) {
         summary.problems.retain(|problem| problem.subject != lost.service);
         summary.problems.push(Problem::new(

@@ -43,6 +43,12 @@ impl<'a> DesiredRules<'a> {
         let sources = (file.enabled == Some(true)).then(|| Sources {
             allow: networks(&allow),
             publish_to: networks(&file.publish_to.clone().unwrap_or_else(Cidr::any)),
+            // Not by default: another program may have these ports.
+            web_over_ipv6: file
+                .publish_to
+                .iter()
+                .flatten()
+                .any(|network| network.address.is_ipv6()),
             hosts: addresses.filter_map(|address| address.parse().ok()).collect(),
         });
         DesiredRules {

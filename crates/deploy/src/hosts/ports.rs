@@ -8,7 +8,7 @@ use hoist_engine::observation::{ObservedContainer, ObservedService};
 use hoist_engine::{Observation, labels, models};
 use hoist_hosts::PortUse;
 use hoist_hosts::openstack::PublishedHostPort;
-use hoist_plan::ingress::ClaimedRoute;
+use hoist_plan::ingress::{ClaimedRoute, redirects};
 
 /// Host ports that must be reachable from outside: those of routes, and published ones with a fixed
 /// number, except on loopback addresses.
@@ -34,7 +34,12 @@ pub(crate) fn of_file(service: &Service) -> Ports {
     let public = service.ports.iter().filter(|one| !is_loopback(one.host_ip.as_ref()));
     let published = public.filter_map(|one| Some(port(one.protocol.as_str(), one.published?)));
     published
-        .chain(service.ingress.iter().map(|route| port("tcp", route.listen)))
+        .chain(
+            service
+                .ingress
+                .iter()
+                .flat_map(|route| of_route(route.listen, route.is_https())),
+        )
         .collect()
 }
 
@@ -50,10 +55,16 @@ pub(crate) fn of_spec(spec: &models::ServiceSpec) -> Ports {
     published.chain(of_routes(spec)).collect()
 }
 
+fn of_route(listen: u16, is_https: bool) -> impl Iterator<Item = PublishedHostPort> {
+    std::iter::once(listen)
+        .chain(is_https.then_some(redirects::PORT))
+        .map(|number| port("tcp", number))
+}
+
 fn of_routes(spec: &models::ServiceSpec) -> Ports {
     (ClaimedRoute::of_spec(spec)
         .iter()
-        .map(|route| port("tcp", route.listen)))
+        .flat_map(|route| of_route(route.listen, route.is_https())))
     .collect()
 }
 

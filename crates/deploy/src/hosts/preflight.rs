@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::controller_program::Program;
 use crate::error::{DeployError, LocatedError};
 use crate::operator::Operator;
 use crate::wait::polling::interruptible;
@@ -18,9 +19,9 @@ use hoist_engine::images::ImageProperties;
 use hoist_engine::transfer::missing_bytes;
 use hoist_engine::{Engine, Engines, Observation};
 use hoist_hosts::Host;
-use hoist_plan::Plan;
 use hoist_plan::preflight::hosts::{self, HostReport, Reports};
 use hoist_plan::preflight::requirements::{RequiredImage, Requirements};
+use hoist_plan::{Action, Plan, Step};
 
 const USAGE: &str = include_str!("../../../../provision/usage.sh");
 /// Time limit for each query.
@@ -44,6 +45,11 @@ impl Preflight<'_> {
     ///
     /// [`DeployError::Plan`] with the requirements that are certainly not met.
     pub async fn check(&self, project: &Project, observed: &Observation, mut plan: Plan) -> Result<Plan, DeployError> {
+        let needs_program =
+            |step: &Step| matches!(&step.action, Action::SettleIngress { ingress } if ingress.needs_program);
+        if plan.steps.iter().any(needs_program) {
+            Program::find(observed.nodes()).map_err(|error| LocatedError::all(project, vec![error.into()]))?;
+        }
         // The executor reports the interruption.
         let mut reports = interruptible(&self.operator.interrupt, self.query(&plan.requirements))
             .await

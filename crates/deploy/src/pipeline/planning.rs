@@ -12,9 +12,9 @@ use crate::state::lock::Acquisition;
 use crate::state::paused_for_save;
 use crate::steps::host_paths;
 use hoist_engine::Observation;
-use hoist_plan::Note;
 use hoist_plan::operations::cloud_volumes::relabel;
 use hoist_plan::swarm::trial;
+use hoist_plan::{Action, Note};
 
 impl Run<'_> {
     pub(super) async fn observe(
@@ -91,6 +91,12 @@ impl Run<'_> {
         }
         let mut planned = planner.plan(session, &after_volumes).await?;
         volumes.add_to(&mut planned, session, observed);
+        for step in &planned.plan.steps {
+            if let Action::SettleIngress { ingress } = &step.action {
+                planned.outages.extend_from_slice(&ingress.outages);
+            }
+        }
+        planned.outages.dedup();
         // A command without the lock may see the work of one that still runs.
         if planner.locking() != Locking::Never {
             let applies_file = matches!(planner.hosts(self.project), Hosts::AsInFile(_));

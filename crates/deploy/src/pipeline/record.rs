@@ -23,6 +23,9 @@ impl Run<'_> {
         }
         let reported = planner.report(session, observed, &planned.sequence, self.changes);
         session.report_addresses(verified.addresses);
+        if planner.reports_addresses() {
+            Box::pin(session.report_certificates(observed)).await;
+        }
         reported?;
         if !self.failed_hosts.is_empty() {
             return Err(self.with_failed_hosts(None));

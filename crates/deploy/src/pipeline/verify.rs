@@ -36,12 +36,13 @@ impl Run<'_> {
         planner: &P,
         session: &Session,
         planned: &Planned<P::Sequence>,
-        observed: Observation,
+        mut observed: Observation,
     ) -> Result<Verified, DeployError> {
         let (events, context) = (&self.operator.events, session.step_context());
         let mut services = planned.touched();
         let mut addresses = Vec::new();
         if self.waits {
+            observed = Box::pin(session.await_certificates(observed)).await?;
             // An earlier command may have deployed these and failed here.
             services.extend(&session.unrecorded(&observed).await & &planned.covered);
             let verifying = all_serve(&context, &observed, &services, &planned.routes);

@@ -3,8 +3,6 @@
 //! A command writes one record before it changes the cluster and one at its end, so that a killed
 //! command is recorded too. [`chain`] stores and verifies the records.
 
-pub mod chain;
-mod record;
 mod running;
 
 use std::sync::Arc;
@@ -13,7 +11,6 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 
 use self::chain::AuditChain;
-pub use self::record::AuditRecord;
 pub use self::running::Audit;
 use self::running::AuditedCommand;
 use super::digest_key;
@@ -23,6 +20,7 @@ use crate::operator::Operator;
 use hoist_bootstrap::Tunnel;
 use hoist_compose::Project;
 use hoist_engine::Engines;
+pub use hoist_engine::audit::{self as chain, AuditRecord};
 use hoist_engine::error::cause_chain;
 use hoist_plan::digest;
 

@@ -3,8 +3,8 @@
 //! Contents go to engines only. They never appear in `Debug` output, events or errors.
 
 pub mod bind_sources;
-mod certificates;
 pub mod in_cluster;
+pub(crate) mod routes;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -61,9 +61,24 @@ impl Contents {
                 self.insert(kind, key, content);
             }
         }
-        let certificates = certificates::read(project, |key| self.has(ObjectKind::Secret, key))?;
-        self.secrets.extend(certificates);
+        for secret in routes::all(project) {
+            if !self.has(ObjectKind::Secret, &secret.key) {
+                self.insert(ObjectKind::Secret, &secret.key, secret.content()?);
+            }
+        }
         Ok(self)
+    }
+
+    /// Reads the files that `x-pool` names. A backup does not decide them.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Contents::read`].
+    pub fn read_pool_files(&mut self, project: &Project) -> Result<(), DeployError> {
+        for secret in routes::all(project).iter().filter(|secret| secret.is_of_pool()) {
+            self.insert(ObjectKind::Secret, &secret.key, secret.content()?);
+        }
+        Ok(())
     }
 
     /// Adds a content that comes from no file.
@@ -83,7 +98,9 @@ impl Contents {
     /// Returns the key of a content that `Contents::with_files` would read.
     pub fn first_missing(&self, project: &Project) -> Option<String> {
         let objects = used(project).filter(|(_, _, object)| !object.external);
-        let certificates = certificates::all(project).map(|(key, ..)| (ObjectKind::Secret, key));
+        let certificates = routes::all(project)
+            .into_iter()
+            .map(|secret| (ObjectKind::Secret, secret.key));
         let mut all = objects.map(|(kind, key, _)| (kind, key.clone())).chain(certificates);
         all.find(|(kind, key)| !self.has(*kind, key)).map(|(_, key)| key)
     }

@@ -15,7 +15,12 @@ use hoist_plan::resources::project_files;
 /// Returns the key for the digests that detect changed configs and secrets. It belongs to the pool,
 /// so that all of its operators compute the same digests.
 pub(crate) fn of_project(project: &Project, operator: &Operator) -> Result<Vec<u8>, DeployError> {
-    let certified = |service: &Service| service.ingress.iter().any(|route| route.tls.is_some());
+    let certified = |service: &Service| {
+        service
+            .ingress
+            .iter()
+            .any(|route| route.tls.is_some() || route.options.automatic_tls)
+    };
     if project_files::sources(project).is_empty()
         && project.configs.is_empty()
         && project.secrets.is_empty()

@@ -7,10 +7,18 @@
 use std::path::Path;
 
 use crate::error::DeployError;
-use hoist_engine::{Engines, labels};
+use hoist_engine::{Engine, EngineError, Engines, labels};
 
-/// The newest format that this version reads and writes.
-const KNOWN: u32 = 1;
+/// The newest format that this version reads and writes: that of pools with the controller.
+const KNOWN: u32 = 2;
+
+/// Keeps versions without the controller from changing the pool. They would drop its certificates.
+pub(crate) async fn raise(manager: &Engine) -> Result<(), EngineError> {
+    let own = [(labels::FORMAT.to_owned(), KNOWN.to_string())].into();
+    manager
+        .ensure_config(&format!("hoist-format-{KNOWN}"), &own, b"See the labels.\n")
+        .await
+}
 
 /// Checks the markers of the state directory and of the cluster.
 ///

@@ -328,9 +328,7 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
         }
         Action::RemoveService { service, id, .. } => services::remove(context, &service, &id).await,
         Action::SettleRegistryMirror { upstream, .. } => super::registry_mirror::settle(context, &upstream).await,
-        Action::SettleIngress { ingress } => {
-            ingress::settle_as_planned(context, &ingress.leaving, ingress.refresh).await
-        }
+        Action::SettleIngress { ingress } => ingress::settle_as_planned(context, Some(&ingress)).await,
         Action::RemoveNetwork {
             name,
             host,

@@ -6,8 +6,10 @@
 //! of an interruption. Several operators may do this at the same time. The last one applies the
 //! latest claims.
 
+mod automatic;
 pub(super) mod image;
 mod networks;
+mod redirects;
 
 use std::collections::BTreeSet;
 
@@ -16,13 +18,14 @@ use futures_util::future::try_join_all;
 use super::{remove_resource, services};
 use crate::error::StepError;
 use crate::event::Event;
+use crate::state::format;
 use crate::step_context::StepContext;
 use crate::wait::converge;
-use hoist_engine::observation::ObservedService;
-use hoist_engine::{Engine, ImageName, labels};
-use hoist_plan::ServicePlan;
-use hoist_plan::ingress::{self, Claim, ImageRefresh, IngressError, NAME, System, SystemConfig};
+use hoist_engine::observation::{ObservedIngress, ObservedService};
+use hoist_engine::{Engine, ImageName, labels, models};
+use hoist_plan::ingress::{self, Claim, ImageRefresh, IngressError, IngressPlan, NAME, System, SystemConfig};
 use hoist_plan::resources::images::image_of;
+use hoist_plan::{ServicePlan, controller};
 
 /// Maximum number of attempts if claims change in the meantime. After that, the runs that changed
 /// the claims apply them.
@@ -35,20 +38,17 @@ const ROUNDS: usize = 5;
 /// Claims of services conflict, HAProxy's image is not available, or a router or listener does not
 /// become ready.
 pub(crate) async fn settle(context: &StepContext) -> Result<(), StepError> {
-    settle_as_planned(context, &BTreeSet::new(), ImageRefresh::None).await
+    settle_as_planned(context, None).await
 }
 
-/// Does the same as [`settle`] as a step of a plan. `leaving`: the services that are removed
-/// afterwards, by their names in the cluster.
+/// Does the same as [`settle`] as a step of a plan.
 ///
 /// # Errors
 ///
 /// The same as [`settle`].
-pub(crate) async fn settle_as_planned(
-    context: &StepContext,
-    leaving: &BTreeSet<String>,
-    refresh: ImageRefresh,
-) -> Result<(), StepError> {
+pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&IngressPlan>) -> Result<(), StepError> {
+    let leaving = &planned.map(|own| own.leaving.clone()).unwrap_or_default();
+    let refresh = planned.map_or(ImageRefresh::None, |own| own.refresh);
     let context = context.for_system(&system_label());
     let manager = context.manager()?;
     let (mut claims, skipped) = claimed(manager, leaving).await?;
@@ -57,14 +57,27 @@ pub(crate) async fn settle_as_planned(
         context.events.emit(Event::Warning { message, hint });
     }
     for _ in 0..ROUNDS {
-        let nodes = manager.nodes().await?.len();
-        let running = manager.services(&[&system_label()]).await?;
-        match ingress::system(&claims, nodes) {
+        let nodes = manager.nodes().await?;
+        let found = ObservedIngress::among(manager.services(&[]).await?, Vec::new());
+        let controller = controller::service(&claims, &nodes);
+        match controller {
+            Some(_) => format::raise(manager).await?,
+            None => automatic::remove_controller(&context, &found).await?,
+        }
+        match ingress::system(&claims, nodes.len()) {
             // Another run added a conflicting claim in the meantime. Each error names both
             // services.
             Err(mut clashes) => return Err(StepError::Ingress(clashes.swap_remove(0))),
-            Ok(Some(system)) => bring_up(&context, &system, &running, refresh).await?,
-            Ok(None) => remove_all(&context, &running).await?,
+            Ok(Some(mut system)) => {
+                automatic::mount_certificates(manager, &claims, &mut system.routers).await?;
+                redirects::yield_port(manager, &mut system, &found, planned).await?;
+                bring_up(&context, system, &found.system, refresh).await?;
+            }
+            Ok(None) => remove_all(&context, &found.system).await?,
+        }
+        // It starts last, because the routers must answer for its names.
+        if let Some(controller) = controller {
+            Box::pin(automatic::bring_up_controller(&context, controller, &found, &nodes)).await?;
         }
         let (now, _) = claimed(manager, leaving).await?;
         if now == claims {
@@ -92,7 +105,7 @@ async fn claimed(manager: &Engine, leaving: &BTreeSet<String>) -> Result<(Vec<Cl
 
 async fn bring_up(
     context: &StepContext,
-    system: &System,
+    mut system: System,
     running: &[ObservedService],
     refresh: ImageRefresh,
 ) -> Result<(), StepError> {
@@ -100,13 +113,13 @@ async fn bring_up(
     let find = |planned: &ServicePlan| running.iter().find(|service| service.name == planned.service);
     let current = find(&system.routers).and_then(image_of);
     let image = image::provide(context, current, refresh != ImageRefresh::None).await?;
-    let subnet = networks::provide(context, system).await?;
+    let subnet = networks::provide(context, &system).await?;
     for config in &system.configs {
         create_config(manager, config).await?;
     }
     let connector = system.connector();
     if let Some(routers) = find(&system.routers)
-        && networks::lacks_any(manager, routers, system).await?
+        && networks::lacks_any(manager, routers, &system).await?
     {
         bring_up_service(context, &connector, find(&connector), image.clone()).await?;
     }
@@ -116,26 +129,45 @@ async fn bring_up(
         services::remove(context, &found.name, &found.id).await?;
     }
     let mut listeners = Vec::new();
-    for listener in system.listeners.values() {
-        // A listener closes its port when it is replaced, so it keeps its image unless it changes.
-        let kept = find(listener).filter(|found| refresh != ImageRefresh::All && is_up_to_date(found, listener));
+    for (port, listener) in &system.listeners {
+        // A listener closes its port when it is replaced, so it stays as it is unless it must change.
+        let kept = find(listener).filter(|found| refresh != ImageRefresh::All && listener.is_met_by(found));
         let image = match kept.and_then(image_of).filter(|former| *former != image) {
             Some(former) => {
                 if refresh == ImageRefresh::Routers {
-                    note_former_image(context, listener);
+                    note_kept(context, listener, "its image");
                 }
                 image::provide(context, Some(former), false).await?
             }
             None => image.clone(),
         };
-        listeners.push(bring_up_service(context, listener, find(listener), image));
+        let is_of_other_kind = find(listener).is_some_and(|found| config_of(&found.spec) != config_of(&listener.spec));
+        if is_of_other_kind && kept.is_some() {
+            note_kept(context, listener, "its former configuration");
+            system
+                .configs
+                .retain(|config| Some(&config.name) != config_of(&listener.spec));
+        }
+        let is_optional = system.only_redirects && *port == ingress::redirects::PORT;
+        let listener = ServicePlan {
+            force: is_of_other_kind && kept.is_none(),
+            ..listener.with_variable("LISTENERS", &subnet)
+        };
+        listeners.push(async move {
+            match bring_up_service(context, &listener, find(&listener), image).await {
+                Err(error @ StepError::PortTaken { .. }) if is_optional => Ok(Some(error)),
+                outcome => outcome.map(|()| None),
+            }
+        });
     }
-    try_join_all(listeners).await?;
+    if let Some(error) = try_join_all(listeners).await?.into_iter().flatten().next() {
+        redirects::give_up(context, &mut system, &error).await?;
+    }
     let wanted: BTreeSet<&str> = system.services().map(|planned| planned.service.as_str()).collect();
     for service in running.iter().filter(|service| !wanted.contains(service.name.as_str())) {
         services::remove(context, &service.name, &service.id).await?;
     }
-    networks::remove_own_if_unused(context, system).await?;
+    networks::remove_own_if_unused(context, &system).await?;
     for config in manager.configs(&[&system_label()]).await? {
         if system.configs.iter().any(|wanted| wanted.name == config.name) {
             continue;
@@ -149,9 +181,14 @@ async fn bring_up(
     Ok(())
 }
 
-fn note_former_image(context: &StepContext, listener: &ServicePlan) {
+fn config_of(spec: &models::ServiceSpec) -> Option<&String> {
+    let container = spec.task_template.as_ref()?.container_spec.as_ref()?;
+    container.configs.as_ref()?.first()?.config_name.as_ref()
+}
+
+fn note_kept(context: &StepContext, listener: &ServicePlan, what: &str) {
     let message = format!(
-        "`{}` keeps its image, because a replacement closes its port for a moment (`hoist up --pull --force-recreate` replaces it)",
+        "`{}` keeps {what}, because a replacement closes its port for a moment (`hoist up --pull --force-recreate` replaces it)",
         listener.service
     );
     context.events.emit(Event::Note { message, place: None });
@@ -179,12 +216,6 @@ async fn create_config(manager: &Engine, config: &SystemConfig) -> Result<(), St
     Ok(())
 }
 
-/// Returns whether a service has the planned definition, apart from its image.
-fn is_up_to_date(running: &ObservedService, planned: &ServicePlan) -> bool {
-    let wanted = planned.spec.labels.as_ref();
-    running.labels.get(labels::CONFIG_HASH) == wanted.and_then(|own| own.get(labels::CONFIG_HASH))
-}
-
 /// Creates or updates a system service, and waits until it is up.
 pub(super) async fn bring_up_service(
     context: &StepContext,
@@ -198,7 +229,7 @@ pub(super) async fn bring_up_service(
     };
     match running {
         None => services::create(context, &planned).await,
-        Some(service) if is_up_to_date(service, &planned) && image_of(service) == planned.exact_image => {
+        Some(service) if !planned.force && planned.is_met_by(service) && image_of(service) == planned.exact_image => {
             converge::converge(context, &planned, &service.id, &BTreeSet::new()).await
         }
         Some(service) => services::update(context, &planned, &service.id).await,

@@ -175,7 +175,7 @@ fn routes(service: &ObservedService, hosts: &[&Host]) -> Vec<PublishedAddress> {
                     // A wildcard stands for one DNS label.
                     host: name.replace('*', "www"),
                     path: route.path.clone().unwrap_or_else(|| "/".to_owned()),
-                    tls: route.certificate.is_some(),
+                    tls: route.has_tls(),
                 }),
             };
             if route.hosts.is_empty() {

@@ -338,7 +338,7 @@ impl ObservedTask {
     /// Returns whether the task was created from the service's current definition. If not, the
     /// cluster has yet to replace it. Compares the definitions instead of versions or times,
     /// because a change of labels alone replaces no task.
-    fn is_of(&self, service: &ObservedService) -> bool {
+    pub fn is_of(&self, service: &ObservedService) -> bool {
         let (Some(own), Some(now)) = (self.spec.as_deref(), service.spec.task_template.as_ref()) else {
             return true;
         };

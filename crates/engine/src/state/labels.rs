@@ -43,6 +43,8 @@ pub const TASK: &str = "com.docker.swarm.task.id";
 pub const TASK_NAME: &str = "com.docker.swarm.task.name";
 /// On a replica's container: the id of its service. The engine sets it.
 pub const TASK_SERVICE: &str = "com.docker.swarm.service.id";
+/// On a replica's container: the name of its service in the cluster. The engine sets it.
+pub const TASK_SERVICE_NAME: &str = "com.docker.swarm.service.name";
 /// The image's name in the Compose file, which `docker stack services` reads.
 pub const STACK_IMAGE: &str = "com.docker.stack.image";
 
@@ -131,6 +133,10 @@ pub const SYSTEM: &str = "dev.hoist.system";
 pub const SYSTEM_INGRESS: &str = "ingress";
 /// The value of [`SYSTEM`] on all parts of the registry mirror.
 pub const SYSTEM_REGISTRY_MIRROR: &str = "registry-mirror";
+/// The value of [`SYSTEM`] on the controller and on the configs with its state.
+pub const SYSTEM_CONTROLLER: &str = "controller";
+/// On a secret or config of `tls: auto`: its description, as [`acme`](crate::acme) defines it.
+pub const ACME: &str = "dev.hoist.acme";
 /// On a config or secret: keyed digest of its content.
 pub const CONTENT_DIGEST: &str = "dev.hoist.content";
 /// On a service that replaced another one: the other service's name in the Compose file.

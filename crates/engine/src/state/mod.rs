@@ -1,5 +1,7 @@
 //! Observes projects and clusters: queries all engines and returns their state as plain data.
 
+pub mod acme;
+pub mod audit;
 mod bind_source;
 pub mod labels;
 pub mod observation;

@@ -139,6 +139,10 @@ pub struct ObservedIngress {
     pub unused_configs: Vec<String>,
     /// Ports that other services publish.
     pub published: Vec<ServicePort>,
+    /// The controller. [`Self::tasks`] has its tasks too.
+    pub controller: Option<ObservedService>,
+    /// The certificates of `tls: auto`.
+    pub acme: super::acme::Store,
 }
 
 /// A port that a Swarm service publishes.

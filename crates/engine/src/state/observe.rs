@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join;
 
+use super::acme::Store;
 use super::labels;
 use super::observation::{
     Cluster, Observation, ObservedContainer, ObservedImage, ObservedIngress, ObservedNetwork, ObservedNode,
@@ -237,13 +238,12 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let revision_filter = [revision.as_str()];
     let system_filter = [labels::SYSTEM];
     let ingress = format!("{}={}", labels::SYSTEM, labels::SYSTEM_INGRESS);
-    let ingress_filter = [ingress.as_str()];
     let ((id, address_ranges, subnet_size), nodes, tasks, configs, secrets, stored, all, system) = tokio::try_join!(
         manager.cluster_id_and_ranges(),
         manager.nodes(),
         manager.tasks(&filter),
         manager.configs(&filter),
-        manager.secrets(&[labels::PROJECT]),
+        manager.secrets(&[]),
         try_join(
             manager.versioned_configs(&revision_filter),
             manager.data_records(Some(project))
@@ -254,7 +254,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
             let networks = manager.cluster_networks(&services).await?;
             Ok((services, networks))
         },
-        try_join(manager.tasks(&system_filter), manager.configs(&ingress_filter)),
+        try_join(manager.tasks(&system_filter), manager.versioned_configs(&system_filter)),
     )?;
     let ((all_services, networks), (revisions, data_records)) = (all, stored);
     let (services, other_services) =
@@ -262,7 +262,10 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let number = |config: &&VersionedConfig| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok();
     let last_revision = revisions.iter().max_by_key(number).cloned();
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
-    let (mut system_tasks, ingress_configs) = system;
+    let (mut system_tasks, system_configs) = system;
+    let acme = Store::of(&secrets, &system_configs);
+    let mut ingress_configs = Vec::from_iter(system_configs.into_iter().map(VersionedConfig::into_object));
+    ingress_configs.retain(|config| inherited_labels::holds(&config.labels, &ingress));
     let of_mirror = all_services.iter().filter(|service| {
         service.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_REGISTRY_MIRROR)
     });
@@ -285,37 +288,47 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         last_revision,
         data_records,
         ingress: ObservedIngress {
-            secrets,
+            secrets: secrets
+                .into_iter()
+                .filter(|secret| secret.labels.contains_key(labels::PROJECT))
+                .collect(),
+            acme,
             unused_configs: unused_configs(ingress_configs, &all_services),
-            ..ingress_among(all_services, system_tasks)
+            ..ObservedIngress::among(all_services, system_tasks)
         },
     })
 }
 
-/// Selects the cluster's services that affect its ingress.
-fn ingress_among(services: Vec<ObservedService>, tasks: Vec<ObservedTask>) -> ObservedIngress {
-    let mut ingress = ObservedIngress {
-        tasks,
-        ..ObservedIngress::default()
-    };
-    for service in services {
-        if service.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_INGRESS) {
-            ingress.system.push(service);
-            continue;
+impl ObservedIngress {
+    /// Selects the cluster's services that affect its ingress.
+    pub fn among(services: Vec<ObservedService>, tasks: Vec<ObservedTask>) -> ObservedIngress {
+        let mut ingress = ObservedIngress {
+            tasks,
+            ..ObservedIngress::default()
+        };
+        for service in services {
+            if service.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_INGRESS) {
+                ingress.system.push(service);
+                continue;
+            }
+            if service.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_CONTROLLER) {
+                ingress.controller = Some(service);
+                continue;
+            }
+            let endpoint = service.spec.endpoint_spec.as_ref();
+            let ports = endpoint
+                .and_then(|endpoint| endpoint.ports.as_ref())
+                .into_iter()
+                .flatten();
+            ingress
+                .published
+                .extend(ports.filter_map(|port| published_port(&service.name, port)));
+            if service.labels.contains_key(labels::INGRESS) {
+                ingress.services.push(service);
+            }
         }
-        let endpoint = service.spec.endpoint_spec.as_ref();
-        let ports = endpoint
-            .and_then(|endpoint| endpoint.ports.as_ref())
-            .into_iter()
-            .flatten();
         ingress
-            .published
-            .extend(ports.filter_map(|port| published_port(&service.name, port)));
-        if service.labels.contains_key(labels::INGRESS) {
-            ingress.services.push(service);
-        }
     }
-    ingress
 }
 
 fn unused_configs(configs: Vec<ObservedObject>, services: &[ObservedService]) -> Vec<String> {

@@ -18,6 +18,18 @@ const ROUTE: &[FieldRule] = &[
     value("health", "health"),
     value("drain", "drain"),
     content("certificate"),
+    value("automatic_tls", "tls.auto"),
+    value("issuer", "acme"),
+    value("users", "basic_auth"),
+    value("controller_image", "controller_image"),
+    value("grpc", "grpc"),
+    value("redirect_from", "redirect_from"),
+    value("hsts", "hsts"),
+    value("allow", "allow"),
+    value("strip_path", "strip_path"),
+    value("access_log", "access_log"),
+    value("trusted_proxies", "trusted_proxies"),
+    value("proxy_protocol", "proxy_protocol"),
 ];
 
 /// Returns the differences between the routes of a running service and the planned ones. Both
@@ -34,7 +46,7 @@ pub(crate) fn differences<'a>(
     };
     let read = |label: Option<&String>| {
         let routes: Value = label
-            .and_then(|label| serde_json::from_str(label).ok())
+            .and_then(|label| crate::ingress::parse_label(label).ok())
             .unwrap_or_default();
         Attributes::of(&json!({"routes": routes}), RULES, consequence)
     };

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::error::IngressError;
+use super::options::{RouteOptions, SecretKind, is_default};
+use super::redirects;
 use hoist_compose::model::{IngressProtocol, IngressRoute, Project, Service};
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{labels, models};
@@ -52,6 +55,8 @@ pub struct ClaimedRoute {
     /// Name of the secret with the certificate, its chain and its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<String>,
+    #[serde(flatten)]
+    pub options: RouteOptions,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -87,14 +92,60 @@ impl Claim {
         self.project == other.project && replaces
     }
 
-    /// Returns the value of the service's label.
+    /// Returns the value of the service's label: in format 1 the list of routes. Options need format
+    /// 2, which earlier versions of Hoist cannot read. They would serve a route without its guards.
     pub fn label(&self) -> String {
-        // Routes consist of strings, numbers and lists, so serialization cannot fail.
-        serde_json::to_string(&self.routes).unwrap_or_default()
+        match self.routes.iter().all(|route| is_default(&route.options)) {
+            true => json!(self.routes).to_string(),
+            false => json!({"format": 2, "routes": self.routes}).to_string(),
+        }
     }
 }
 
+/// Returns the list of routes in a label of either format.
+pub(crate) fn parse_label(label: &str) -> serde_json::Result<Value> {
+    let mut whole: Value = serde_json::from_str(label)?;
+    Ok(if whole["format"] == 2 {
+        whole["routes"].take()
+    } else {
+        whole
+    })
+}
+
 impl ClaimedRoute {
+    /// Returns whether clients connect with TLS.
+    pub fn has_tls(&self) -> bool {
+        self.certificate.is_some() || self.options.automatic_tls
+    }
+
+    /// Returns whether this is an HTTP route with TLS.
+    pub fn is_https(&self) -> bool {
+        self.protocol == RouteProtocol::Http && self.has_tls()
+    }
+
+    /// Returns the host names, and then those that redirect to them.
+    pub fn names(&self) -> impl Iterator<Item = &String> {
+        self.hosts.iter().chain(&self.options.redirect_from)
+    }
+
+    /// Returns the ports of the hosts without which the route does not work. A CA asks on port 80.
+    pub fn required_ports(&self) -> impl Iterator<Item = u16> + use<> {
+        std::iter::once(self.listen).chain(self.options.issuer.as_ref().map(|_| redirects::PORT))
+    }
+
+    /// Returns the names of the project's secrets that the route uses.
+    pub fn secrets(&self) -> impl Iterator<Item = (SecretKind, &String)> {
+        let all = [
+            (SecretKind::Certificate, self.certificate.as_ref()),
+            (SecretKind::Users, self.options.users.as_ref()),
+            (
+                SecretKind::Roots,
+                self.options.issuer.as_ref().and_then(|issuer| issuer.ca.as_ref()),
+            ),
+        ];
+        all.into_iter().filter_map(|(kind, name)| Some((kind, name?)))
+    }
+
     /// Returns the routes in the labels of a specification. Routes that cannot be read or are not
     /// allowed count as none, as they do for the routers.
     pub fn of_spec(spec: &models::ServiceSpec) -> Vec<ClaimedRoute> {
@@ -115,10 +166,10 @@ impl ClaimedRoute {
     /// Returns the URL of the route for a host name or address:
     /// `https://shop.example.org:8443/cart`.
     pub fn url(&self, host: &str) -> String {
-        let (scheme, usual) = match (self.protocol, &self.certificate) {
+        let (scheme, usual) = match (self.protocol, self.has_tls()) {
             (RouteProtocol::Tcp, _) => ("tcp", 0),
-            (RouteProtocol::Http, Some(_)) => ("https", 443),
-            (RouteProtocol::Http, None) => ("http", 80),
+            (RouteProtocol::Http, true) => ("https", 443),
+            (RouteProtocol::Http, false) => ("http", 80),
         };
         let host = match host.contains(':') && !host.starts_with('[') {
             true => format!("[{host}]"),
@@ -171,6 +222,10 @@ fn of_route(
     digest: &impl Fn(&str) -> Option<String>,
 ) -> ClaimedRoute {
     let path = route.path.as_deref().map(|path| path.trim_end_matches('/'));
+    let secret = |kind: SecretKind| {
+        let digest = digest(&kind.key(&service.name, index)).unwrap_or_default();
+        certificate_name(&project.name, &service.name, index, &digest)
+    };
     ClaimedRoute {
         port: route.port,
         listen: route.listen,
@@ -183,10 +238,8 @@ fn of_route(
         sticky: route.sticky,
         health: route.health.clone(),
         drain: route.drain.map(|drain| drain.as_secs()),
-        certificate: route.tls.as_ref().map(|_| {
-            let digest = digest(&certificate_key(&service.name, index)).unwrap_or_default();
-            certificate_name(&project.name, &service.name, index, &digest)
-        }),
+        certificate: route.tls.as_ref().map(|_| secret(SecretKind::Certificate)),
+        options: RouteOptions::of(project, route, secret),
     }
 }
 
@@ -202,10 +255,12 @@ pub fn claims(services: &[ObservedService]) -> Result<Vec<Claim>, IngressError> 
         let Some(label) = service.labels.get(labels::INGRESS) else {
             continue;
         };
-        let routes = serde_json::from_str(label).map_err(|error| IngressError::Unreadable {
-            service: service.name.clone(),
-            reason: error.to_string(),
-        })?;
+        let routes = parse_label(label)
+            .and_then(serde_json::from_value)
+            .map_err(|error| IngressError::Unreadable {
+                service: service.name.clone(),
+                reason: error.to_string(),
+            })?;
         all.push(Claim {
             project: service.labels.get(labels::PROJECT).cloned().unwrap_or_default(),
             service: service.labels.get(labels::SERVICE).unwrap_or(&service.name).clone(),
@@ -221,7 +276,7 @@ pub fn claims(services: &[ObservedService]) -> Result<Vec<Claim>, IngressError> 
     Ok(all)
 }
 
-/// Returns the names of the secrets with the certificates of running services, by their key.
+/// Returns the names of the secrets that the routes of running services use, by their key.
 pub fn certificates_in_use(services: &[ObservedService]) -> BTreeMap<String, String> {
     let valid = services
         .iter()
@@ -229,16 +284,19 @@ pub fn certificates_in_use(services: &[ObservedService]) -> BTreeMap<String, Str
     let mut all = BTreeMap::new();
     for claim in valid.flatten() {
         for (index, route) in claim.routes.into_iter().enumerate() {
-            all.extend((route.certificate).map(|name| (certificate_key(&claim.service, index), name)));
+            all.extend(
+                route
+                    .secrets()
+                    .map(|(kind, name)| (kind.key(&claim.service, index), name.clone())),
+            );
         }
     }
     all
 }
 
-/// Returns the key of a route's certificate among the project's secrets. The slash prevents
-/// collisions, because secrets in a Compose file cannot have one in their names.
+/// Returns the key of a route's certificate among the project's secrets.
 pub fn certificate_key(service: &str, index: usize) -> String {
-    format!("{service}/x-ingress/{index}")
+    SecretKind::Certificate.key(service, index)
 }
 
 /// Returns the name of the secret in the cluster. Swarm allows 64 characters.

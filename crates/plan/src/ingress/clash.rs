@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 use super::error::IngressError;
+use super::redirects;
 
 /// Returns all conflicts, in the order of `claims`.
 pub(super) fn clashes(claims: &[Claim]) -> Vec<IngressError> {
@@ -29,9 +30,8 @@ pub(super) fn clashes(claims: &[Claim]) -> Vec<IngressError> {
             }
             Some(_) => {}
         }
-        let any = [String::new()];
-        let hosts = if route.hosts.is_empty() { &any[..] } else { &route.hosts };
-        for host in hosts {
+        let any = route.hosts.is_empty().then(String::new);
+        for host in route.names().chain(&any) {
             let key = (route.listen, host.clone(), route.path.clone().unwrap_or_default());
             match taken.get(&key) {
                 None => drop(taken.insert(key, claim)),
@@ -45,6 +45,16 @@ pub(super) fn clashes(claims: &[Claim]) -> Vec<IngressError> {
             }
         }
     }
+    let orders = |claim: &&Claim| claim.routes.iter().any(|route| route.options.issuer.is_some());
+    if let Some((first, by)) = kinds.get(&redirects::PORT).filter(|(kind, _)| *kind != "HTTP") {
+        errors.extend(claims.iter().filter(orders).map(|claim| IngressError::Mixed {
+            port: redirects::PORT,
+            first,
+            one: named(by),
+            second: "HTTP, which `tls: auto` needs,",
+            other: named(claim),
+        }));
+    }
     errors
 }
 
@@ -53,7 +63,7 @@ pub(super) fn named(claim: &Claim) -> String {
 }
 
 fn kind(route: &ClaimedRoute) -> &'static str {
-    match (route.protocol, route.certificate.is_some()) {
+    match (route.protocol, route.has_tls()) {
         (RouteProtocol::Http, false) => "HTTP",
         (RouteProtocol::Http, true) => "HTTP with TLS",
         (RouteProtocol::Tcp, false) => "TCP",

@@ -3,17 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::claims::Claim;
-use super::clash;
 use super::error::IngressError;
 use super::networks::{self, network_of};
 use super::system::{System, system};
 use super::validate::{self, valid_claims};
+use super::{clash, notes, redirects};
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::{RunningService, is_orphan};
-use crate::{Action, PlanError};
+use crate::{Action, PlanError, controller};
 use hoist_compose::model::{Protocol, Service};
+use hoist_engine::Observation;
 use hoist_engine::observation::{Cluster, ObservedIngress, ObservedService, TaskState};
-use hoist_engine::{Observation, labels};
 
 /// The planned change of the ingress. When the step runs, it derives the configuration from the
 /// claims at that time.
@@ -27,6 +27,10 @@ pub struct IngressPlan {
     /// Services that are removed after this step, by their names in the cluster.
     pub leaving: BTreeSet<String>,
     pub refresh: ImageRefresh,
+    /// Whether the step creates the controller from the program of this installation.
+    pub needs_program: bool,
+    /// The interruptions to announce before the change.
+    pub outages: Vec<String>,
 }
 
 /// The services that get the latest HAProxy image.
@@ -51,7 +55,15 @@ pub enum IngressChange {
 pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), Vec<PlanError>> {
     let observed = builder.observed();
     let mut own = builder.claims().values().flatten();
-    let valid = networks::check(builder.project()).and_then(|()| own.try_for_each(validate::check));
+    let applies_file = builder.intent().up().is_some() && !builder.intent().keeps_definitions();
+    let check = |claim| {
+        validate::check(claim).and(if applies_file {
+            validate::check_paths(claim)
+        } else {
+            Ok(())
+        })
+    };
+    let valid = networks::check(builder.project()).and_then(|()| own.try_for_each(check));
     let outcome = valid.map_err(|error| vec![error]).and_then(|()| {
         let mut claims = after(builder);
         claims.retain(|claim| !claim.leaves);
@@ -101,33 +113,48 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
     }
     let claims = after(builder);
     // `check` has already reported conflicts.
-    let Ok(wanted) = system(&claims, cluster.nodes.len()) else {
+    let Ok(mut wanted) = system(&claims, cluster.nodes.len()) else {
         return;
     };
+    if taken_ports(ingress, builder).contains_key(&redirects::PORT) {
+        wanted.iter_mut().for_each(System::drop_redirects);
+    }
     let refresh = refresh(builder);
     let requested =
         (refresh != ImageRefresh::None).then(|| (IngressChange::Change, "latest image requested".to_owned()));
     let changed_before = builder
         .settles_ingress()
         .then(|| (IngressChange::Change, "routes changed".to_owned()));
-    let Some((change, reason)) = difference(wanted.as_ref(), ingress, cluster)
+    let Some((change, reason)) = difference(wanted.as_ref(), &claims, ingress, cluster)
         .or(changed_before)
         .or(requested)
     else {
         return;
     };
+    if let Some(wanted) = &wanted {
+        for note in notes::of_connections(wanted, ingress, refresh != ImageRefresh::None) {
+            builder.note(note, None);
+        }
+        notes::of_https(builder, &claims, wanted);
+    }
+    let controller = controller::service(&claims, &cluster.nodes);
     let routes = claims
         .iter()
         .filter(|claim| claim.project == builder.project().name)
         .flat_map(|claim| claim.routes.iter().map(move |route| described(claim, route)))
         .collect();
     let ingress = IngressPlan {
+        outages: wanted
+            .iter()
+            .flat_map(|wanted| notes::outages(wanted, &claims, ingress))
+            .collect(),
         change,
         ports: wanted
             .map(|system| system.listeners.keys().copied().collect())
             .unwrap_or_default(),
         routes,
         refresh,
+        needs_program: ingress.controller.is_none() && controller.is_some_and(|own| own.exact_image.is_none()),
         leaving: claims
             .iter()
             .filter(|claim| claim.leaves)
@@ -172,14 +199,64 @@ pub(crate) fn connect_routers_first(builder: &mut PlanBuilder<'_>) {
     builder.before_all_services(step);
 }
 
+/// Adds a step that ends the redirects before a service of the file publishes their port.
+pub(crate) fn release_port(builder: &mut PlanBuilder<'_>) {
+    let (observed, listener) = (builder.observed(), format!("{}-{}", super::NAME, redirects::PORT));
+    let is_held = observed.ingress.system.iter().any(|found| found.name == listener);
+    if let Some(service) = redirects::publisher_in(builder.project()).filter(|_| is_held)
+        && let Some((ingress, ..)) = of_running(&BTreeSet::new(), observed, true)
+        && !ingress.ports.contains(&redirects::PORT)
+    {
+        builder.note(
+            format!("`http://` no longer redirects to HTTPS: service `{service}` gets port 80"),
+            None,
+        );
+        let step = builder.push(Action::SettleIngress { ingress }, Vec::new(), "releases port 80");
+        builder.before_all_services(step);
+    }
+}
+
 /// Returns the change of the ingress when services are removed. `gone`: their names in the cluster.
-pub(crate) fn settle_without(gone: &BTreeSet<&str>, observed: &Observation) -> Option<(IngressPlan, String)> {
+fn settle_without(gone: &BTreeSet<&str>, observed: &Observation) -> Option<(IngressPlan, String)> {
+    settle_with_notes(gone, observed).map(|(plan, reason, _)| (plan, reason))
+}
+
+/// Does the same as [`settle_without`], and also returns the notes about the change.
+pub(crate) fn settle_with_notes(
+    gone: &BTreeSet<&str>,
+    observed: &Observation,
+) -> Option<(IngressPlan, String, Vec<String>)> {
+    let publisher = redirects::publisher(&observed.ingress);
+    of_running(
+        gone,
+        observed,
+        publisher.is_some_and(|name| !gone.contains(name.as_str())),
+    )
+}
+
+fn of_running(
+    gone: &BTreeSet<&str>,
+    observed: &Observation,
+    drops_redirects: bool,
+) -> Option<(IngressPlan, String, Vec<String>)> {
     let cluster = observed.cluster.as_ref()?;
     let (mut rest, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
     rest.retain(|claim| !gone.contains(claim.name.as_str()));
-    let wanted = system(&rest, cluster.nodes.len()).ok()?;
-    let (change, reason) = difference(wanted.as_ref(), &observed.ingress, cluster)?;
+    let mut wanted = system(&rest, cluster.nodes.len()).ok()?;
+    if drops_redirects {
+        wanted.iter_mut().for_each(System::drop_redirects);
+    }
+    let (change, reason) = difference(wanted.as_ref(), &rest, &observed.ingress, cluster)?;
+    let notes = Vec::from_iter(
+        wanted
+            .iter()
+            .flat_map(|wanted| notes::of_connections(wanted, &observed.ingress, false)),
+    );
     let plan = IngressPlan {
+        outages: wanted
+            .iter()
+            .flat_map(|wanted| notes::outages(wanted, &rest, &observed.ingress))
+            .collect(),
         change,
         ports: wanted
             .map(|system| system.listeners.keys().copied().collect())
@@ -187,8 +264,9 @@ pub(crate) fn settle_without(gone: &BTreeSet<&str>, observed: &Observation) -> O
         routes: Vec::new(),
         refresh: ImageRefresh::None,
         leaving: BTreeSet::new(),
+        needs_program: false,
     };
-    Some((plan, reason))
+    Some((plan, reason, notes))
 }
 
 /// Returns whether the ingress differs from the routes of the existing services.
@@ -209,7 +287,9 @@ pub fn repair(observed: &Observation) -> Option<crate::Step> {
 /// Returns the names of the secrets that routes use after the plan has been carried out.
 pub(crate) fn certificates(builder: &PlanBuilder<'_>) -> BTreeSet<String> {
     let routes = after(builder).into_iter().flat_map(|claim| claim.routes);
-    routes.filter_map(|route| route.certificate).collect()
+    routes
+        .flat_map(|route| Vec::from_iter(route.secrets().map(|(_, name)| name.clone())))
+        .collect()
 }
 
 /// Returns the claims after the current steps of the plan. Marks the claims of orphans that are
@@ -247,8 +327,8 @@ fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
     all.into_values().collect()
 }
 
-/// Returns an error for each claimed port that a service publishes itself.
-fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<'_>) -> Vec<IngressError> {
+/// Returns the services that publish TCP ports after the plan, by port.
+fn taken_ports(ingress: &ObservedIngress, builder: &PlanBuilder<'_>) -> BTreeMap<u16, String> {
     let project = builder.project();
     let own = |service: &Service| crate::swarm::service_spec::name(&project.name, &service.name);
     let tcp = ingress.published.iter().filter(|port| port.protocol == "tcp");
@@ -261,6 +341,13 @@ fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<
             }
         }
     }
+    taken
+}
+
+/// Returns an error for each claimed port that a service publishes itself.
+fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<'_>) -> Vec<IngressError> {
+    let (project, taken) = (builder.project(), taken_ports(ingress, builder));
+    let own = |service: &Service| crate::swarm::service_spec::name(&project.name, &service.name);
     let routes = claims
         .iter()
         .flat_map(|claim| claim.routes.iter().map(move |route| (claim, route)));
@@ -268,12 +355,12 @@ fn published(claims: &[Claim], ingress: &ObservedIngress, builder: &PlanBuilder<
     let own_by = |by: &String| project.services.values().any(|service| own(service) == *by);
     let concerns = |claim: &Claim, by: &String| claim.project == project.name || own_by(by);
     routes
-        .filter(|(claim, route)| taken.get(&route.listen).is_some_and(|by| concerns(claim, by)))
         .filter_map(|(claim, route)| {
-            Some(IngressError::PortPublished {
-                port: route.listen,
-                service: claim.name.clone(),
-                by: taken.get(&route.listen)?.clone(),
+            let holder = |port| Some((port, taken.get(&port).filter(|by| concerns(claim, by))?.clone()));
+            let ((port, by), service) = (route.required_ports().find_map(holder)?, claim.name.clone());
+            Some(match port == route.listen {
+                true => IngressError::PortPublished { port, service, by },
+                false => IngressError::ChallengePort { service, by },
             })
         })
         .collect()
@@ -295,31 +382,33 @@ fn described(claim: &Claim, route: &super::ClaimedRoute) -> String {
 /// Returns the required change and its reason. `None` if the ingress is up to date.
 fn difference(
     wanted: Option<&System>,
+    claims: &[Claim],
     ingress: &ObservedIngress,
     cluster: &Cluster,
 ) -> Option<(IngressChange, String)> {
     let Some(wanted) = wanted else {
-        let gone = ingress.system.is_empty() && ingress.unused_configs.is_empty();
+        let gone = ingress.system.is_empty() && ingress.unused_configs.is_empty() && ingress.controller.is_none();
         return (!gone).then(|| (IngressChange::Remove, "no routes left".to_owned()));
     };
     if ingress.system.is_empty() {
         return Some((IngressChange::Create, "new".to_owned()));
     }
-    let hash = |labels: Option<&String>| labels.cloned();
-    let wanted_services: Vec<_> = wanted.services().collect();
-    let same = wanted_services.len() == ingress.system.len()
-        && wanted_services.iter().all(|planned| {
-            let labels = planned.spec.labels.as_ref();
-            ingress.system.iter().any(|running| {
-                running.name == planned.service
-                    && hash(running.labels.get(labels::CONFIG_HASH))
-                        == hash(labels.and_then(|labels| labels.get(labels::CONFIG_HASH)))
-            })
-        });
+    let mut wanted = wanted.clone();
+    let is_taken = wanted.only_redirects && ingress.unused_configs.iter().any(|name| name == redirects::PORT_TAKEN);
+    if is_taken {
+        wanted.drop_redirects();
+    }
+    let same = wanted.services().count() == ingress.system.len()
+        && wanted
+            .services()
+            .all(|planned| ingress.system.iter().any(|running| planned.is_met_by(running)));
     if !same {
         return Some((IngressChange::Change, "routes changed".to_owned()));
     }
-    if !ingress.unused_configs.is_empty() {
+    if let Some(reason) = controller::difference(controller::service(claims, &cluster.nodes).as_ref(), ingress) {
+        return Some((IngressChange::Change, reason.to_owned()));
+    }
+    if ingress.unused_configs.len() > usize::from(is_taken) {
         return Some((IngressChange::Change, "its last change is not complete".to_owned()));
     }
     let hosts = cluster.nodes.iter().filter(|node| node.ready && node.active).count();

@@ -43,6 +43,15 @@ pub enum IngressError {
     /// A service on such a network could reach the routed services of another project.
     #[error("network `{key}`: the name `{name}` is reserved for the ingress")]
     ReservedNetwork { key: String, name: String },
+    /// Paths are prefixes.
+    #[error("service `{service}`: `path: {path}` matches no request, because `*` is no wildcard there")]
+    PathPattern { service: String, path: String },
+    /// The CA asks for its token on port 80.
+    #[error("`tls: auto` of service `{service}` needs host port 80, but service `{by}` publishes it")]
+    ChallengePort { service: String, by: String },
+    /// The image of the controller cannot be made.
+    #[error("`tls: auto` needs the program `hoist-controller` for {platform}, and this installation of Hoist has none")]
+    NoController { platform: String },
 }
 
 impl IngressError {
@@ -52,9 +61,12 @@ impl IngressError {
             IngressError::PortPublished { service, .. }
             | IngressError::Successor { new: service, .. }
             | IngressError::NoPool { service }
+            | IngressError::PathPattern { service, .. }
+            | IngressError::ChallengePort { service, .. }
             | IngressError::Containers { service, .. } => Some(service),
             IngressError::Clash { .. }
             | IngressError::Mixed { .. }
+            | IngressError::NoController { .. }
             | IngressError::Unreadable { .. }
             | IngressError::Invalid { .. }
             | IngressError::ReservedNetwork { .. } => None,
@@ -88,6 +100,18 @@ impl IngressError {
             IngressError::Containers { .. } => "publish the port with `ports` instead".into(),
             IngressError::Invalid { .. } => {
                 "correct `x-ingress` of the service and run `hoist up`, or remove the service".into()
+            }
+            IngressError::PathPattern { path, .. } => {
+                let prefix = path.split('*').next().unwrap_or_default().trim_matches('/');
+                format!("write `/{prefix}`, which also matches every path below it")
+            }
+            IngressError::ChallengePort { by, .. } => {
+                format!("give `{by}` a route in `x-ingress` instead of `ports`, or use your own certificate")
+            }
+            IngressError::NoController { .. } => {
+                "install Hoist from a release archive, which has the program for amd64 and arm64, or set \
+                 `x-pool.controller.image` to an image with `hoist-controller` on its `PATH`"
+                    .into()
             }
             IngressError::ReservedNetwork { .. } => "use a network with another name".into(),
             IngressError::Unreadable { .. } => {

@@ -47,7 +47,7 @@ impl ClaimedRoute {
             .hosts
             .first()
             .map_or(NAME.to_owned(), |host| host.replace('*', NAME));
-        let is_plain = self.protocol == RouteProtocol::Http && self.certificate.is_none();
+        let is_plain = self.protocol == RouteProtocol::Http && !self.has_tls() && !self.options.grpc;
         Question {
             address: format!("tasks.{NAME}-{}", self.listen),
             port: self.listen,

@@ -4,19 +4,28 @@
 //! Sorts the rules as HAProxy needs them. Every value that a template prints passes through
 //! [`word`], so no value can add a word or a line.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, syntax::SyntaxConfig};
 
-use super::NAME;
 use super::claims::{Claim, ClaimedRoute, RouteProtocol};
+use super::{NAME, automatic, redirects};
 
 /// The healthcheck script of the ingress containers. Avoid changing its text: Swarm would replace
 /// the listeners of existing pools, which briefly closes their ports.
 pub(super) const READY: &str = include_str!("../../../../provision/ingress/ready.sh");
 
-const TEMPLATES: [(&str, &str); 4] = [
+const TEMPLATES: [(&str, &str); 6] = [
+    (
+        "forwarded.cfg",
+        include_str!("../../../../provision/ingress/forwarded.cfg.j2"),
+    ),
+    (
+        "options.cfg",
+        include_str!("../../../../provision/ingress/options.cfg.j2"),
+    ),
     (
         "resolvers.cfg",
         include_str!("../../../../provision/ingress/resolvers.cfg.j2"),
@@ -68,6 +77,8 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
         .filter(|(claim, _, route)| !has_successor_with_route(claims, claim, route))
         .collect();
     let mut listens: Vec<u16> = routes.iter().map(|(_, _, route)| route.listen).collect();
+    let has_redirects = redirects::are_possible(claims);
+    listens.extend(has_redirects.then_some(redirects::PORT));
     listens.sort_unstable();
     listens.dedup();
     let listeners: Vec<Value> = listens
@@ -80,12 +91,28 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
             let mut certificates: Vec<String> = here().filter_map(|(_, _, route)| route.certificate.clone()).collect();
             certificates.sort();
             certificates.dedup();
-            let mut rules: Vec<RoutingRule> = here()
-                .flat_map(|(claim, index, route)| rules(claim, *index, route))
-                .collect();
+            let redirects = has_redirects && *port == redirects::PORT;
+            let redirected = routes.iter().filter(|(_, _, route)| redirects && route.is_https());
+            let served = here().chain(redirected);
+            let mut rules = Vec::from_iter(
+                served
+                    .clone()
+                    .flat_map(|(claim, index, route)| rules(claim, *index, route, *port)),
+            );
             rules.sort();
-            let rules: Vec<Value> = rules.iter().map(RoutingRule::value).collect();
-            context! { port, protocol => protocol.as_str(), certificates, routes => rules }
+            let names = automatic::names(claims)
+                .into_iter()
+                .filter(|(_, issuer)| redirects && issuer.is_some());
+            context! {
+                port,
+                protocol => protocol.as_str(),
+                tls => here().any(|(_, _, route)| route.has_tls()),
+                certificates,
+                automatic => here().any(|(_, _, route)| route.options.automatic_tls),
+                challenged => Vec::from_iter(names.map(|(name, _)| name.clone())),
+                logs => served.clone().any(|(_, _, route)| route.options.access_log),
+                routes => Vec::from_iter(rules.iter().map(RoutingRule::value)),
+            }
         })
         .collect();
     let backends: Vec<Value> = routes
@@ -96,6 +123,8 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
                 service => claim.name.as_str(),
                 port => route.port,
                 protocol => route.protocol.as_str(),
+                grpc => route.options.grpc,
+                options => options(claim, route),
                 sticky => route.sticky,
                 health => route.health.as_deref(),
                 health_host => health_host(route),
@@ -107,13 +136,41 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
         .collect();
     render(
         "router.cfg",
-        context! { monitor => monitor(&listens), listeners, backends },
+        context! { monitor => monitor(&listens), listeners, backends, trusted => proxies(claims, |_| true) },
     )
 }
 
+fn options(claim: &Claim, route: &ClaimedRoute) -> Value {
+    let options = &route.options;
+    let guards_a_path =
+        |one: &ClaimedRoute| one.path.is_some() && (one.options.users.is_some() || !one.options.allow.is_empty());
+    let usual_port = if route.has_tls() { 443 } else { 80 };
+    context! {
+        plain_paths => route.protocol == RouteProtocol::Http && claim.routes.iter().any(guards_a_path),
+        access_log => options.access_log,
+        allow => options.allow.clone(),
+        redirect_from => options.redirect_from.clone(),
+        name => route.hosts.first().map(String::as_str),
+        https => route.is_https(),
+        port => (route.listen != usual_port).then_some(route.listen),
+        hsts => options.hsts,
+        users => options.users.as_deref(),
+        stripped => route.path.as_ref().filter(|_| options.strip_path).map(String::len),
+    }
+}
+
+/// Returns the trusted proxies of the selected routes. Projects share the ports, so they apply to all.
+fn proxies(claims: &[Claim], is_selected: impl Fn(&&ClaimedRoute) -> bool) -> Vec<String> {
+    let routes = claims.iter().flat_map(|claim| &claim.routes).filter(is_selected);
+    Vec::from_iter(BTreeSet::from_iter(
+        routes.flat_map(|route| route.options.trusted_proxies.clone()),
+    ))
+}
+
 /// Renders the configuration of the listener for a port.
-pub(super) fn listener(port: u16) -> String {
-    let values = context! { monitor => monitor(&[port]), port, routers => NAME, slots => ROUTERS_OF_A_LISTENER };
+pub(super) fn listener(port: u16, https: bool, claims: &[Claim]) -> String {
+    let balancers = proxies(claims, |route| route.options.proxy_protocol);
+    let values = context! { monitor => monitor(&[port]), port, routers => NAME, slots => ROUTERS_OF_A_LISTENER, https, balancers };
     render("listener.cfg", values)
 }
 
@@ -142,7 +199,7 @@ fn also_serving<'a>(
 fn others(claims: &[Claim], claim: &Claim, route: &ClaimedRoute, nodes: u64) -> Vec<Value> {
     let others = also_serving(claims, claim, route).map(|(other, route)| {
         let slots = slots(other.replicas.unwrap_or(nodes));
-        context! { service => other.name.as_str(), port => route.port, slots }
+        context! { service => other.name.as_str(), port => route.port, grpc => route.options.grpc, slots }
     });
     others.collect()
 }
@@ -179,18 +236,24 @@ pub(super) fn health_host(route: &ClaimedRoute) -> &str {
 /// rule first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RoutingRule<'a> {
+    /// A route of the port itself wins over every redirect.
+    redirects: bool,
     /// 0 for a host name, 1 for a pattern, 2 for any host.
     width: u8,
     /// Longer ones come first.
     shortness: std::cmp::Reverse<usize>,
     host: &'a str,
     path: &'a str,
+    /// Of two redirects for the same requests, that to port 443 wins.
+    is_unusual: bool,
     backend: String,
 }
 
-fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute) -> Vec<RoutingRule<'a>> {
+fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute, port: u16) -> Vec<RoutingRule<'a>> {
     let path = route.path.as_deref().unwrap_or_default();
     let rule = |width: u8, host: &'a str| RoutingRule {
+        redirects: route.listen != port,
+        is_unusual: route.listen != 443,
         width,
         // Among patterns the longer one is more specific. Then the longer path comes first.
         shortness: std::cmp::Reverse(host.len() * 10_000 * usize::from(width == 1) + path.len()),
@@ -201,10 +264,7 @@ fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute) -> Vec<Routin
     match route.hosts.is_empty() {
         true => vec![rule(2, "")],
         false => {
-            let rules = route
-                .hosts
-                .iter()
-                .map(|host| rule(u8::from(host.starts_with("*.")), host));
+            let rules = route.names().map(|host| rule(u8::from(host.starts_with("*.")), host));
             rules.collect()
         }
     }

@@ -6,15 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
-use super::NAME;
 use super::claims::Claim;
 use super::clash::clashes;
 use super::error::IngressError;
 use super::networks::network_of;
 use super::render::{self, READY};
+use super::{NAME, automatic, redirects};
 use crate::engine_types::{nanoseconds, some_if_any};
 use crate::{Readiness, ServicePlan, digest};
-use hoist_engine::{ImageName, labels, models};
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{ImageName, acme, labels, models};
 
 /// Path of the configuration in a container of the ingress.
 const CONFIGURATION: &str = "/etc/hoist/haproxy.cfg";
@@ -26,6 +27,8 @@ const SYSCTLS: [(&str, &str); 2] = [
     ("net.ipv4.ip_unprivileged_port_start", "0"),
     ("net.ipv4.ip_forward", "0"),
 ];
+/// Swarm replaces this with the id of a replica's node.
+const NODE: &str = "{{.Node.ID}}";
 /// Minimum time for open requests and connections when a router stops.
 const LEAST_DRAIN: Duration = Duration::from_secs(30);
 
@@ -38,6 +41,8 @@ pub struct System {
     pub routers: ServicePlan,
     /// Ingress listeners by port.
     pub listeners: BTreeMap<u16, ServicePlan>,
+    /// Whether the listener of port 80 serves only [`redirects`].
+    pub only_redirects: bool,
 }
 
 /// A configuration, stored as a config in the cluster. The name contains a digest of the content.
@@ -47,14 +52,42 @@ pub struct SystemConfig {
     pub content: String,
 }
 
+impl ServicePlan {
+    /// Adds a variable whose value only the cluster knows. The digest of the definition stays.
+    pub fn with_variable(&self, name: &str, value: &str) -> ServicePlan {
+        let mut planned = self.clone();
+        let container = planned
+            .spec
+            .task_template
+            .get_or_insert_default()
+            .container_spec
+            .get_or_insert_default();
+        container.env.get_or_insert_default().push(format!("{name}={value}"));
+        planned
+    }
+
+    /// Returns whether a running system service has this definition, apart from its image.
+    pub fn is_met_by(&self, running: &ObservedService) -> bool {
+        let wanted = self.spec.labels.as_ref().and_then(|own| own.get(labels::CONFIG_HASH));
+        running.name == self.service && running.labels.get(labels::CONFIG_HASH) == wanted
+    }
+}
+
 impl System {
     /// Returns the routers' service, configured to accept connections only from `subnet`. That is
     /// the subnet of the listeners, which the cluster assigns.
     pub fn routers_behind(&self, subnet: &str) -> ServicePlan {
-        let mut routers = self.routers.clone();
-        let template = routers.spec.task_template.get_or_insert_default();
-        template.container_spec.get_or_insert_default().env = Some(vec![format!("LISTENERS={subnet}")]);
-        routers
+        self.routers.with_variable("LISTENERS", subnet)
+    }
+
+    /// Leaves out the listener of port 80 if no route requires it.
+    pub fn drop_redirects(&mut self) {
+        if self.only_redirects
+            && let Some(listener) = self.listeners.remove(&redirects::PORT)
+        {
+            self.configs
+                .retain(|config| !config.name.starts_with(&format!("{}_", listener.service)));
+        }
     }
 
     /// Returns an idle service that connects every host to the networks of the routers.
@@ -94,14 +127,20 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
         return Err(clashes);
     }
     let routes = || claims.iter().flat_map(|claim| &claim.routes);
-    let ports: BTreeSet<u16> = routes().map(|route| route.listen).collect();
+    let mut ports: BTreeSet<u16> = routes().flat_map(|route| route.required_ports()).collect();
+    let only_redirects = redirects::are_possible(claims) && ports.insert(redirects::PORT);
     if ports.is_empty() {
         return Ok(None);
     }
     let listens: Vec<u16> = ports.iter().copied().collect();
-    let mut certificates: Vec<&str> = routes().filter_map(|route| route.certificate.as_deref()).collect();
-    certificates.sort_unstable();
-    certificates.dedup();
+    let own = routes().flat_map(|route| route.certificate.iter().chain(&route.options.users));
+    let mut secrets = BTreeMap::from_iter(own.map(|name| (name.clone(), name.clone())));
+    // The digest of the definition covers the placeholders, so a renewal is no change.
+    secrets.extend(
+        automatic::names(claims)
+            .keys()
+            .map(|name| (acme::file_of(name), acme::secret_of(name, None))),
+    );
     let drain = routes().filter_map(|route| route.drain).max().map(Duration::from_secs);
     let config = config(NAME, render::router(claims, nodes as u64));
     let of_projects = claims.iter().map(|claim| network_of(&claim.project));
@@ -109,7 +148,9 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
     let routers = SystemService {
         name: NAME.to_owned(),
         config: &config,
-        certificates,
+        secrets,
+        host_name: Some(format!("{NAME}-{NODE}")),
+        variables: Vec::new(),
         networks: networks.iter().map(String::as_str).collect(),
         monitor: render::monitor(&listens),
         publishes: None,
@@ -119,18 +160,11 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
     let mut configs = vec![config];
     let mut listeners = BTreeMap::new();
     for port in ports {
-        let name = format!("{NAME}-{port}");
-        let config = self::config(&name, render::listener(port));
-        let listener = SystemService {
-            name,
-            config: &config,
-            certificates: Vec::new(),
-            networks: vec![NAME],
-            monitor: render::monitor(&[port]),
-            publishes: Some(port),
-            drain: LEAST_DRAIN,
-        };
-        listeners.insert(port, listener.plan(nodes));
+        let https = routes().any(|route| route.listen == port && route.is_https());
+        let (mut planned, config) = listener(port, https, claims, nodes);
+        // Either kind of listener serves any route, so a running one need not close its port.
+        planned.spec.labels = listener(port, false, claims, nodes).0.spec.labels;
+        listeners.insert(port, planned);
         configs.push(config);
     }
     Ok(Some(System {
@@ -138,7 +172,25 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
         networks,
         routers,
         listeners,
+        only_redirects,
     }))
+}
+
+fn listener(port: u16, https: bool, claims: &[Claim], nodes: usize) -> (ServicePlan, SystemConfig) {
+    let name = format!("{NAME}-{port}");
+    let config = config(&name, render::listener(port, https, claims));
+    let listener = SystemService {
+        name,
+        config: &config,
+        secrets: BTreeMap::new(),
+        host_name: None,
+        variables: Vec::from_iter(https.then(|| format!("NODE={NODE}"))),
+        networks: vec![NAME],
+        monitor: render::monitor(&[port]),
+        publishes: Some(port),
+        drain: LEAST_DRAIN,
+    };
+    (listener.plan(nodes), config)
 }
 
 /// Returns the labels that all resources of the ingress have.
@@ -158,6 +210,20 @@ fn unprivileged() -> models::TaskSpecContainerSpec {
     }
 }
 
+/// Mounts a secret as a file that only `owner` can read.
+pub(crate) fn secret_reference(name: &str, file: &str, owner: &str) -> models::TaskSpecContainerSpecSecrets {
+    models::TaskSpecContainerSpecSecrets {
+        file: Some(models::TaskSpecContainerSpecFile {
+            name: Some(file.to_owned()),
+            uid: Some(owner.to_owned()),
+            gid: Some(owner.to_owned()),
+            mode: Some(0o400),
+        }),
+        secret_name: Some(name.to_owned()),
+        ..Default::default()
+    }
+}
+
 fn config(stem: &str, content: String) -> SystemConfig {
     let digest: String = digest::of(&content).chars().take(12).collect();
     SystemConfig {
@@ -170,7 +236,11 @@ fn config(stem: &str, content: String) -> SystemConfig {
 struct SystemService<'a> {
     name: String,
     config: &'a SystemConfig,
-    certificates: Vec<&'a str>,
+    /// The names of the secrets, by their file.
+    secrets: BTreeMap<String, String>,
+    /// It is also a name in the DNS of the container's networks.
+    host_name: Option<String>,
+    variables: Vec<String>,
     networks: Vec<&'a str>,
     monitor: u16,
     /// The host port that the service holds. Such a service must stop a replica before the next one
@@ -212,20 +282,10 @@ impl SystemService<'_> {
     }
 
     fn task_template(&self) -> models::TaskSpec {
-        let file = |name: &str| models::TaskSpecContainerSpecFile {
-            name: Some(name.to_owned()),
-            uid: Some(NOBODY.to_owned()),
-            gid: Some(NOBODY.to_owned()),
-            mode: Some(0o400),
-        };
         let secrets = self
-            .certificates
+            .secrets
             .iter()
-            .map(|name| models::TaskSpecContainerSpecSecrets {
-                file: Some(file(name)),
-                secret_name: Some((*name).to_owned()),
-                ..Default::default()
-            });
+            .map(|(file, name)| secret_reference(name, file, NOBODY));
         let configs = vec![models::TaskSpecContainerSpecConfigs {
             file: Some(models::TaskSpecContainerSpecFile1 {
                 name: Some(CONFIGURATION.to_owned()),
@@ -258,6 +318,8 @@ impl SystemService<'_> {
                     start_period: seconds(30),
                     start_interval: None,
                 }),
+                hostname: self.host_name.clone(),
+                env: some_if_any(self.variables.clone()),
                 configs: Some(configs),
                 secrets: some_if_any(secrets.collect()),
                 ..unprivileged()

@@ -14,6 +14,7 @@ fn route(port: u16, listen: u16) -> ClaimedRoute {
         health: None,
         drain: None,
         certificate: None,
+        options: Default::default(),
     }
 }
 
@@ -102,6 +103,11 @@ fn route_without_conditions_receives_all_requests() {
         bind :80 accept-proxy
         # A replica could otherwise connect to other projects, with any client address.
         tcp-request connection reject unless { src "$LISTENERS" }
+        # Docker passes IPv6 clients on from the gateway of the listener's bridge. That private address
+        # must open no route, so such a client counts as unknown.
+        tcp-request session set-var(sess.peer) src
+        tcp-request session set-var(sess.bridge) dst,ipmask(20),concat
+        tcp-request session set-var(sess.peer) ipv6(::) if { src,ipmask(20),strcmp(sess.bridge) eq 0 } { src,ipmask(0.0.15.255) -m ip 0.0.0.1 }
         # When the router stops, keep an idle connection until its next response, which tells the client
         # that the connection closes. Otherwise the client's next request could fail.
         option idle-close-on-response
@@ -110,9 +116,33 @@ fn route_without_conditions_receives_all_requests() {
         http-request set-var(sess.began) date if !{ var(sess.began) -m found }
         http-request set-var(txn.age) date,sub(sess.began)
         http-after-response set-header Connection close if { var(txn.age) -m int ge 10 } !{ status 101 }
-        option forwardfor
-        http-request set-header X-Forwarded-Proto http
-        http-request set-header X-Forwarded-Port 80
+        http-request set-var(txn.client) var(sess.peer)
+        http-request set-var(txn.scheme) str(http)
+        http-request set-var(txn.port) int(80)
+        http-request set-header X-Forwarded-For %[var(txn.client)]
+        http-request set-header X-Real-IP %[var(txn.client)]
+        http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
+        http-request set-header X-Forwarded-Port %[var(txn.port)]
+        http-request set-header X-Forwarded-Host %[req.hdr(host)]
+        http-request set-header Forwarded for=%[var(txn.client)];proto=%[var(txn.scheme)]
+        http-request replace-header Forwarded ^for=(.*:.*);(.*) 'for="[\1]";\2'
+        http-request replace-header Forwarded (.*) '\1;host="%[req.hdr(host)]"' if { req.fhdr(host) -m reg ^[][a-zA-Z0-9_.:-]+$ }
+        # CGI and its heirs read `_` as `-`.
+        http-request del-header X_Forwarded_For
+        http-request del-header X-Forwarded_For
+        http-request del-header X_Forwarded-For
+        http-request del-header X_Forwarded_Proto
+        http-request del-header X-Forwarded_Proto
+        http-request del-header X_Forwarded-Proto
+        http-request del-header X_Forwarded_Port
+        http-request del-header X-Forwarded_Port
+        http-request del-header X_Forwarded-Port
+        http-request del-header X_Forwarded_Host
+        http-request del-header X-Forwarded_Host
+        http-request del-header X_Forwarded-Host
+        http-request del-header X_Real_IP
+        http-request del-header X-Real_IP
+        http-request del-header X_Real-IP
         http-request set-var(txn.host) req.hdr(host),host_only,lower
         # A replica may have executed a request before it failed. Repeat only safe methods.
         http-request disable-l7-retry if !{ method GET HEAD OPTIONS }
@@ -171,6 +201,11 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         bind :443 accept-proxy ssl ssl-min-ver TLSv1.2 alpn h2,http/1.1 crt /run/secrets/shop_cart-ingress-0_5f4e3d2c1b0a crt /run/secrets/shop_web-ingress-0_0a1b2c3d4e5f
         # A replica could otherwise connect to other projects, with any client address.
         tcp-request connection reject unless { src "$LISTENERS" }
+        # Docker passes IPv6 clients on from the gateway of the listener's bridge. That private address
+        # must open no route, so such a client counts as unknown.
+        tcp-request session set-var(sess.peer) src
+        tcp-request session set-var(sess.bridge) dst,ipmask(20),concat
+        tcp-request session set-var(sess.peer) ipv6(::) if { src,ipmask(20),strcmp(sess.bridge) eq 0 } { src,ipmask(0.0.15.255) -m ip 0.0.0.1 }
         # When the router stops, keep an idle connection until its next response, which tells the client
         # that the connection closes. Otherwise the client's next request could fail.
         option idle-close-on-response
@@ -179,9 +214,33 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         http-request set-var(sess.began) date if !{ var(sess.began) -m found }
         http-request set-var(txn.age) date,sub(sess.began)
         http-after-response set-header Connection close if { var(txn.age) -m int ge 10 } !{ status 101 }
-        option forwardfor
-        http-request set-header X-Forwarded-Proto https
-        http-request set-header X-Forwarded-Port 443
+        http-request set-var(txn.client) var(sess.peer)
+        http-request set-var(txn.scheme) str(https)
+        http-request set-var(txn.port) int(443)
+        http-request set-header X-Forwarded-For %[var(txn.client)]
+        http-request set-header X-Real-IP %[var(txn.client)]
+        http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
+        http-request set-header X-Forwarded-Port %[var(txn.port)]
+        http-request set-header X-Forwarded-Host %[req.hdr(host)]
+        http-request set-header Forwarded for=%[var(txn.client)];proto=%[var(txn.scheme)]
+        http-request replace-header Forwarded ^for=(.*:.*);(.*) 'for="[\1]";\2'
+        http-request replace-header Forwarded (.*) '\1;host="%[req.hdr(host)]"' if { req.fhdr(host) -m reg ^[][a-zA-Z0-9_.:-]+$ }
+        # CGI and its heirs read `_` as `-`.
+        http-request del-header X_Forwarded_For
+        http-request del-header X-Forwarded_For
+        http-request del-header X_Forwarded-For
+        http-request del-header X_Forwarded_Proto
+        http-request del-header X-Forwarded_Proto
+        http-request del-header X_Forwarded-Proto
+        http-request del-header X_Forwarded_Port
+        http-request del-header X-Forwarded_Port
+        http-request del-header X_Forwarded-Port
+        http-request del-header X_Forwarded_Host
+        http-request del-header X-Forwarded_Host
+        http-request del-header X_Forwarded-Host
+        http-request del-header X_Real_IP
+        http-request del-header X-Real_IP
+        http-request del-header X_Real-IP
         http-request set-var(txn.host) req.hdr(host),host_only,lower
         # A replica may have executed a request before it failed. Repeat only safe methods.
         http-request disable-l7-retry if !{ method GET HEAD OPTIONS }
@@ -193,6 +252,7 @@ fn tls_port_loads_the_certificates_of_all_routes() {
     insta::assert_snapshot!(section(&everything(), "backend shop_web.0"), @r#"
     backend shop_web.0
         mode http
+        http-request redirect code 308 location https://%[var(txn.host)]%[pathq] if { var(txn.scheme) -m str http }
         balance leastconn
         retry-on conn-failure empty-response
         option httpchk
@@ -212,6 +272,11 @@ fn tcp_route_uses_tcp_mode() {
         bind :5432 accept-proxy
         # A replica could otherwise connect to other projects, with any client address.
         tcp-request connection reject unless { src "$LISTENERS" }
+        # Docker passes IPv6 clients on from the gateway of the listener's bridge. That private address
+        # must open no route, so such a client counts as unknown.
+        tcp-request session set-var(sess.peer) src
+        tcp-request session set-var(sess.bridge) dst,ipmask(20),concat
+        tcp-request session set-var(sess.peer) ipv6(::) if { src,ipmask(20),strcmp(sess.bridge) eq 0 } { src,ipmask(0.0.15.255) -m ip 0.0.0.1 }
         default_backend data_db.0
     "#);
     insta::assert_snapshot!(section(&everything(), "backend data_db.0"), @r#"
@@ -242,7 +307,7 @@ fn special_characters_in_paths_are_escaped() {
 
 #[test]
 fn listener_configuration_forwards_to_the_routers() {
-    let listener = render::listener(8404);
+    let listener = render::listener(8404, false, &[]);
     insta::assert_snapshot!(part(&listener, "frontend monitor"), @r#"
     frontend monitor
         mode http

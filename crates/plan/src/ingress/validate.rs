@@ -5,6 +5,7 @@ use super::claims::{Claim, ClaimedRoute, RouteProtocol, certificate_name, claims
 use super::error::IngressError;
 use super::render::word;
 use crate::swarm::service_spec;
+use hoist_compose::model::Cidr;
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedObject, ObservedService};
 
@@ -60,6 +61,23 @@ pub(super) fn check(claim: &Claim) -> Result<(), IngressError> {
     Ok(())
 }
 
+/// Checks that no path was meant as a pattern. Only a new file is refused: running services and
+/// revisions may have such paths.
+pub(super) fn check_paths(claim: &Claim) -> Result<(), IngressError> {
+    match claim
+        .routes
+        .iter()
+        .flat_map(|route| &route.path)
+        .find(|path| path.contains("/*") || path.ends_with('*'))
+    {
+        Some(path) => Err(IngressError::PathPattern {
+            service: claim.service.clone(),
+            path: path.clone(),
+        }),
+        None => Ok(()),
+    }
+}
+
 /// Returns the first key of a route whose value is invalid.
 fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'static str> {
     let http = route.protocol == RouteProtocol::Http;
@@ -71,6 +89,18 @@ fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'st
         digest.bytes().all(|byte| byte.is_ascii_hexdigit())
             && *name == certificate_name(&claim.project, &claim.service, index, digest)
     };
+    let options = &route.options;
+    let are_networks = |all: &[String]| {
+        all.len() <= MOST
+            && all
+                .iter()
+                .all(|text| Cidr::parse(text).is_some_and(|read| read.to_string() == *text))
+    };
+    let is_name = |host: &String| is_host(host) && !host.starts_with('*');
+    let redirects = options.redirect_from.len() <= MOST
+        && route.hosts.first().is_some_and(is_name)
+        && options.redirect_from.iter().all(is_name);
+    let can_be_automatic = !route.hosts.is_empty() && route.hosts.iter().all(is_name);
     let checks = [
         ("port", route.port > 0),
         ("listen", route.listen > 0),
@@ -78,14 +108,30 @@ fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'st
         ("path", route.path.iter().all(is_path)),
         ("health", route.health.iter().all(is_path)),
         ("drain", route.drain.is_none_or(|drain| drain <= LONGEST_DRAIN)),
-        ("tls", route.certificate.iter().all(is_own)),
+        ("basic_auth", options.users.iter().all(|name| http && is_own(name))),
+        ("tls", route.secrets().all(|(_, name)| is_own(name))),
+        (
+            "tls",
+            if options.automatic_tls {
+                can_be_automatic
+            } else {
+                options.issuer.is_none()
+            },
+        ),
+        ("redirect_from", options.redirect_from.is_empty() || redirects),
+        (
+            "protocol",
+            http || !(options.grpc || options.access_log || options.hsts.is_some()),
+        ),
+        ("allow", are_networks(&options.allow)),
+        ("trusted_proxies", are_networks(&options.trusted_proxies)),
     ];
     checks.into_iter().find_map(|(key, valid)| (!valid).then_some(key))
 }
 
 /// Checks the owners of the certificates. Their names are not enough, because long ones are cut.
 fn check_certificates(claim: &Claim, secrets: &[ObservedObject]) -> Result<(), IngressError> {
-    for name in claim.routes.iter().filter_map(|route| route.certificate.as_ref()) {
+    for (_, name) in claim.routes.iter().flat_map(ClaimedRoute::secrets) {
         let secret = secrets.iter().find(|secret| secret.name == *name);
         if secret.and_then(|secret| secret.labels.get(labels::PROJECT)) != Some(&claim.project) {
             return Err(invalid(claim, &format!("its project has no secret `{name}`")));

@@ -209,9 +209,11 @@ fn settle_ingress(plan: &mut Plan, observed: &Observation, workloads: &[usize]) 
         Action::RemoveService { name, .. } => Some(name.as_str()),
         _ => None,
     });
-    let Some((ingress, reason)) = crate::ingress::settle_without(&gone.collect(), observed) else {
+    let Some((ingress, reason, notes)) = crate::ingress::settle_with_notes(&gone.collect(), observed) else {
         return Vec::new();
     };
+    plan.notes
+        .extend(notes.into_iter().chain(ingress.outages.clone()).map(crate::Note::of));
     plan.steps.push(Step {
         action: Action::SettleIngress { ingress },
         after: workloads.to_vec(),

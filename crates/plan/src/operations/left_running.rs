@@ -103,7 +103,7 @@ fn has_certificate(service: &ObservedService, secret: &str) -> bool {
         return true;
     };
     let mut routes = claims.iter().flat_map(|claim| &claim.routes);
-    routes.any(|route| route.certificate.as_deref() == Some(secret))
+    routes.any(|route| route.secrets().any(|(_, name)| name == secret))
 }
 
 fn container_spec(service: &ObservedService) -> Option<&models::TaskSpecContainerSpec> {

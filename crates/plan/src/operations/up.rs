@@ -105,6 +105,7 @@ fn resources(
                 networks::ingress_step(builder);
                 ingress::connect_routers_first(builder);
             }
+            ingress::release_port(builder);
             objects::missing(builder)
         }
     };

@@ -81,7 +81,7 @@ pub(super) fn of(builder: &PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Requi
     }
     for workload in workloads.iter().filter(|workload| workload.changes) {
         if workload.as_containers || !super::keeps_definition(builder, workload.service) {
-            required.ports.extend(ports(builder.observed(), workload));
+            required.ports.extend(ports(builder, workload));
             required.images.extend(image(builder, workload));
         }
     }
@@ -95,8 +95,8 @@ pub(super) fn of(builder: &PlanBuilder<'_>, workloads: &[Workload<'_>]) -> Requi
     required
 }
 
-fn ports(observed: &Observation, workload: &Workload<'_>) -> Vec<RequiredPort> {
-    let service = workload.service;
+fn ports(builder: &PlanBuilder<'_>, workload: &Workload<'_>) -> Vec<RequiredPort> {
+    let (service, observed) = (workload.service, builder.observed());
     let nodes = observed.nodes();
     let ipvs = placement::every_kernel_has(nodes, labels::IPVS);
     let active = nodes.iter().filter(|node| node.ready && node.active);
@@ -110,7 +110,8 @@ fn ports(observed: &Observation, workload: &Workload<'_>) -> Vec<RequiredPort> {
         hosts: active.clone().map(|node| node.host_name().to_owned()).collect(),
         spare_hosts: 0,
     };
-    let listeners: BTreeSet<u16> = service.ingress.iter().map(|route| route.listen).collect();
+    let routes = crate::ingress::routes(builder.project(), service);
+    let listeners: BTreeSet<u16> = routes.iter().flat_map(|route| route.required_ports()).collect();
     let mut all: Vec<RequiredPort> = listeners
         .into_iter()
         .map(|port| on_every_host("x-ingress", port, "tcp"))

@@ -326,6 +326,17 @@ pub fn ingress() -> Vec<Sample> {
             service: "shop_web".into(),
             reason: "`x-ingress[0].host` is malformed or too large".into()
         },
+        PathPattern {
+            service: "api".into(),
+            path: "/api/*".into()
+        },
+        ChallengePort {
+            service: "shop_web".into(),
+            by: "blog_nginx".into()
+        },
+        NoController {
+            platform: "linux/arm64".into()
+        },
         ReservedNetwork {
             key: "front".into(),
             name: "hoist-ingress".into()

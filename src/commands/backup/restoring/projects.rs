@@ -76,6 +76,7 @@ fn contents(saved: &SavedProject, project: &Project) -> Result<Contents, String>
             }
         }
     }
+    contents.read_pool_files(project).map_err(|error| cause_chain(&error))?;
     if let Some(key) = contents.first_missing(project) {
         return Err(format!("it lacks the content of `{key}` of project `{}`", saved.name));
     }

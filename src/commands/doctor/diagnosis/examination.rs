@@ -99,6 +99,7 @@ pub struct Arrival {
 /// The objects of all projects, as a manager reports them.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterState {
+    pub acme: hoist_engine::acme::Store,
     pub nodes: Vec<ObservedNode>,
     pub services: Vec<ObservedService>,
     /// Newest first.

@@ -4,13 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::examination::ClusterState;
 use super::examination::{Examination, is_serving};
 use super::probes::{Answer, Probe, ProbeKind, Request, has_ipvs};
 use super::{Check, Finding, Severity, for_service, hoist_for, hosts, on_manager, some_of};
 use hoist_engine::labels;
 use hoist_engine::models::{EndpointPortConfigProtocolEnum as Protocol, EndpointPortConfigPublishModeEnum as Mode};
-use hoist_engine::observation::{ObservedService, TaskState};
-use hoist_plan::ingress::{self, ClaimedRoute, RouteProtocol};
+use hoist_engine::observation::{ObservedIngress, ObservedService, TaskState};
+use hoist_plan::ingress::{self, ClaimedRoute, RouteProtocol, automatic};
 
 /// Warn this long before the certificate of a route expires. ACME clients renew earlier.
 const WARN_BEFORE: i64 = 14 * 24 * 60 * 60;
@@ -19,10 +20,10 @@ const NO_REPLICA: u16 = 503;
 
 fn request(route: &ClaimedRoute) -> Request {
     let host = (route.hosts.first()).map_or_else(|| "localhost".to_owned(), |host| host.replace('*', "doctor"));
-    match (route.protocol, &route.certificate) {
-        (_, Some(_)) => Request::Tls { host },
-        (RouteProtocol::Tcp, None) => Request::Nothing,
-        (RouteProtocol::Http, None) => {
+    match (route.protocol, route.has_tls()) {
+        (_, true) => Request::Tls { host },
+        (RouteProtocol::Tcp, false) => Request::Nothing,
+        (RouteProtocol::Http, false) => {
             let path = route.path.clone().or_else(|| route.health.clone());
             let path = path.unwrap_or_else(|| "/".to_owned());
             Request::Http { host, path }
@@ -85,7 +86,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
             by_port.entry((service, *port)).or_default().push((&probe.host, answer));
         }
     }
-    let mut findings = Vec::new();
+    let mut findings = automatic_certificates(state, examined.now);
     for service in &state.services {
         if let Err(error) = ingress::claims(std::slice::from_ref(service)) {
             let (cause, command) = (format!("not checked: {error}"), up(examined, service));
@@ -106,10 +107,41 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
             });
             let (what, command) = (format!("the certificate at port {port}"), up(examined, service));
             let expiry = |expires| hosts::expiry(name, &what, expires, examined.now, WARN_BEFORE, &command);
-            findings.extend(dates.min().and_then(expiry));
+            let routes = ClaimedRoute::of_spec(&service.spec);
+            let has_own = routes
+                .iter()
+                .any(|route| route.listen == *port && route.certificate.is_some());
+            findings.extend(dates.min().filter(|_| has_own).and_then(expiry));
         }
     }
     findings
+}
+
+/// Returns the problems of `tls: auto`, and a note with the next expiry.
+fn automatic_certificates(state: &ClusterState, now: i64) -> Vec<Finding> {
+    let found = ObservedIngress {
+        acme: state.acme.clone(),
+        ..ObservedIngress::among(state.services.clone(), state.tasks.clone())
+    };
+    let all = automatic::statuses(&found.services, &found, now);
+    let problems = automatic::problems(&all, &found, &state.nodes).into_iter();
+    let problems =
+        problems.map(|one| Finding::new(one.severity, Check::Certificate, &one.subject, one.cause, one.command));
+    let sound = all.iter().filter(|one| one.problem().is_none());
+    let next = sound
+        .filter_map(|one| Some((one.expires?, &one.name)))
+        .min()
+        .map(|(time, name)| {
+            let cause = format!("its certificate is the next to expire, at {time}");
+            Finding::new(
+                Severity::Note,
+                Check::Certificate,
+                name,
+                cause,
+                "hoist status".to_owned(),
+            )
+        });
+    problems.chain(next).collect()
 }
 
 fn up(examined: &Examination, service: &ObservedService) -> String {

@@ -116,7 +116,7 @@ async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Resul
 }
 
 async fn cluster_state(manager: &Engine) -> Result<ClusterState, EngineError> {
-    let (nodes, services, tasks, addresses, mut networks, locks, paused) = tokio::try_join!(
+    let (nodes, services, tasks, addresses, mut networks, locks, paused, acme) = tokio::try_join!(
         manager.nodes(),
         manager.services(&[]),
         manager.tasks(&[]),
@@ -124,10 +124,12 @@ async fn cluster_state(manager: &Engine) -> Result<ClusterState, EngineError> {
         manager.networks(&[]),
         manager.configs(&[labels::LOCK]),
         paused_for_save::all(manager),
+        manager.acme_store(),
     )?;
     networks.retain(|network| network.host.is_none() && network.driver == "overlay");
     let locks: Vec<BTreeMap<String, String>> = locks.into_iter().map(|lock| lock.labels).collect();
     Ok(ClusterState {
+        acme,
         nodes,
         services,
         tasks,

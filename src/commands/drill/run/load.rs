@@ -50,11 +50,7 @@ pub(super) fn targets(project: &Project) -> Vec<Target> {
         targets.extend(ingress::routes(project, service).iter().map(|route| Target {
             service: service.name.clone(),
             port: route.listen,
-            request: Some(request(
-                route.hosts.first(),
-                route.path.as_ref(),
-                route.certificate.is_some(),
-            )),
+            request: Some(request(route.hosts.first(), route.path.as_ref(), route.has_tls())),
             is_route: true,
             is_guess: route.protocol != RouteProtocol::Http,
         }));

@@ -2,6 +2,7 @@
 //! the marker of its predecessor, unless the operator has asked for the loss.
 
 mod cases;
+mod certificates;
 mod markers;
 mod session;
 mod status;

@@ -168,6 +168,12 @@ services:
       health: /health
       drain: 10s
       tls: {cert: cert.pem, key: key.pem}
+      redirect_from: www.example.org
+      hsts: 1h
+      basic_auth: variable
+      allow: [192.0.2.0/24]
+      strip_path: true
+      access_log: true
   # Attributes that exclude or replace others.
   older:
     build: {dockerfile_inline: FROM scratch}

@@ -150,6 +150,19 @@ struct ClusterActivity {
 
 async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<Vec<LoggedReplica>, EngineError> {
     let mut containers = engine.containers(&[label]).await?;
+    for name in selection
+        .services
+        .iter()
+        .filter(|name| super::SYSTEM_SERVICES.contains(&name.as_str()))
+    {
+        for mut found in engine
+            .containers(&[&format!("{}={name}", labels::TASK_SERVICE_NAME)])
+            .await?
+        {
+            found.labels.insert(labels::SERVICE.to_owned(), name.clone());
+            containers.push(found);
+        }
+    }
     containers.retain(|found| selection.has(found));
     join_all(containers.into_iter().map(|mut container| async {
         container.name = final_name(&container.name).to_owned();

@@ -79,9 +79,9 @@ fn of_host(host: &HostStatus) -> Option<Problem> {
 pub(super) fn of_ingress(observed: &Observation) -> Option<Problem> {
     let serving = observed.services.iter().filter(|found| found.replicas != Some(0));
     let routes = serving.flat_map(|found| ingress::ClaimedRoute::of_spec(&found.spec));
-    let needed = BTreeSet::from_iter(
-        routes.flat_map(|route| [ingress::NAME.to_owned(), format!("{}-{}", ingress::NAME, route.listen)]),
-    );
+    let ports = routes.flat_map(|route| route.required_ports());
+    let needed =
+        BTreeSet::from_iter(ports.flat_map(|port| [ingress::NAME.to_owned(), format!("{}-{port}", ingress::NAME)]));
     let mut hosts = BTreeSet::new();
     for name in needed {
         let Some(service) = observed.ingress.system.iter().find(|found| found.name == name) else {

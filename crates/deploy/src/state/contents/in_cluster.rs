@@ -61,12 +61,8 @@ pub(crate) async fn lost(
     }
     let mut names = applied.secrets.clone();
     names.retain(|key, _| former.secrets.get(key).is_some_and(|secret| is_lost(&secret.source)));
-    let mut certificates = Vec::new();
-    for service in former.services.values() {
-        let routes = service.ingress.iter().enumerate();
-        let lost = routes.filter(|(_, route)| route.tls.as_ref().is_some_and(|tls| !tls.cert.exists()));
-        certificates.extend(lost.map(|(index, _)| ingress::certificate_key(&service.name, index)));
-    }
+    let of_routes = super::routes::all(former).into_iter().filter(|secret| secret.is_lost());
+    let certificates = Vec::from_iter(of_routes.map(|secret| secret.key));
     if names.is_empty() && certificates.is_empty() {
         return Ok(contents);
     }

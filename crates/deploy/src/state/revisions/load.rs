@@ -8,13 +8,14 @@ use std::path::{Path, PathBuf};
 
 use crate::error::DeployError;
 use crate::state::contents::Contents;
+use crate::state::contents::routes;
 use hoist_compose::model::{FileSource, MountKind};
 use hoist_compose::reserved_labels::is_reserved;
 use hoist_compose::{LoadRequest, Project, Stages};
 use hoist_engine::local_files::below;
+use hoist_plan::ObjectKind;
 use hoist_plan::operations::revision::Revision;
 use hoist_plan::resources::project_files;
-use hoist_plan::{ObjectKind, ingress};
 
 /// Loads the project of a revision, with the hosts of the current Compose file.
 pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
@@ -146,17 +147,18 @@ fn files<'a>(project: &'a Project, known: &Contents) -> Vec<&'a PathBuf> {
         (ObjectKind::Config, &project.configs),
         (ObjectKind::Secret, &project.secrets),
     ] {
-        for (key, object) in objects {
+        let of_services = objects
+            .iter()
+            .filter(|(key, _)| kind == ObjectKind::Config || !routes::is_only_for_logins(project, key));
+        for (key, object) in of_services {
             if let (FileSource::File(path), false) = (&object.source, known.has(kind, key)) {
                 all.push(path);
             }
         }
     }
-    for service in project.services.values() {
-        for (index, route) in service.ingress.iter().enumerate() {
-            let is_known = known.has(ObjectKind::Secret, &ingress::certificate_key(&service.name, index));
-            let tls = route.tls.iter().filter(|_| !is_known);
-            all.extend(tls.flat_map(|tls| tls.key.iter().chain([&tls.cert])));
+    for secret in routes::all(project) {
+        if !known.has(ObjectKind::Secret, &secret.key) {
+            all.extend(secret.files());
         }
     }
     all

@@ -11,6 +11,7 @@ use hoist_plan::resources::platforms;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
 use crate::step_context::StepContext;
+use crate::steps::images::{self, origin};
 use hoist_compose::model::Build;
 use hoist_engine::error::cause_chain;
 use hoist_engine::transfer::transfer_with;
@@ -187,4 +188,30 @@ pub(in crate::steps) async fn send(context: &StepContext, id: &str) -> Result<()
         report_progress(ImageProgress::Provided { host });
     }
     Ok(())
+}
+
+/// Returns the exact image of a system service. As for services, an image of this machine that
+/// came from no registry is sent to the hosts.
+pub(in crate::steps) async fn pinned(
+    context: &StepContext,
+    name: &ImageName,
+    service: &str,
+    mut current: Option<ImageName>,
+) -> Result<ImageName, StepError> {
+    if let (None, Some(builder)) = (&current, &context.builder)
+        && let Some(found) = builder.image(name.as_str()).await?
+        && origin::is_local(&context.operator, builder, name, &found).await
+    {
+        current = Some(ImageName::parse(&found.id));
+    }
+    match current {
+        Some(id) if id.is_id() => send(context, id.as_str()).await.map(|()| id),
+        Some(pinned) => Ok(pinned),
+        None => {
+            let credentials = context.credentials.for_image(name).await;
+            let digest = context.manager()?.registry_digest(name, &credentials).await;
+            let digest = digest.map_err(|error| images::missing(name, service, &error))?;
+            Ok(name.with_digest(&digest))
+        }
+    }
 }

@@ -31,6 +31,7 @@ fn asked(groups: &[(&str, u32, Openstack)]) -> Result<Option<CloudSpec>, CloudEr
         host_updates: Default::default(),
         prune: None,
         secrets_in_memory: false,
+        ingress: Default::default(),
     };
     read(SpecInputs {
         groups: &groups,
@@ -67,6 +68,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         host_updates: Default::default(),
         prune: None,
         secrets_in_memory: false,
+        ingress: Default::default(),
     };
     let asked = SpecInputs {
         groups: &[("lab".to_owned(), group)].into(),

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::ingress::claims;
 use crate::{self as plan, Intent, Plan, Situation, UpOptions};
-use hoist_engine::models;
 use hoist_engine::observation::ObservedNode;
+use hoist_engine::{labels, models};
 use hoist_test_support::compose_text::loaded;
 
 fn file(services: &str) -> String {
@@ -309,4 +309,87 @@ fn routers_join_project_network_before_service_leaves_shared() {
         .find(|step| matches!(step.action, Action::UpdateService { .. }));
     let mut before = update.unwrap().after.iter().map(|index| &plan.steps[*index].action);
     assert!(before.any(|action| matches!(action, Action::SettleIngress { .. })));
+}
+
+const AUTOMATIC: &str = "  web: {image: 'shop:1', x-ingress: {port: 8000, host: shop.example.org, tls: auto}}\n";
+
+fn on_machines(services: &str) -> String {
+    file(services).replace("count: 1, local: {}", "ssh: [192.0.2.1]")
+}
+
+fn first_up(text: &str) -> Result<Plan, Vec<String>> {
+    up(text, &observation("shop", &[]), &UpOptions::default())
+}
+
+fn has_note(plan: &Plan, text: &str) -> bool {
+    plan.notes.iter().any(|note| note.message.contains(text))
+}
+
+#[test]
+fn labels_keep_their_recorded_formats() {
+    let label = |services| spec(&first_up(&on_machines(services)).unwrap()).labels.unwrap()[labels::INGRESS].clone();
+    assert_eq!(
+        label(WEB),
+        r#"[{"port":8000,"listen":80,"protocol":"http","hosts":["shop.example.org"],"drain":45}]"#
+    );
+    let second = concat!(
+        r#"{"format":2,"routes":[{"port":8000,"listen":443,"protocol":"http","hosts":["shop.example.org"],"#,
+        r#""automatic_tls":true,"issuer":{"directory":"https://acme-v02.api.letsencrypt.org/directory","#,
+        r#""email":null,"ca":null}}]}"#
+    );
+    assert_eq!(label(AUTOMATIC), second);
+}
+
+#[test]
+fn local_hosts_call_no_public_ca() {
+    for pool in ["", "x-pool: {acme: {directory: 'https://public.example.org'}}"] {
+        let plan = first_up(&(file(AUTOMATIC) + pool)).unwrap();
+        assert!(!settled(&plan).unwrap().needs_program && has_note(&plan, "self-signed"));
+        assert!(
+            settled(&first_up(&(on_machines(AUTOMATIC) + pool)).unwrap())
+                .unwrap()
+                .needs_program
+        );
+    }
+}
+
+#[test]
+fn obstacles_on_port_80_are_named() {
+    let with = |more: &str| first_up(&(on_machines(AUTOMATIC) + more));
+    let narrow = "x-pool: {firewall: true, allow: [192.0.2.0/24], publish_to: [192.0.2.0/24]}";
+    assert_eq!(
+        ["", narrow].map(|more| has_note(&with(more).unwrap(), "locks the CA out")),
+        [false, true]
+    );
+    let hides = |route| {
+        has_note(
+            &with(&format!("  b: {{image: b, x-ingress: {{port: 1, {route}}}}}")).unwrap(),
+            "does not redirect",
+        )
+    };
+    assert_eq!(
+        ["", "host: '*.example.org'", "host: b.org", "path: /b"].map(hides),
+        [true, true, false, false]
+    );
+    for other in ["ports: ['80:80']", "x-ingress: {port: 80, protocol: tcp}"] {
+        assert!(with(&format!("  b: {{image: b, {other}}}")).unwrap_err()[0].contains("`tls: auto`"));
+    }
+}
+
+#[test]
+fn path_with_a_star_is_refused() {
+    let errors = first_up(&file("  web: {image: a, x-ingress: {port: 80, path: /api/*}}")).unwrap_err();
+    assert!(errors[0].contains("`*` is no wildcard"), "{errors:?}");
+}
+
+#[test]
+fn loss_of_an_own_certificate_is_announced() {
+    let own = spec(&first_up(&on_machines(&AUTOMATIC.replace("auto", "{cert: a.pem}"))).unwrap());
+    let plan = up(
+        &on_machines(AUTOMATIC),
+        &observation("shop", &[own]),
+        &UpOptions::default(),
+    )
+    .unwrap();
+    assert!(settled(&plan).unwrap().outages[0].starts_with("clients refuse shop.example.org"));
 }

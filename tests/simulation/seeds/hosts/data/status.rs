@@ -52,7 +52,7 @@ async fn read<T>(
     result.unwrap()
 }
 
-async fn status(session: &mut Session) -> Summary {
+pub async fn status(session: &mut Session) -> Summary {
     read(session, async |project, operator| {
         summary(&project, operator).await.unwrap()
     })
@@ -60,7 +60,7 @@ async fn status(session: &mut Session) -> Summary {
 }
 
 /// Returns the problems without the note about the version of the engines.
-fn problems(summary: &Summary) -> Vec<String> {
+pub fn problems(summary: &Summary) -> Vec<String> {
     let own = summary.problems.iter().filter(|one| !one.cause.starts_with("Docker "));
     own.map(|one| format!("{} {}: {}", one.severity.as_str(), one.subject, one.command))
         .collect()

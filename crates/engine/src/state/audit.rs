@@ -5,15 +5,17 @@
 //! end is noticed. Each machine also remembers the last record that it wrote, in case that config
 //! is replaced too.
 
+mod record;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::record::AuditRecord;
-use hoist_engine::error::unless_missing;
-use hoist_engine::objects::VersionedConfig;
-use hoist_engine::{Engine, EngineError, labels};
+pub use self::record::AuditRecord;
+use crate::error::unless_missing;
+use crate::objects::VersionedConfig;
+use crate::{Engine, EngineError, labels};
 
 /// Number of records that are kept per pool.
 const KEPT: u64 = 1000;
@@ -21,7 +23,8 @@ const LAST: &str = "hoist-audit-last";
 
 /// The audit records of a cluster.
 pub struct AuditChain {
-    pub(super) manager: Engine,
+    /// The engine that stores them.
+    pub manager: Engine,
     /// The file with the cluster's id and the last record of this machine.
     remembered: PathBuf,
 }
@@ -29,7 +32,9 @@ pub struct AuditChain {
 /// The records with a valid MAC, the oldest first, and what is wrong with their chain.
 #[derive(Debug)]
 pub struct Log {
+    /// At most the last 1,000.
     pub records: Vec<AuditRecord>,
+    /// Empty if the chain is whole.
     pub faults: Vec<String>,
 }
 

@@ -3,8 +3,6 @@
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use hoist_plan::digest;
-
 /// One audit record. It has no error message, because those can quote values of the project.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
@@ -16,9 +14,13 @@ pub struct AuditRecord {
     pub identity: String,
     /// SHA-256 of the client certificate.
     pub fingerprint: Option<String>,
+    /// The login name on the operator's machine.
     pub user: String,
+    /// The host name of that machine.
     pub machine: String,
+    /// The project of the command.
     pub project: String,
+    /// The command, without values that may be secret.
     pub command: String,
     /// `started`, `succeeded`, `failed` or `interrupted`.
     pub result: String,
@@ -32,7 +34,7 @@ pub struct AuditRecord {
 impl AuditRecord {
     /// Returns the SHA-256 of the record's compact JSON.
     pub fn hash(&self) -> String {
-        digest::hexadecimal(&Sha256::digest(self.json()))
+        hex::encode(Sha256::digest(self.json()))
     }
 
     pub(super) fn json(&self) -> String {

@@ -1,0 +1,101 @@
+//! Waits for the first certificates of `tls: auto`, and reports the names that have none.
+//!
+//! A missing certificate is no failure of the command: DNS often changes after the deployment.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::Instant;
+
+use super::Session;
+use crate::error::DeployError;
+use crate::event::Event;
+use hoist_engine::Observation;
+use hoist_plan::controller;
+use hoist_plan::ingress::NAME;
+use hoist_plan::ingress::automatic::{self, CertificateState, CertificateStatus};
+
+const LIMIT: Duration = Duration::from_secs(60);
+const INTERVAL: Duration = Duration::from_secs(1);
+
+fn statuses(observed: &Observation) -> Vec<CertificateStatus> {
+    automatic::statuses(
+        &observed.services,
+        &observed.ingress,
+        jiff::Timestamp::now().as_second(),
+    )
+}
+
+fn is_ordering(observed: &Observation) -> bool {
+    let is_open = |one: &CertificateStatus| {
+        matches!(one.state, CertificateState::Pending | CertificateState::Expired) && one.error.is_none()
+    };
+    controller::runs(&observed.ingress) && statuses(observed).iter().any(is_open)
+}
+
+/// An old router accepts connections for some seconds after it was told to stop.
+fn replaces_routers(observed: &Observation) -> bool {
+    let routers = observed.ingress.system.iter().find(|found| found.name == NAME);
+    let mut tasks = observed.ingress.tasks.iter().filter(|task| task.may_run());
+    let is_ready = |id: &String| observed.nodes().iter().any(|node| node.id == *id && node.ready);
+    routers.is_some_and(|own| {
+        tasks.any(|task| task.service_id == own.id && !task.is_of(own) && task.node_id.as_ref().is_some_and(is_ready))
+    })
+}
+
+impl Session {
+    /// Waits until each name has a certificate on all routers, or an error. Returns the state then.
+    pub(crate) async fn await_certificates(&self, mut observed: Observation) -> Result<Observation, DeployError> {
+        let deadline = Instant::now() + LIMIT.min(self.operator.service_timeout);
+        let is_pending = |observed: &Observation| {
+            !statuses(observed).is_empty() && (is_ordering(observed) || replaces_routers(observed))
+        };
+        if is_pending(&observed) {
+            let message = "waiting for certificates".to_owned();
+            self.operator.events.emit(Event::Note { message, place: None });
+        }
+        while is_pending(&observed) && Instant::now() < deadline {
+            self.operator
+                .unless_interrupted("waiting for certificates", tokio::time::sleep(INTERVAL))
+                .await?;
+            observed = self.observe().await?;
+        }
+        Ok(observed)
+    }
+
+    pub(crate) async fn report_certificates(&self, observed: &Observation) {
+        let all = statuses(observed);
+        for problem in automatic::problems(&all, &observed.ingress, observed.nodes()) {
+            let hint = match all.iter().any(|one| one.name == problem.subject && one.needs_dns) {
+                true => format!(
+                    "{}, and keep port 80 open; the pool keeps trying",
+                    self.missing_records(&problem.subject).await
+                ),
+                false => format!("run `{}`", problem.command),
+            };
+            let message = format!("{}: {}", problem.subject, problem.cause);
+            self.operator.events.emit(Event::Warning {
+                message,
+                hint: Some(hint),
+            });
+        }
+    }
+
+    async fn missing_records(&self, name: &str) -> String {
+        if !self.project.pool.ingress.trusted_proxies.is_empty() {
+            return "point the name at your load balancer".to_owned();
+        }
+        let public = self.pool.hosts.iter().filter(|host| host.login.jump.is_none());
+        let record = |address: String| match address.parse() {
+            Ok(IpAddr::V4(_)) => format!("`{name}. A {address}`"),
+            Ok(IpAddr::V6(_)) => format!("`{name}. AAAA {address}`"),
+            Err(_) => format!("`{name}. CNAME {address}.`"),
+        };
+        let records = join_all(public.map(hoist_bootstrap::real_address))
+            .await
+            .into_iter()
+            .map(record);
+        format!("add the DNS record {}", Vec::from_iter(records).join(" or "))
+    }
+}

@@ -1,0 +1,51 @@
+//! Does without the listener for redirects if something else has port 80.
+
+use crate::error::StepError;
+use crate::event::Event;
+use crate::step_context::StepContext;
+use crate::steps::services;
+use hoist_engine::Engine;
+use hoist_engine::observation::ObservedIngress;
+use hoist_plan::ingress::redirects::{PORT, PORT_TAKEN, publisher};
+use hoist_plan::ingress::{IngressPlan, NAME, System, SystemConfig};
+
+/// Leaves the listener out if a service publishes the port, or is about to.
+pub(super) async fn yield_port(
+    manager: &Engine,
+    system: &mut System,
+    found: &ObservedIngress,
+    planned: Option<&IngressPlan>,
+) -> Result<(), StepError> {
+    if publisher(found).is_some() {
+        system.drop_redirects();
+    } else if system.only_redirects && planned.is_some_and(|own| !own.ports.contains(&PORT)) {
+        // The service may run as containers, which the plans of other projects do not see.
+        mark_as_taken(manager, system).await?;
+    }
+    Ok(())
+}
+
+/// Removes the listener that has not got the port.
+pub(super) async fn give_up(context: &StepContext, system: &mut System, error: &StepError) -> Result<(), StepError> {
+    let manager = context.manager()?;
+    if let Some(listener) = manager.service(&format!("{NAME}-{PORT}")).await? {
+        services::remove(context, &listener.name, &listener.id).await?;
+    }
+    let message = format!(
+        "`http://` does not redirect to HTTPS, until routes change again and port 80 is free: {}",
+        error.reason()
+    );
+    context.events.emit(Event::Note { message, place: None });
+    mark_as_taken(manager, system).await
+}
+
+async fn mark_as_taken(manager: &Engine, system: &mut System) -> Result<(), StepError> {
+    let marker = SystemConfig {
+        name: PORT_TAKEN.to_owned(),
+        content: "The ingress does without redirects.\n".to_owned(),
+    };
+    super::create_config(manager, &marker).await?;
+    system.drop_redirects();
+    system.configs.push(marker);
+    Ok(())
+}

@@ -1,0 +1,254 @@
+//! Defines what a cluster stores for `tls: auto`, in storage format 2. Hoist and its controller both
+//! use it. All times are seconds since 1970.
+//!
+//! | object | content | label [`labels::ACME`] |
+//! |---|---|---|
+//! | secret [`ACCOUNT`] | the account key (PKCS #8) | its thumbprint |
+//! | secret `hoist-acme-NAME-ORDER` | a chain and its key (PEM) | [`Certificate`] |
+//! | config `hoist-acme-NAME` | nothing | [`Attempts`] |
+//!
+//! `NAME` and `ORDER` are digests. Each host name has a certificate of its own, so a name whose DNS
+//! is wrong holds up no other.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use super::labels;
+use super::observation::ObservedObject;
+use crate::api::objects::VersionedConfig;
+use crate::error::EngineError;
+use crate::models::ServiceSpec;
+use crate::transport::connection::Engine;
+
+/// The start of the names of all objects.
+pub const PREFIX: &str = "hoist-acme-";
+/// The secret with the key of the pool's accounts.
+pub const ACCOUNT: &str = "hoist-acme-account";
+/// The Swarm service that serves the certificates.
+pub const ROUTERS: &str = "hoist-ingress";
+/// The variable of the controller that has its list of [`Wanted`], as JSON.
+pub const WANTED: &str = "HOIST_CERTIFICATES";
+
+/// A CA.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Issuer {
+    /// The URL of its ACME directory.
+    pub directory: String,
+    /// The contact of the account.
+    pub email: Option<String>,
+    /// The secret with the roots to trust for that URL. `None`: the public ones.
+    pub ca: Option<String>,
+}
+
+/// The host names that need certificates from one issuer.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Wanted {
+    /// Where to order them.
+    pub issuer: Issuer,
+    /// In lower case, without wildcards.
+    pub names: Vec<String>,
+}
+
+/// A certificate in a secret.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Certificate {
+    /// The name of the secret.
+    #[serde(skip)]
+    pub secret: String,
+    /// The id of the secret.
+    #[serde(skip)]
+    pub id: String,
+    /// The host name.
+    pub name: String,
+    /// [`Issuer::directory`]. `None` for a self-signed placeholder.
+    pub directory: Option<String>,
+    /// When the pool got it. A CA may date it back.
+    pub stored: i64,
+    /// The end of its validity.
+    pub expires: i64,
+    /// How the CA identifies it for a renewal (RFC 9773).
+    pub renewal_id: Option<String>,
+}
+
+/// The attempts to get a certificate for one name since the last success.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Attempts {
+    /// The host name.
+    pub name: String,
+    /// [`Issuer::directory`]
+    pub directory: String,
+    /// The URL of the order in progress.
+    pub order: Option<String>,
+    /// Why there is no new certificate.
+    pub error: Option<String>,
+    /// The number of failed attempts.
+    pub failures: u32,
+    /// The time of the next attempt.
+    pub next: i64,
+    /// The times of the last failed validations, which CAs limit.
+    pub refusals: Vec<i64>,
+    /// If the name did not lead to the pool: what the controller saw then. When that changes, it
+    /// tries before [`Self::next`].
+    pub seen: Option<String>,
+}
+
+/// All that a cluster stores.
+#[derive(Debug, Clone, Default)]
+pub struct Store {
+    /// The thumbprint of the account key, if there is one.
+    pub thumbprint: Option<String>,
+    /// Also those of names that no route has any more.
+    pub certificates: Vec<Certificate>,
+    attempts: BTreeMap<String, (Attempts, VersionedConfig)>,
+}
+
+fn digest(text: &str) -> String {
+    hex::encode(&Sha256::digest(text)[..10])
+}
+
+/// Returns the path of a name's certificate among the secrets of a router. A renewal keeps it.
+pub fn file_of(name: &str) -> String {
+    format!("auto/{}.pem", digest(name))
+}
+
+/// Returns the name of the secret for the result of an order, or else for the placeholder.
+pub fn secret_of(name: &str, order: Option<&str>) -> String {
+    format!(
+        "{PREFIX}{}-{}",
+        digest(name),
+        order.map_or_else(|| "placeholder".to_owned(), digest)
+    )
+}
+
+impl Certificate {
+    /// Puts it behind its name's file in the definition of the routers. Returns whether that is a change.
+    pub fn mount(&self, routers: &mut ServiceSpec) -> bool {
+        let file = Some(file_of(&self.name));
+        let containers = routers
+            .task_template
+            .iter_mut()
+            .flat_map(|task| &mut task.container_spec);
+        let mut references = containers.flat_map(|container| &mut container.secrets).flatten();
+        let Some(reference) = references.find(|one| one.file.as_ref().is_some_and(|own| own.name == file)) else {
+            return false;
+        };
+        reference.secret_name = Some(self.secret.clone());
+        reference.secret_id.replace(self.id.clone()).as_ref() != Some(&self.id)
+    }
+}
+
+impl Store {
+    /// Selects the objects among any secrets and configs.
+    pub fn of(secrets: &[ObservedObject], configs: &[VersionedConfig]) -> Store {
+        let certificate = |found: &ObservedObject| {
+            Some(Certificate {
+                secret: found.name.clone(),
+                id: found.id.clone(),
+                ..serde_json::from_str(found.labels.get(labels::ACME)?).ok()?
+            })
+        };
+        let attempts = |found: &VersionedConfig| {
+            let attempts: Attempts = serde_json::from_str(found.labels.get(labels::ACME)?).ok()?;
+            Some((attempts.name.clone(), (attempts, found.clone())))
+        };
+        let account = secrets.iter().find(|found| found.name == ACCOUNT);
+        Store {
+            thumbprint: account.and_then(|found| found.labels.get(labels::ACME).cloned()),
+            certificates: secrets.iter().filter_map(certificate).collect(),
+            attempts: configs.iter().filter_map(attempts).collect(),
+        }
+    }
+
+    /// Returns the certificate to serve: the newest of this CA, or of a former one, or the placeholder.
+    pub fn best(&self, name: &str, directory: Option<&str>) -> Option<&Certificate> {
+        let own = self.certificates.iter().filter(|one| one.name == name);
+        own.max_by_key(|one| {
+            (
+                one.directory.is_some(),
+                one.directory.as_deref() == directory,
+                one.stored,
+                &one.secret,
+            )
+        })
+    }
+
+    /// Returns the certificate that the definition of the routers has for a name.
+    pub fn mounted(&self, name: &str, routers: &ServiceSpec) -> Option<&Certificate> {
+        let references = routers
+            .task_template
+            .as_ref()?
+            .container_spec
+            .as_ref()?
+            .secrets
+            .as_ref()?;
+        let mut own = self.certificates.iter().filter(|one| one.name == name);
+        own.find(|one| {
+            references
+                .iter()
+                .any(|used| used.secret_name.as_ref() == Some(&one.secret))
+        })
+    }
+
+    /// Returns the attempts for a name at this CA.
+    pub fn attempts(&self, name: &str, directory: &str) -> Attempts {
+        match self.attempts.get(name) {
+            Some((attempts, _)) if attempts.directory == directory => attempts.clone(),
+            _ => Attempts {
+                name: name.to_owned(),
+                directory: directory.to_owned(),
+                ..Attempts::default()
+            },
+        }
+    }
+
+    /// Returns the version of a name's attempts, for [`Engine::store_attempts`].
+    pub fn version(&self, name: &str) -> Option<VersionedConfig> {
+        self.attempts.get(name).map(|(_, config)| config.clone())
+    }
+}
+
+impl Engine {
+    /// Reads the account, the certificates and the attempts.
+    pub async fn acme_store(&self) -> Result<Store, EngineError> {
+        // A controller writes in the other order. So an order that seems complete has its certificate.
+        let configs = self.versioned_configs(&[labels::ACME]).await?;
+        Ok(Store::of(&self.secrets(&[labels::ACME]).await?, &configs))
+    }
+
+    /// Stores the account key or a certificate, unless a secret has that name.
+    pub async fn store_acme_secret(&self, name: &str, description: &str, content: &[u8]) -> Result<(), EngineError> {
+        let own = [(labels::ACME.to_owned(), description.to_owned())].into();
+        match self.create_secret(name, &own, content).await {
+            Err(error) if !error.is_conflict() => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// Replaces the attempts of a name, and returns their new version.
+    ///
+    /// # Errors
+    ///
+    /// Another controller has written them since `read`.
+    pub async fn store_attempts(
+        &self,
+        attempts: &Attempts,
+        read: Option<&VersionedConfig>,
+    ) -> Result<VersionedConfig, EngineError> {
+        let name = format!("{PREFIX}{}", digest(&attempts.name));
+        let own = BTreeMap::from([
+            (labels::SYSTEM.to_owned(), labels::SYSTEM_CONTROLLER.to_owned()),
+            (labels::ACME.to_owned(), json!(attempts).to_string()),
+        ]);
+        match read {
+            Some(found) => self.relabel_config(found, &own).await?,
+            None => drop(self.create_config(&name, &own, b"See the labels.\n").await?),
+        }
+        let written = self.versioned_config(&name).await?;
+        let written = written.filter(|found| found.labels.get(labels::ACME) == own.get(labels::ACME));
+        written.ok_or_else(|| self.refused(&format!("change config `{name}`"), None, "someone else has changed it"))
+    }
+}

@@ -1,0 +1,144 @@
+//! Defines the Swarm service of the controller, which exists while a route has a CA.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::ingress::{Claim, automatic, secret_reference};
+use crate::{Readiness, ServicePlan, digest};
+use hoist_engine::acme::{self, Wanted};
+use hoist_engine::observation::{ObservedIngress, ObservedNode, TaskState};
+use hoist_engine::{ImageName, labels, models};
+
+/// The name of the service, of its program and of its image.
+pub const NAME: &str = "hoist-controller";
+
+/// Returns the service, if these claims need it. It has an exact image only if a file names one.
+pub fn service(claims: &[Claim], nodes: &[ObservedNode]) -> Option<ServicePlan> {
+    let mut by_directory = BTreeMap::new();
+    for (name, issuer) in automatic::names(claims) {
+        let Some(issuer) = issuer else { continue };
+        let new = || Wanted {
+            issuer: issuer.clone(),
+            names: Vec::new(),
+        };
+        by_directory
+            .entry(&issuer.directory)
+            .or_insert_with(new)
+            .names
+            .push(name.clone());
+    }
+    let wanted = Vec::from_iter(by_directory.into_values());
+    if wanted.is_empty() {
+        return None;
+    }
+    let mut routes = claims.iter().flat_map(|claim| &claim.routes);
+    let image = routes.find_map(|route| route.options.controller_image.as_deref());
+    let mut spec = spec(&wanted);
+    // A new host needs the image, and a new version of Hoist brings a new program.
+    let ids = BTreeSet::from_iter(nodes.iter().map(|node| &node.id));
+    let hash = digest::of(&(&spec, image, ids, env!("CARGO_PKG_VERSION")));
+    spec.labels
+        .get_or_insert_default()
+        .insert(labels::CONFIG_HASH.to_owned(), hash);
+    crate::engine_types::rotate_logs(&mut spec);
+    Some(ServicePlan {
+        service: NAME.to_owned(),
+        image: ImageName::parse(image.unwrap_or(NAME)),
+        exact_image: image.map(ImageName::parse),
+        force: false,
+        spec,
+        replicas: Some(1),
+        // A drained manager must not keep services from being deployed.
+        must_be: if has_host(nodes) {
+            Readiness::Running
+        } else {
+            Readiness::Created
+        },
+        in_service: None,
+    })
+}
+
+/// Returns whether a node can run the controller.
+pub fn has_host(nodes: &[ObservedNode]) -> bool {
+    nodes.iter().any(|node| node.manager && node.ready && node.active)
+}
+
+/// Returns whether a replica of the controller runs.
+pub fn runs(ingress: &ObservedIngress) -> bool {
+    let mut running = ingress
+        .tasks
+        .iter()
+        .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running);
+    ingress
+        .controller
+        .as_ref()
+        .is_some_and(|own| running.any(|task| task.service_id == own.id))
+}
+
+/// Returns why the controller must change.
+pub(crate) fn difference(wanted: Option<&ServicePlan>, ingress: &ObservedIngress) -> Option<&'static str> {
+    match (wanted, &ingress.controller) {
+        (None, None) => None,
+        (None, Some(_)) => Some("no route needs the controller"),
+        (Some(_), None) => Some("the controller is missing"),
+        (Some(wanted), Some(running)) if !wanted.is_met_by(running) => Some("the controller changes"),
+        (Some(wanted), Some(_)) => {
+            (wanted.must_be == Readiness::Running && !runs(ingress)).then_some("the controller does not run")
+        }
+    }
+}
+
+fn spec(wanted: &[Wanted]) -> models::ServiceSpec {
+    let own = || Some([(labels::SYSTEM.to_owned(), labels::SYSTEM_CONTROLLER.to_owned())].into());
+    let mount = |path: &str| models::Mount {
+        typ: Some(models::MountType::BIND),
+        source: Some(path.to_owned()),
+        target: Some(path.to_owned()),
+        read_only: Some(true),
+        ..Default::default()
+    };
+    let secrets = BTreeSet::from_iter(
+        wanted
+            .iter()
+            .filter_map(|one| one.issuer.ca.as_deref())
+            .chain([acme::ACCOUNT]),
+    );
+    let container = models::TaskSpecContainerSpec {
+        labels: own(),
+        command: Some(vec![NAME.to_owned()]),
+        env: Some(vec![
+            format!("{}={}", acme::WANTED, serde_json::json!(wanted)),
+            "HOIST_HOST={{.Node.Hostname}}".to_owned(),
+        ]),
+        // Root owns both files.
+        user: Some("0:0".to_owned()),
+        mounts: Some(["/var/run/docker.sock", "/etc/hoist/pool-key"].map(mount).into()),
+        secrets: Some(
+            secrets
+                .into_iter()
+                .map(|name| secret_reference(name, name, "0"))
+                .collect(),
+        ),
+        capability_drop: Some(vec!["ALL".to_owned()]),
+        read_only: Some(true),
+        // Its successor continues at any point.
+        stop_signal: Some("SIGKILL".to_owned()),
+        ..Default::default()
+    };
+    models::ServiceSpec {
+        name: Some(NAME.to_owned()),
+        labels: own(),
+        task_template: Some(models::TaskSpec {
+            container_spec: Some(container),
+            placement: Some(models::TaskSpecPlacement {
+                constraints: Some(vec!["node.role==manager".to_owned()]),
+                ..Default::default()
+            }),
+            ..Default::default()
+        }),
+        mode: Some(models::ServiceSpecMode {
+            replicated: Some(models::ServiceSpecModeReplicated { replicas: Some(1) }),
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}

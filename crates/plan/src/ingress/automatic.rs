@@ -1,0 +1,160 @@
+//! Lists the names with `tls: auto`, and the state of their certificates.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use super::NAME;
+use super::claims::{Claim, claims};
+use crate::controller;
+use crate::problem::{Problem, Severity};
+use crate::shell::word;
+use hoist_engine::acme::Issuer;
+use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
+
+/// Returns the names with their CAs. Of several routes with one name, the first decides.
+pub fn names(claims: &[Claim]) -> BTreeMap<&String, Option<&Issuer>> {
+    let routes = claims
+        .iter()
+        .flat_map(|claim| &claim.routes)
+        .filter(|route| route.options.automatic_tls);
+    let mut all = BTreeMap::new();
+    for route in routes {
+        for name in route.names() {
+            let issuer: &mut Option<&Issuer> = all.entry(name).or_default();
+            *issuer = issuer.or(route.options.issuer.as_ref());
+        }
+    }
+    all
+}
+
+/// What the routers have for one name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertificateStatus {
+    pub name: String,
+    pub state: CertificateState,
+    /// `None` for a placeholder.
+    pub expires: Option<Timestamp>,
+    /// Why the last attempt has failed, with the text of the CA.
+    pub error: Option<String>,
+    pub next_attempt: Option<Timestamp>,
+    /// Whether the error says that the name does not lead to the pool.
+    pub needs_dns: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CertificateState {
+    Valid,
+    /// Still valid, but it should have been replaced.
+    Overdue,
+    Expired,
+    /// The CA has issued none yet. Clients get the placeholder, or the certificate of a former CA.
+    Pending,
+    /// On local hosts, which call no public CA.
+    SelfSigned,
+}
+
+impl CertificateState {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            CertificateState::Valid => "valid",
+            CertificateState::Overdue => "overdue",
+            CertificateState::Expired => "expired",
+            CertificateState::Pending => "pending",
+            CertificateState::SelfSigned => "self-signed",
+        }
+    }
+}
+
+/// Returns the certificates of these services. `now`: seconds since 1970.
+pub fn statuses(services: &[ObservedService], ingress: &ObservedIngress, now: i64) -> Vec<CertificateStatus> {
+    let valid = |services: &[ObservedService]| {
+        let mut all = Vec::from_iter(services.chunks(1).flat_map(claims).flatten());
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        all
+    };
+    let (own, all) = (valid(services), valid(&ingress.services));
+    let (own, mut all) = (names(&own), names(&all));
+    all.retain(|name, _| own.contains_key(name));
+    let routers = ingress.system.iter().find(|found| found.name == NAME);
+    let status = |(name, issuer): (&String, Option<&Issuer>)| {
+        let mounted = routers.and_then(|routers| ingress.acme.mounted(name, &routers.spec));
+        let mounted = mounted.filter(|own| own.directory.is_some());
+        let attempts = issuer
+            .map(|issuer| ingress.acme.attempts(name, &issuer.directory))
+            .unwrap_or_default();
+        let state = match (mounted, issuer) {
+            (None, None) => CertificateState::SelfSigned,
+            (None, Some(_)) => CertificateState::Pending,
+            (Some(own), _) if own.expires <= now => CertificateState::Expired,
+            (Some(own), Some(issuer)) if own.directory.as_ref() != Some(&issuer.directory) => CertificateState::Pending,
+            (Some(own), _) if (own.expires - now).saturating_mul(12) < own.expires.saturating_sub(own.stored) => {
+                CertificateState::Overdue
+            }
+            (Some(_), _) => CertificateState::Valid,
+        };
+        CertificateStatus {
+            name: name.clone(),
+            state,
+            expires: mounted.and_then(|own| Timestamp::from_second(own.expires).ok()),
+            next_attempt: Timestamp::from_second(attempts.next)
+                .ok()
+                .filter(|_| attempts.next > now),
+            needs_dns: attempts.seen.is_some(),
+            error: attempts.error,
+        }
+    };
+    all.into_iter().map(status).collect()
+}
+
+impl CertificateStatus {
+    /// Returns what is wrong with the certificate.
+    pub fn problem(&self) -> Option<Problem> {
+        let (severity, mut cause) = match (self.state, self.expires) {
+            (CertificateState::Valid | CertificateState::SelfSigned, _) if self.error.is_none() => return None,
+            (_, None) => (
+                Severity::Error,
+                "it has no certificate yet, so clients get a self-signed placeholder".to_owned(),
+            ),
+            (CertificateState::Expired, Some(time)) => {
+                (Severity::Error, format!("its certificate has expired at {time}"))
+            }
+            (_, Some(time)) => (
+                Severity::Warning,
+                format!("its certificate expires at {time} and is not replaced yet"),
+            ),
+        };
+        cause.extend(self.error.iter().map(|error| format!(": {error}")));
+        cause.extend(self.next_attempt.map(|time| format!("; next attempt by {time}")));
+        Some(Problem::new(
+            severity,
+            &self.name,
+            cause,
+            format!("hoist logs --tail 20 {}", controller::NAME),
+        ))
+    }
+}
+
+/// Returns the problems of these certificates, and of the controller if they need it.
+pub fn problems(all: &[CertificateStatus], ingress: &ObservedIngress, nodes: &[ObservedNode]) -> Vec<Problem> {
+    let is_missing = all.iter().any(|one| one.state != CertificateState::SelfSigned) && !controller::runs(ingress);
+    let drained = nodes
+        .iter()
+        .find(|node| node.manager && node.ready && !controller::has_host(nodes));
+    let command = drained.map_or_else(
+        || "hoist up".to_owned(),
+        |node| format!("hoist hosts activate {}", word(node.host_name())),
+    );
+    let missing = is_missing.then(|| {
+        Problem::new(
+            Severity::Warning,
+            "pool",
+            "the controller does not run, so no certificate is renewed",
+            command,
+        )
+    });
+    missing
+        .into_iter()
+        .chain(all.iter().filter_map(CertificateStatus::problem))
+        .collect()
+}
