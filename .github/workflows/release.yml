@@ -9,10 +9,11 @@ permissions:
   contents: read
 
 jobs:
-  build:
+  # The files of every platform carry the controller for both architectures of hosts.
+  controller:
     strategy:
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
     steps:
@@ -29,7 +30,33 @@ jobs:
           rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$rust" --profile minimal
           rustup override set "$rust"
-      - run: make dist
+      - run: setup/packages dist && setup/dist controller
+      - uses: actions/upload-artifact@v4
+        with:
+          name: controller-${{ matrix.runner }}
+          path: target/dist/hoist-controller-*
+          if-no-files-found: error
+
+  build:
+    needs: controller
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      # Another Rust version produces other files. The override precedes rust-toolchain.toml.
+      - run: |
+          rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$rust" --profile minimal
+          rustup override set "$rust"
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: controller-*
+          merge-multiple: true
+          path: target/controllers
+      - run: make dist CONTROLLERS=target/controllers
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.runner }}
