@@ -48,6 +48,7 @@ test-full: test-bare ## run all areas but vm
 
 lint: ## check format, words, clippy, doc comments, shell scripts and dependencies
 	@setup/packages fuzz
+	@setup/packages npm
 	@setup/lint
 
 docs: ## update the files that are generated from the code
@@ -60,6 +61,7 @@ demo: ## run compose-examples/web-cache on three local hosts and request its pag
 	@setup/base-images & $(MAKE) --no-print-directory build && wait $$!
 	$(DEMO) up
 	@compose-examples/web-cache/visit
+	@echo 'See the pool in your browser: $(DEMO) ui'
 
 up: $(HOIST) ## apply the Compose file of the demo
 	$(DEMO) up

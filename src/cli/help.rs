@@ -19,7 +19,7 @@ const GROUPS: [(&str, &str, &str); 7] = [
     ),
     (
         "Observe",
-        "status ps logs",
+        "status ps logs ui",
         "doctor monitor stats top events port images ls wait",
     ),
     ("Work in containers", "exec run", "cp attach debug export commit"),

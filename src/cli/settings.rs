@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcetera::BaseStrategy;
+use hoist_plan::shell;
 use tokio_util::sync::CancellationToken;
 
 use super::options::global::GlobalArguments;
@@ -175,6 +176,26 @@ impl Settings {
         (self.user, self.machine) = (name.to_owned(), Enrolment::PIPELINE.to_owned());
         (self.state, self.runtime) = (state.to_owned(), state.join("run"));
         self.pipeline_pool = Some(pool.to_owned());
+    }
+
+    /// Returns `hoist` with the options that select this project.
+    pub(crate) fn command_start(&self) -> String {
+        let shown = |path: &PathBuf| path.display().to_string();
+        let options: [(&str, Vec<String>); 5] = [
+            ("-f", self.files.iter().map(shown).collect()),
+            ("-p", self.project_name.iter().cloned().collect()),
+            (
+                "--project-directory",
+                self.project_directory.iter().map(shown).collect(),
+            ),
+            ("--env-file", self.env_files.iter().map(shown).collect()),
+            ("--profile", self.profiles.clone()),
+        ];
+        let mut command = "hoist".to_owned();
+        for (option, values) in options {
+            command.extend(values.iter().map(|value| format!(" {option} {}", shell::word(value))));
+        }
+        command
     }
 
     /// Returns the folder with the settings of the Docker client.

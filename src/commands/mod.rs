@@ -53,6 +53,7 @@ pub mod status;
 pub mod stop;
 pub mod survive;
 pub mod top;
+pub mod ui;
 pub mod unlock;
 pub mod unpause;
 pub mod up;
@@ -89,6 +90,7 @@ pub enum Command {
     Top(top::TopArguments),
     Stats(stats::StatsArguments),
     Monitor(monitor::MonitorArguments),
+    Ui(ui::UiArguments),
     Events(events::EventsArguments),
     Port(port::PortArguments),
     Images(container_images::ImagesArguments),
@@ -157,6 +159,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Ps(arguments) => ps::ps(arguments, settings, output).await,
         Command::Top(arguments) => top::top(arguments, settings, output).await,
         Command::Stats(arguments) => stats::stats(arguments, settings, output).await,
+        Command::Ui(arguments) => ui::ui(arguments, settings, output).await,
         Command::Monitor(arguments) => monitor::monitor(arguments, settings, output).await,
         Command::Events(arguments) => events::events(arguments, settings, output).await,
         Command::Port(arguments) => port::port(arguments, settings, output).await,

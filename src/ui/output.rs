@@ -50,6 +50,8 @@ pub struct Capabilities {
 /// The output of a command. Clones write to the same streams.
 #[derive(Clone)]
 pub struct Output {
+    /// Whether the operator sees it on the streams of this process, and so can answer a question.
+    is_standard: bool,
     quiet: bool,
     stdout: Capabilities,
     stderr: Capabilities,
@@ -110,7 +112,10 @@ impl Output {
             colour: shows_colour(&io::stderr(), colour),
             size: None,
         };
-        Output::new(io::stdout(), stdout, io::stderr(), stderr, quiet)
+        Output {
+            is_standard: true,
+            ..Output::new(io::stdout(), stdout, io::stderr(), stderr, quiet)
+        }
     }
 
     /// Returns an output to any two streams, such as the buffers of a test.
@@ -130,6 +135,7 @@ impl Output {
             last_hint: None,
         };
         Output {
+            is_standard: false,
             quiet,
             stdout,
             stderr,
@@ -426,7 +432,7 @@ pub(crate) mod tests;
 
 impl Dialogue for Output {
     fn agrees(&self, question: &str) -> bool {
-        if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        if !self.is_standard || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return true;
         }
         // The region would be drawn over the answer.

@@ -12,3 +12,4 @@ mod packing;
 mod planning;
 mod silent_cloud;
 mod simulated_engine;
+mod ui;

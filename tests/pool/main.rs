@@ -10,3 +10,4 @@ mod faults;
 mod hosts;
 mod https;
 mod mission;
+mod ui;

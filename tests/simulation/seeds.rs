@@ -30,6 +30,7 @@ mod run;
 mod scenarios;
 mod stalled;
 mod streams;
+mod ui;
 mod watched_files;
 
 use std::collections::BTreeMap;

@@ -5,26 +5,10 @@ use std::process::Command;
 
 use crate::cli::settings::Settings;
 use hoist_compose::model::SshHost;
-use hoist_plan::shell;
 
 /// Returns `hoist up` with the options that select this project and reach these machines.
 pub fn up(hosts: &[SshHost], settings: &Settings) -> String {
-    let shown = |path: &PathBuf| path.display().to_string();
-    let options: [(&str, Vec<String>); 5] = [
-        ("-f", settings.files.iter().map(shown).collect()),
-        ("-p", settings.project_name.iter().cloned().collect()),
-        (
-            "--project-directory",
-            settings.project_directory.iter().map(shown).collect(),
-        ),
-        ("--env-file", settings.env_files.iter().map(shown).collect()),
-        ("--profile", settings.profiles.clone()),
-    ];
-    let mut command = "hoist".to_owned();
-    for (option, values) in options {
-        command.extend(values.iter().map(|value| format!(" {option} {}", shell::word(value))));
-    }
-    command.push_str(" up");
+    let mut command = settings.command_start() + " up";
     let home = Path::new(settings.environment.get("HOME").unwrap_or("/"));
     if !hosts.iter().all(|host| has_known_key(host, home)) {
         command.push_str(" --accept-new-host-keys");

@@ -69,7 +69,7 @@ fn advice(survival: &Survival) -> Vec<String> {
     lines
 }
 
-fn effect(finding: &Finding) -> String {
+pub(crate) fn effect(finding: &Finding) -> String {
     match finding {
         Finding::QuorumLost {
             managers,

@@ -19,6 +19,7 @@ const PARTS: &[Part<Site>] = &[
     ("status", status),
     ("exec", exec),
     ("logs", logs),
+    ("ui", ui),
     ("scale", scale),
     ("failed_update", failed_update),
     ("drain", drain),
@@ -77,6 +78,15 @@ fn status(site: &Site) {
     crate::everyday::terminal::Terminal::start(narrow)
         .shows("REPLICAS\r\n")
         .exits(0);
+}
+
+fn ui(site: &Site) {
+    let browser = crate::ui::browser::Browser::open(site.deployed(), &[]);
+    browser.shows(".verdict", "healthy");
+    browser.follow(".tiles .ready", "blue.1");
+    browser.shows("#log", "started");
+    browser.scale(3);
+    browser.shows(".command", "hoist scale blue=3");
 }
 
 fn exec(site: &Site) {

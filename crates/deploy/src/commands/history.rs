@@ -31,6 +31,25 @@ pub struct History {
 }
 
 impl History {
+    /// Compares each revision but the first with the one before it. Hides values that may be secret.
+    pub fn redacted_steps(&self, project: &Project) -> Vec<Result<RevisionComparison, DeployError>> {
+        let compare = |(old, new): (&Revision, &Revision)| {
+            let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
+            let mut comparison = RevisionComparison {
+                old: old.clone(),
+                new: Some(new.clone()),
+                sections,
+            };
+            comparison.redact(project);
+            Ok(comparison)
+        };
+        self.revisions
+            .iter()
+            .zip(self.revisions.iter().skip(1))
+            .map(compare)
+            .collect()
+    }
+
     /// Hides values that may be secret.
     pub fn redact(&mut self, project: &Project) {
         let redaction = redaction(project, &self.revisions);

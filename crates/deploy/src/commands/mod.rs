@@ -20,6 +20,7 @@ pub mod manage_hosts;
 pub mod monitor;
 pub mod move_volume;
 pub mod one_off;
+pub mod overview;
 pub mod pki;
 pub mod plan_up;
 pub mod projects;

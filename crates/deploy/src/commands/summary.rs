@@ -15,7 +15,7 @@ use super::read_state::{without_aliases, without_lost_hosts};
 use super::status::{self, HostStatus};
 use crate::error::DeployError;
 use crate::event::Events;
-use crate::hosts::pool::{self, PoolSurvey};
+use crate::hosts::pool::{self, Pool, PoolSurvey};
 use crate::operator::Operator;
 use crate::state::first_reads;
 use crate::state::lock::{self, Holder};
@@ -55,36 +55,94 @@ pub struct Summary {
 /// The provider or the only engine does not answer, or this machine may not use the pool.
 pub fn summary<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<Summary, DeployError>> {
     Box::pin(async move {
-        let work = async |operator: &Operator| read(project, operator).await;
-        let mut summary = first_reads::reading_ahead("status", project, operator, work).await?;
-        summary
-            .problems
-            .sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-        Ok(summary)
+        let work = async |operator: &Operator| {
+            let survey = survey(project, operator).await?;
+            Ok(read(project, operator, survey.as_ref()).await?.summary)
+        };
+        first_reads::reading_ahead("status", project, operator, work).await
     })
 }
 
-async fn read(project: &Project, operator: &Operator) -> Result<Summary, DeployError> {
-    let mut summary = Summary {
-        project: project.name.clone(),
-        ..Summary::default()
-    };
+/// A summary with the facts behind it.
+pub struct Details {
+    pub summary: Summary,
+    /// The file, with the services that only the last revision has. Its values may be secret.
+    pub defined: Project,
+    pub observed: Observation,
+    /// In any state.
+    pub rows: Vec<ps::ReplicaStatus>,
+}
+
+/// Connects to the hosts that answer. `None` without a pool.
+pub(super) async fn survey(project: &Project, operator: &Operator) -> Result<Option<PoolSurvey>, DeployError> {
     if project.hosts.is_empty() {
-        summary.add_project(project, operator, None).await?;
-        return Ok(summary);
+        return Ok(None);
     }
     let quiet = Operator {
         events: Events::new(drop),
         ..operator.clone()
     };
-    let mut survey = without_lost_hosts(pool::survey(project, operator).await?, &quiet);
-    let (observed, replicas) = match survey.engines.manager {
-        Some(_) => summary.add_project(project, operator, Some(&survey)).await?,
-        None => Default::default(),
+    Ok(Some(without_lost_hosts(pool::survey(project, operator).await?, &quiet)))
+}
+
+pub(super) fn pool_of(
+    project: &Project,
+    operator: &Operator,
+    survey: Option<&PoolSurvey>,
+) -> Result<Pool, DeployError> {
+    match survey {
+        Some(survey) => survey.to_pool(project),
+        None => Ok(pool::without_hosts(operator.local_engine()?)),
+    }
+}
+
+pub(super) async fn read(
+    project: &Project,
+    operator: &Operator,
+    survey: Option<&PoolSurvey>,
+) -> Result<Details, DeployError> {
+    let mut details = Details {
+        summary: Summary {
+            project: project.name.clone(),
+            ..Summary::default()
+        },
+        defined: project.clone(),
+        observed: Observation::default(),
+        rows: Vec::new(),
     };
+    if survey.is_none_or(|survey| survey.engines.manager.is_some()) {
+        (details.observed, details.rows) = details
+            .summary
+            .add_project(project, &mut details.defined, operator, survey)
+            .await?;
+    }
+    if let Some(survey) = survey {
+        add_pool(&mut details, project, operator, survey);
+    }
+    details
+        .summary
+        .problems
+        .sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    Ok(details)
+}
+
+fn add_pool(details: &mut Details, project: &Project, operator: &Operator, survey: &PoolSurvey) {
+    let (
+        Details {
+            summary,
+            observed,
+            rows,
+            ..
+        },
+        mut quorum,
+    ) = (details, survey.quorum.clone());
+    let mut replicas = BTreeMap::new();
+    for row in rows.iter().filter(|row| row.is_ready()) {
+        *replicas.entry(row.container.host.clone()).or_default() += 1;
+    }
     // The survey does not wait for slow hosts, so the observation decides which ones answer.
     for node in observed.nodes() {
-        let (host, answers) = (node.host_name().to_owned(), &mut survey.quorum.answers);
+        let (host, answers) = (node.host_name().to_owned(), &mut quorum.answers);
         match (observed.images.contains_key(&host), answers.get(&host)) {
             (true, Some(QuorumAnswer::Silent(_))) => answers.insert(host, QuorumAnswer::Undecided),
             (false, answer) if answer.is_none_or(QuorumAnswer::is_member) => {
@@ -94,12 +152,12 @@ async fn read(project: &Project, operator: &Operator) -> Result<Summary, DeployE
         };
     }
     summary.pool = Some(project.pool.name.clone());
-    summary.hosts = status::hosts(&survey.existing, &survey.nodes, &survey.quorum, &replicas);
+    summary.hosts = status::hosts(&survey.existing, observed.nodes(), &quorum, &replicas);
     // Causes come before their effects.
     summary
         .problems
-        .splice(..0, problems::of_pool(project, &survey, &summary.hosts));
-    summary.problems.extend(problems::of_ingress(&observed));
+        .splice(..0, problems::of_pool(project, survey, &summary.hosts));
+    summary.problems.extend(problems::of_ingress(observed));
     summary.certificates = automatic::statuses(
         &observed.services,
         &observed.ingress,
@@ -110,7 +168,7 @@ async fn read(project: &Project, operator: &Operator) -> Result<Summary, DeployE
         &observed.ingress,
         observed.nodes(),
     ));
-    for lost in crate::data::lost(project, operator, &survey, observed) {
+    for lost in crate::data::lost(project, operator, survey, observed.clone()) {
         summary.problems.retain(|problem| problem.subject != lost.service);
         summary.problems.push(Problem::new(
             Severity::Error,
@@ -119,21 +177,18 @@ async fn read(project: &Project, operator: &Operator) -> Result<Summary, DeployE
             lost.restore_command(),
         ));
     }
-    Ok(summary)
 }
 
 impl Summary {
-    /// Adds all that is not about hosts. Returns the observation, and the ready replicas by host.
+    /// Adds all that is not about hosts. Returns the observation, and the replicas.
     async fn add_project(
         &mut self,
         project: &Project,
+        defined: &mut Project,
         operator: &Operator,
         survey: Option<&PoolSurvey>,
-    ) -> Result<(Observation, BTreeMap<String, u64>), DeployError> {
-        let pool = match survey {
-            Some(survey) => survey.to_pool(project)?,
-            None => pool::without_hosts(operator.local_engine()?),
-        };
+    ) -> Result<(Observation, Vec<ps::ReplicaStatus>), DeployError> {
+        let pool = pool_of(project, operator, survey)?;
         let engines = &pool.engines;
         let (observed, of_project, of_pool, mut hosts) = tokio::join!(
             observe::observe_reachable(engines, &project.name),
@@ -167,7 +222,6 @@ impl Summary {
             None => {}
         }
         self.revision = Revisions::of(&project.name, operator, engines).last(&observed).await?;
-        let mut defined = project.clone();
         if let Some(revision) = &self.revision {
             // A project that is known only by its name has no services.
             if !project.services.is_empty() {
@@ -190,12 +244,8 @@ impl Summary {
             }
         }
         let rows = ps::replicas(&observed, &hosts, &MeshPorts::new());
-        self.services = services::all(&defined, &observed, &rows, &hosts, self.revision.as_ref());
+        self.services = services::all(defined, &observed, &rows, &hosts, self.revision.as_ref());
         self.problems.extend(problems::of_services(&self.services, &observed));
-        let mut replicas = BTreeMap::new();
-        for row in rows.into_iter().filter(ps::ReplicaStatus::is_ready) {
-            *replicas.entry(row.container.host).or_default() += 1;
-        }
-        Ok((observed, replicas))
+        Ok((observed, rows))
     }
 }
