@@ -242,6 +242,10 @@ pub const CASES: &[Case] = &[
     case("services.*.x-ingress.sticky", "x-ingress: {port: 80}", "x-ingress: {port: 80, sticky: true}", "x-ingress[0].sticky", SERVICES),
     case("services.*.x-ingress.health", "x-ingress: {port: 80, health: /a}", "x-ingress: {port: 80, health: /b}", "x-ingress[0].health", SERVICES),
     case("services.*.x-ingress.drain", "x-ingress: {port: 80, drain: 1s}", "x-ingress: {port: 80, drain: 2s}", "x-ingress[0].drain", SERVICES),
+    case("services.*.x-ingress.redirect_from", "x-ingress: {port: 80, host: a.test, redirect_from: b.test}", "x-ingress: {port: 80, host: a.test, redirect_from: c.test}", "x-ingress[0].redirect_from", SERVICES),
+    case("services.*.x-ingress.allow", "x-ingress: {port: 80, allow: [192.0.2.0/24]}", "x-ingress: {port: 80, allow: [192.0.2.0/25]}", "x-ingress[0].allow", SERVICES),
+    case("services.*.x-ingress.strip_path", "x-ingress: {port: 80, path: /a}", "x-ingress: {port: 80, path: /a, strip_path: true}", "x-ingress[0].strip_path", SERVICES),
+    case("services.*.x-ingress.access_log", "x-ingress: {port: 80}", "x-ingress: {port: 80, access_log: true}", "x-ingress[0].access_log", SERVICES),
     case("networks.*.name", "name: one", "name: two", "networks.front.name", BOTH),
     case("networks.*.driver", "driver: macvlan", "driver: ipvlan", "", &[Runtime::OneEngine]),
     case("networks.*.driver_opts.*", "driver_opts: {o: '1'}", "driver_opts: {o: '2'}", "driver_opts.o", BOTH),
@@ -278,6 +282,14 @@ pub const NOT_IN_OBJECTS: &[(&str, &str)] = &[
     (
         "services.*.x-ingress.tls",
         "`deploy` reads the certificate from files; tests/pool/cluster/ingress.rs changes it",
+    ),
+    (
+        "services.*.x-ingress.hsts",
+        "it requires a certificate; tests/pool/https/routes.rs checks its header",
+    ),
+    (
+        "services.*.x-ingress.basic_auth",
+        "`deploy` derives a secret from the logins; tests/pool/https/routes.rs changes them",
     ),
     (
         "networks.*.external",
