@@ -14,6 +14,7 @@ use crate::ui::{diagnostics, error as shown};
 use hoist_compose::Diagnostic;
 use hoist_deploy::DeployError;
 use hoist_deploy::error::BackupError;
+use hoist_deploy::error::UnattendedError;
 use hoist_deploy::error::{HostFailureCause, StepError};
 use hoist_engine::EngineError;
 use hoist_plan::operations::in_service::Decision;
@@ -111,6 +112,7 @@ impl CliError {
                 DeployError::UpgradeStopped { .. } => 40,
                 DeployError::Drill { .. } | DeployError::DrillOnCluster { .. } => 47,
                 DeployError::Backup(error) => of_backup(error),
+                DeployError::Unattended(error) => of_unattended(error),
                 DeployError::Content { .. } => 9,
                 DeployError::NoHosts { .. } | DeployError::NotReady { .. } => 13,
                 DeployError::PoolInUse { .. } | DeployError::ServicesLeft { .. } => 14,
@@ -313,6 +315,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::WholePool { .. } => "run `hoist hosts down` to remove the whole pool".into(),
         DeployError::VolumeMove(error) => return error.hint(),
         DeployError::Backup(error) => error.hint().into(),
+DeployError::Unattended(error) => error.hint(),
         DeployError::Upgrade(error) => error.hint(),
         DeployError::NotUpgraded {
             service,
@@ -367,6 +370,21 @@ fn last_log_lines(error: &HostError) -> Vec<String> {
     match error {
         HostError::StoppedAtBoot { output, .. } => output.clone(),
         _ => Vec::new(),
+    }
+}
+
+fn of_unattended(error: &UnattendedError) -> u8 {
+    match error {
+        UnattendedError::NotLocal { .. } => 2,
+        UnattendedError::Restic { .. } => 9,
+        UnattendedError::NotSetUp { .. }
+        | UnattendedError::NoSnapshot { .. }
+        | UnattendedError::AlsoMissing { .. }
+        | UnattendedError::OtherHost { .. } => 12,
+        UnattendedError::RunFailed { .. } => 32,
+        UnattendedError::Unusable { .. } => 34,
+        UnattendedError::NoAnswer { .. } => 39,
+        UnattendedError::NotDelivered { .. } => 1,
     }
 }
 

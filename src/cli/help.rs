@@ -20,12 +20,16 @@ const GROUPS: [(&str, &str, &str); 7] = [
     (
         "Observe",
         "status ps logs ui",
-        "doctor monitor stats top events port images ls wait",
+        "jobs doctor monitor stats top events port images ls wait",
     ),
     ("Work in containers", "exec run", "cp attach debug export commit"),
     ("Upgrade", "upgrade rollback", "confirm cancel resume history diff"),
     ("Hosts", "hosts", "volumes image rebalance context"),
-    ("Protect", "save ci", "restore recover drill pki audit unlock"),
+    (
+        "Protect",
+        "backup save ci",
+        "restore notify recover drill pki audit unlock",
+    ),
     ("Other", "config", "import completion man version help"),
 ];
 

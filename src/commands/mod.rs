@@ -26,11 +26,13 @@ pub mod hosts;
 pub mod image;
 pub mod import;
 pub mod init;
+pub mod jobs;
 pub mod kill;
 pub mod logs;
 pub mod ls;
 pub mod man;
 pub mod monitor;
+pub mod notify;
 pub mod patch;
 pub mod pause;
 pub mod pki;
@@ -124,6 +126,9 @@ pub enum Command {
     History(history::HistoryArguments),
     Diff(diff::DiffArguments),
     Audit(audit::AuditArguments),
+    Jobs(jobs::JobsArguments),
+    Backup(backup::repository::BackupArguments),
+    Notify(notify::NotifyArguments),
     Save(save::SaveArguments),
     Restore(restore::RestoreArguments),
     Unlock(unlock::UnlockArguments),
@@ -194,6 +199,9 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::History(arguments) => history::history(arguments, settings, output).await,
         Command::Diff(arguments) => diff::diff(arguments, settings, output).await,
         Command::Audit(arguments) => audit::audit(arguments, settings, output).await,
+        Command::Jobs(arguments) => Box::pin(jobs::jobs(arguments, settings, output)).await,
+        Command::Backup(arguments) => Box::pin(backup::repository::backup(arguments, settings, output)).await,
+        Command::Notify(arguments) => Box::pin(notify::notify(arguments, settings, output)).await,
         Command::Save(arguments) => save::save(arguments, settings, output).await,
         Command::Restore(arguments) => restore::restore(arguments, settings, output).await,
         Command::Unlock(arguments) => unlock::unlock(arguments, settings, output).await,

@@ -12,18 +12,22 @@ use crate::cli::options::changes::OrphanOptions;
 use crate::cli::options::images::ImageArguments;
 use crate::cli::settings::Settings;
 use crate::cli::{foreground, project};
-use crate::commands::plan;
+use crate::commands::{jobs, plan};
 use crate::ui::ProgressMode;
 use crate::ui::output::Output;
+use hoist_deploy::commands::jobs::ScheduledJob;
 use hoist_deploy::commands::one_off;
 use hoist_deploy::commands::run::create;
 use hoist_plan::{OneOff, UpOptions};
 
-/// Run a command in a new container of a service.
+/// Run a job, or a command in a new container of a service.
 ///
 /// Starts the dependencies of the service first. On a pool, the container runs on a host that meets
 /// the service's placement rules and has its volumes. Exits with the exit code of the command.
 /// Options must come before the service.
+///
+/// A job with a schedule runs as it is deployed, after any run in progress. With a command or with
+/// options that change its container, it needs `hoist stop JOB` first.
 #[derive(Debug, Args)]
 pub struct RunArguments {
     /// Service, followed by a command and its arguments [default: the service's command]
@@ -62,6 +66,13 @@ pub struct RunArguments {
 pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let (service, command) = arguments.words.split_at(1);
     let mut project = project::load_to_deploy_with(service, settings, output)?;
+    let is_job = project.services.get(&service[0]).is_some_and(|own| own.job.is_some());
+    if is_job
+        && arguments.changes_nothing()
+        && let Some(job) = ScheduledJob::find(&project, &service[0], &settings.read_only_operator(output)).await?
+    {
+        return run_scheduled(&job, &arguments, settings, output).await;
+    }
     arguments
         .overrides
         .apply(Arc::make_mut(&mut project), &service[0], command, settings, output)?;
@@ -102,4 +113,42 @@ pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) 
     container.start_detached().await?;
     output.data(container.id());
     Ok(())
+}
+
+impl RunArguments {
+    fn changes_nothing(&self) -> bool {
+        let images = self.images.options();
+        self.words.len() == 1
+            && self.name.is_none()
+            && self.hosts.is_empty()
+            && self.overrides.is_empty()
+            && !images.build
+            && !images.pull
+    }
+}
+
+async fn run_scheduled(
+    job: &ScheduledJob,
+    arguments: &RunArguments,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let (name, operator) = (&arguments.words[0], jobs::operator(settings, output));
+    if settings.dry_run {
+        output.data(&format!("would let the controller run `{name}`"));
+        return Ok(());
+    }
+    let started = job.start(format!("run {name}"), &operator).await?;
+    if !arguments.quiet {
+        output.remark(&format!("The controller runs `{name}` as it is deployed."));
+    }
+    if arguments.detach {
+        return Ok(());
+    }
+    let run = jobs::follow(job, started, &operator, output).await?;
+    match (run.error(), run.steps.last().and_then(|step| step.exit_code)) {
+        (None, _) => Ok(()),
+        (Some(reason), Some(code)) if reason == hoist_engine::jobs::exit_text(code) => foreground::exit_with(code),
+        (Some(reason), _) => Err(job.failure(reason).into()),
+    }
 }

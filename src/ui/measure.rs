@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub use hoist_base::age::of as age;
+
 /// Formats a duration: `0.1 s`, `12.3 s`, `2 min 5 s`, `1 h 3 min`.
 pub fn duration(duration: Duration) -> String {
     let tenths = (duration.as_millis() + 50) / 100;
@@ -13,25 +15,6 @@ pub fn duration(duration: Duration) -> String {
         return format!("{} min {} s", seconds / 60, seconds % 60);
     }
     format!("{} h {} min", seconds / 3600, seconds % 3600 / 60)
-}
-
-/// Formats an age as `docker ps` does: `2 minutes`, `About an hour`.
-pub fn age(seconds: u64) -> String {
-    const HOUR: u64 = 3600;
-    const DAY: u64 = 24 * HOUR;
-    match seconds {
-        0 => "Less than a second".to_owned(),
-        1 => "1 second".to_owned(),
-        2..60 => format!("{seconds} seconds"),
-        60..120 => "About a minute".to_owned(),
-        120..HOUR => format!("{} minutes", seconds / 60),
-        HOUR..5400 => "About an hour".to_owned(),
-        5400..172_800 => format!("{} hours", (seconds + HOUR / 2) / HOUR),
-        172_800..1_209_600 => format!("{} days", seconds / DAY),
-        1_209_600..5_184_000 => format!("{} weeks", seconds / (7 * DAY)),
-        5_184_000..63_072_000 => format!("{} months", seconds / (30 * DAY)),
-        63_072_000.. => format!("{} years", seconds / (365 * DAY)),
-    }
 }
 
 /// Formats a size in decimal units, as Docker does: `512 B`, `1.5 kB`, `12.3 MB`.

@@ -7,6 +7,7 @@ pub mod diagnostics;
 pub mod error;
 pub mod history;
 pub mod host_images;
+pub mod jobs;
 mod json;
 pub mod lists;
 mod live;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::plural::count;
 use super::tables::{Table, host_state, terminal_width};
 use super::{style, text};
-use hoist_deploy::commands::summary::{ServiceState, ServiceSummary, Summary};
+use hoist_deploy::commands::summary::{BackupSummary, JobSummary, ServiceState, ServiceSummary, Summary};
 use hoist_plan::problem::{Problem, Severity};
 
 /// Of more hosts, only those that are not ready have a row, so that the summary fits a screen.
@@ -34,6 +34,8 @@ pub fn render(summary: &Summary) -> String {
     let parts = [
         sentence(&format!("project `{}`{place} {verdict}", summary.project)) + &listed(&problems),
         services(&summary.services),
+        String::from_iter((!summary.jobs.is_empty()).then(|| super::jobs::table(&summary.jobs))),
+        String::from_iter((!summary.backups.is_empty()).then(|| super::jobs::backups(&summary.backups))),
         hosts(summary),
         certificates(summary),
         changes(summary),
@@ -178,6 +180,8 @@ pub fn json(summary: &Summary) -> String {
         "services": Value::from_iter(services),
         "hosts": Value::from_iter(hosts),
         "certificates": Value::from_iter(certificates),
+        "jobs": Value::from_iter(summary.jobs.iter().map(JobSummary::json)),
+        "backups": Value::from_iter(summary.backups.iter().map(BackupSummary::json)),
         "change": change,
         "revision": revision,
         "differences": summary.differences,

@@ -11,3 +11,4 @@ mod hosts;
 mod https;
 mod mission;
 mod ui;
+mod unattended;

@@ -1,6 +1,7 @@
 //! Small parts that all layers of Hoist use: differences between values, facts about this machine,
 //! private files, and text that is safe to print.
 
+pub mod age;
 pub mod difference;
 pub mod machine;
 pub mod private_file;

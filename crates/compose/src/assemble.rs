@@ -15,6 +15,7 @@ use super::request::LoadRequest;
 use super::reset::Resets;
 use super::source::{Diagnostic, Place, Source, text_of};
 use super::tree::{Node, Value};
+use super::{backup, jobs};
 use super::{
     canonical, defaults, include, interpolate, limits, lookups, merge, parse, paths, schema, unique, validate,
 };
@@ -69,10 +70,12 @@ impl Assembler<'_> {
             let mut including = set.including.clone();
             including.push(file.path);
             for mut document in file.documents {
+                let kinds = jobs::fold(&mut document, self.findings);
                 let resets = self.prepare(&mut document, &mut work);
                 include::apply(&mut document, &resets, set, &including, self);
                 limits::check_services(&document, self.findings);
                 extends::apply(&mut document, &resets, &mut work, self);
+                jobs::mark(&mut document, &kinds, tree.as_ref(), self.findings);
                 if self.findings.is_too_large {
                     return None;
                 }
@@ -105,6 +108,7 @@ impl Assembler<'_> {
         let mut tree = None;
         let mut last = Resets::default();
         for mut document in documents {
+            jobs::fold(&mut document, self.findings);
             last = self.prepare(&mut document, work);
             self.merge_document(&mut tree, document, &last, false);
         }
@@ -131,8 +135,10 @@ impl Assembler<'_> {
         };
         unique::unify(tree, self.findings);
         if checked {
-            schema::check(tree, self.request.stages.interpolation, self.findings);
-            schema::check_whole(tree, self.findings);
+            backup::without_anchor(tree, |tree| {
+                schema::check(tree, self.request.stages.interpolation, self.findings);
+                schema::check_whole(tree, self.findings);
+            });
             let version = tree.as_map_mut().and_then(|root| root.shift_remove("version"));
             if let Some(entry) = version {
                 let words = "`version` is obsolete and has no effect";

@@ -308,7 +308,8 @@ impl IncludeResolver<'_, '_> {
 
     /// Warns about Hoist's own keys in an included file: only the project's own files can set them.
     fn warn_of_ignored_keys(&mut self, included: &Node) {
-        for key in ["x-hosts", "x-pool", "x-openstack"] {
+        let backup = crate::backup::settings(included).map(|_| "x-backup");
+        for key in ["x-hosts", "x-pool", "x-openstack"].into_iter().chain(backup) {
             if let Some(entry) = included.as_map().and_then(|root| root.get(key)) {
                 let message = format!("`{key}` has no effect in an included file");
                 let found = Diagnostic::warning(message, Some(entry.key.clone()));

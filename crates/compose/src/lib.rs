@@ -3,6 +3,7 @@
 #![deny(missing_docs)]
 
 mod assemble;
+mod backup;
 mod canonical;
 mod characters;
 mod checks;
@@ -15,6 +16,7 @@ mod hosts;
 mod include;
 mod ingress;
 pub mod interpolate;
+pub mod jobs;
 pub mod limits;
 pub mod load;
 mod lookups;
@@ -31,6 +33,7 @@ mod profiles;
 mod request;
 pub mod reserved_labels;
 mod reset;
+pub mod schedule;
 mod schema;
 mod selection;
 mod separator;

@@ -67,7 +67,7 @@ impl LoadedModel {
 
     /// Returns the merged files as data, with the keys of every mapping in alphabetical order.
     pub fn data(&self) -> serde_json::Value {
-        let mut data = self.tree.to_json();
+        let mut data = crate::jobs::as_written(self.tree.to_json());
         data.sort_all_objects();
         data
     }
@@ -219,7 +219,9 @@ fn run(
         let none = Node::new(Value::map(Mapping::default()), place);
         root.put_default("services", none);
     }
+    crate::backup::add_job(&mut tree, findings);
     values::convert(&mut tree, findings);
+    let backup = crate::backup::read(&tree, findings);
     let profiles = profiles::all(&tree);
     let mut disabled = profiles::choose(&mut tree, &request.profiles);
     if request.stages.consistency {
@@ -250,6 +252,7 @@ fn run(
     };
     let tree = Arc::new(tree);
     let mut project = typed::project(Arc::clone(&tree), &disabled, frame, findings, unusable);
+    crate::backup::complete(&mut project, backup);
     limits::check_replicas(&project, &tree, findings);
     for source in relative_sources {
         let relative = paths::relative(&project.directory, &source);

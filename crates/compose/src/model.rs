@@ -14,6 +14,7 @@ mod ingress;
 mod limits;
 mod openstack;
 pub mod runtime;
+mod unattended;
 mod volume;
 mod watch;
 
@@ -38,6 +39,7 @@ pub use openstack::{
     Bastion, BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy,
     NewNetwork, Openstack, ServerGroup, ServerGroupPolicy, ZONE_LABEL,
 };
+pub use unattended::{Backup, Dump, Job, Notify};
 pub use volume::Volume;
 pub use watch::{WatchAction, WatchRule};
 
@@ -54,7 +56,7 @@ pub struct Project {
     pub directory: PathBuf,
     /// The loaded files, in merge order.
     pub files: Vec<PathBuf>,
-    /// The active services, in file order.
+    /// The active services, in file order. Jobs are services without replicas.
     pub services: IndexMap<String, Service>,
     /// The names of inactive services: none of their profiles is active, or they are not selected.
     pub disabled: Vec<String>,
@@ -75,6 +77,10 @@ pub struct Project {
     pub pool: Pool,
     /// The settings of `x-openstack`. The groups in `hosts` already include them.
     pub openstack: Option<Openstack>,
+    /// The settings of `x-backup`.
+    pub backup: Option<Backup>,
+    /// The receivers of alerts. Neither `hosts_part` nor a revision has them.
+    pub notify: Notify,
     /// A Compose file with only `name`, `x-hosts`, `x-pool` and `x-openstack` of the project.
     pub hosts_part: String,
     /// The whole project as `hoist config` prints it, which is a valid Compose file.
@@ -262,6 +268,8 @@ pub struct Service {
     pub build_on: Option<String>,
     /// `x-ingress`: the ingress routes.
     pub ingress: Vec<IngressRoute>,
+    /// `Some` for an entry of `jobs`.
+    pub job: Option<Job>,
     /// Other `x-` keys of the service, as written.
     pub extensions: IndexMap<String, Value>,
 }

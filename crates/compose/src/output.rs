@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value as Json};
 
+use super::jobs::as_written;
 use super::print;
 use super::schema::{AdditionalKeys, Key, Object, Printed, ROOT, SERVICE, TargetType, Type};
 use super::tree::{Entry, Mapping, Node, Put, Value};
@@ -27,12 +28,12 @@ pub struct Canonical {
     pub outer_sources: BTreeMap<String, PathBuf>,
 }
 
-/// Doubles `$` in values, but not in keys, because keys are not interpolated.
-fn double_dollars(value: &mut Json) {
+/// Changes all texts but keys.
+fn each_text(value: &mut Json, change: &impl Fn(&mut String)) {
     match value {
-        Json::String(text) if text.contains('$') => *text = text.replace('$', "$$"),
-        Json::Array(items) => items.iter_mut().for_each(double_dollars),
-        Json::Object(entries) => entries.values_mut().for_each(double_dollars),
+        Json::String(text) => change(text),
+        Json::Array(items) => items.iter_mut().for_each(|item| each_text(item, change)),
+        Json::Object(entries) => entries.values_mut().for_each(|entry| each_text(entry, change)),
         _ => {}
     }
 }
@@ -63,7 +64,7 @@ impl Canonical {
         print::as_yaml(&self.yaml_data()).replace('$', "$$")
     }
 
-    /// Returns the project as YAML that always loads to the same project.
+    /// Returns the project as YAML that always loads to the same project, without its `notify`.
     ///
     /// This is not true for [`Canonical::yaml`], which reproduces the output of docker compose.
     /// That output doubles `$` in keys and moves names that begin with `x-`. Some of its strings do
@@ -85,8 +86,7 @@ impl Canonical {
                 *source = relative.display().to_string().into();
             }
         }
-        double_dollars(&mut data);
-        print::as_loadable_yaml(&data)
+        to_store(as_written(data))
     }
 
     /// Returns the project as JSON. Every `$` is doubled.
@@ -96,13 +96,14 @@ impl Canonical {
 
     /// Returns the data that [`Canonical::yaml`] prints.
     pub fn yaml_data(&self) -> Json {
-        CanonicalWriter::of(CanonicalFormat::Yaml).object(&self.tree, &ROOT)
+        as_written(CanonicalWriter::of(CanonicalFormat::Yaml).object(&self.tree, &ROOT))
     }
 
     /// Returns the data that [`Canonical::json`] prints, with the top-level keys in alphabetical
     /// order.
     fn json_data(&self) -> Json {
-        let Json::Object(project) = CanonicalWriter::of(CanonicalFormat::Json).object(&self.tree, &ROOT) else {
+        let Json::Object(project) = as_written(CanonicalWriter::of(CanonicalFormat::Json).object(&self.tree, &ROOT))
+        else {
             return Json::Null;
         };
         let mut output: Map<String, Json> = project.into_iter().filter(|(key, _)| key != "models").collect();
@@ -155,19 +156,47 @@ pub(crate) fn hosts_part(tree: &Node) -> String {
             CanonicalWriter::of(CanonicalFormat::Yaml).plain(tree.get(key)?),
         ))
     });
-    let mut data = Json::Object(stated.collect());
-    double_dollars(&mut data);
+    to_store(Json::Object(stated.collect()))
+}
+
+/// Returns a file that loads again. It lacks the receivers of alerts, whose URLs may have tokens.
+fn to_store(mut data: Json) -> String {
+    let mut take = |key| data.get_mut("x-pool")?.as_object_mut()?.shift_remove(key);
+    let (webhooks, heartbeat) = (take("notify").unwrap_or_default(), take("heartbeat"));
+    let urls = Vec::from_iter(
+        webhooks
+            .as_array()
+            .into_iter()
+            .flatten()
+            .chain(&heartbeat)
+            .filter_map(|one| one.get("url")),
+    );
+    // They may come from an anchor.
+    for (_, value) in data
+        .as_object_mut()
+        .into_iter()
+        .flatten()
+        .filter(|(key, _)| key.starts_with("x-"))
+    {
+        each_text(value, &|text| {
+            if urls.iter().any(|url| url.as_str() == Some(text)) {
+                text.clear()
+            }
+        });
+    }
+    // Keys are not interpolated.
+    each_text(&mut data, &|text| *text = text.replace('$', "$$"));
     print::as_loadable_yaml(&data)
 }
 
 /// Returns any tree as YAML with sorted keys, as `--no-interpolate` prints it.
 pub(crate) fn plain_yaml(tree: &Node) -> String {
-    print::as_yaml(&CanonicalWriter::of(CanonicalFormat::Yaml).plain(tree))
+    print::as_yaml(&as_written(CanonicalWriter::of(CanonicalFormat::Yaml).plain(tree)))
 }
 
 /// Returns any tree as JSON with sorted keys.
 pub(crate) fn plain_json(tree: &Node) -> String {
-    print::as_json(&CanonicalWriter::of(CanonicalFormat::Json).plain(tree))
+    print::as_json(&as_written(CanonicalWriter::of(CanonicalFormat::Json).plain(tree)))
 }
 
 fn extensions(node: &Node) -> impl Iterator<Item = (&String, &Entry)> {

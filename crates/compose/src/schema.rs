@@ -25,6 +25,7 @@ mod resources;
 mod scalar;
 mod service;
 mod syntax;
+mod unattended;
 mod whole;
 
 pub use attribute::{AdditionalKeys, Implementer, Key, Object, Printed, Support, Syntax, Type};

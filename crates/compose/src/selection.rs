@@ -30,7 +30,8 @@ pub fn select(project: &mut Node, disabled: &mut Disabled, request: &LoadRequest
             only(services, disabled, &request.services, findings);
         }
         if request.stages.unused_left_out {
-            let used = UsedResources::of(services);
+            let mut used = UsedResources::of(services);
+            used.secrets.extend(crate::typed::notify::secrets(project));
             used.leave(project);
         }
     }

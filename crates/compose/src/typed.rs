@@ -10,8 +10,9 @@ mod deploy;
 mod hooks;
 mod limits;
 mod mounts;
+pub mod notify;
 mod pull_policy;
-mod read;
+pub mod read;
 mod resources;
 mod service;
 
@@ -54,7 +55,9 @@ pub fn project(
     let section = |key: &str| tree.get(key).and_then(Node::as_map).into_iter().flatten();
     let mut services: IndexMap<String, Service> = IndexMap::new();
     for (name, entry) in section("services") {
-        services.insert(name.clone(), service::service(name, &entry.value, &base, unusable));
+        let mut service = service::service(name, &entry.value, &base, unusable);
+        crate::jobs::read(&mut service, &entry.value, &tree, findings);
+        services.insert(name.clone(), service);
     }
     // The canonical form keeps optional dependencies on missing services; the typed project does
     // not.
@@ -91,6 +94,8 @@ pub fn project(
         hosts: hosts::groups(&tree, frame.variables, &frame.directory, findings),
         pool: hosts::pool(&tree, &frame.name, &base, findings),
         openstack: hosts::openstack(&tree, frame.variables, &frame.directory, findings),
+        backup: None,
+        notify: notify::read(&tree, frame.variables, findings),
         hosts_part: output::hosts_part(&tree),
         canonical: output::Canonical::new(Arc::clone(&tree)),
         extensions,

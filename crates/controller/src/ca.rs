@@ -123,12 +123,9 @@ pub(crate) struct Ca {
 impl Ca {
     pub(crate) fn new(issuer: &Issuer) -> Result<Ca, Failure> {
         let secret = |name: &str| read(&format!("/run/secrets/{name}"));
-        let public = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter();
         let roots = match &issuer.ca {
             Some(name) => reqwest::Certificate::from_pem_bundle(&secret(name)?)?,
-            None => public
-                .map(|root| reqwest::Certificate::from_der(root))
-                .collect::<Result<_, _>>()?,
+            None => crate::outside::public_roots()?,
         };
         let client = reqwest::Client::builder()
             .tls_certs_only(roots)

@@ -1,19 +1,26 @@
-//! The controller: orders and renews the certificates of `tls: auto` inside a pool.
+//! The controller: renews certificates, starts scheduled jobs and backups, and sends alerts.
 //!
-//! It runs on a manager, calls only its engine and the CAs, and listens on no port. Its state is in
-//! the cluster ([`hoist_engine::acme`]), so it may be killed at any time, and two may run at once.
+//! It runs on a manager, calls only its engine, CAs and webhooks, and listens on no port. Its state is
+//! in the cluster ([`hoist_engine::acme`], [`hoist_engine::jobs`], [`hoist_engine::alerts`]), so it may
+//! be killed at any time, and two may run at once.
 
+mod alerts;
 mod ca;
+mod dump;
+mod jobs;
 pub mod keys;
+pub mod outside;
 mod renewals;
 mod routers;
 mod schedule;
 mod self_check;
+pub mod watch;
 
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use hoist_engine::alerts::{PREFIX, Receivers};
 use hoist_engine::audit::{AuditChain, AuditRecord};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Endpoint, Engine, Signer, acme, labels};
@@ -24,7 +31,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// An error that is only logged or shown.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Runs the controller. Returns only if it cannot start.
+/// Runs the controller. Returns only if it cannot start, or if it is to write a dump.
 pub fn main() -> ExitCode {
     tracing_subscriber::fmt()
         .with_ansi(false)
@@ -34,28 +41,54 @@ pub fn main() -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let Err(error) = runtime
         .map_err(Failure::from)
-        .and_then(|runtime| runtime.block_on(run()));
+        .and_then(|runtime| runtime.block_on(run()))
+    else {
+        return ExitCode::SUCCESS;
+    };
     tracing::error!("{}", cause_chain(&*error));
     ExitCode::FAILURE
 }
 
-async fn run() -> Result<std::convert::Infallible, Failure> {
-    let wanted =
-        std::env::var(acme::WANTED).map_err(|_| "`hoist up` starts this program in a pool with `tls: auto`")?;
-    let wanted: Vec<acme::Wanted> = serde_json::from_str(&wanted)?;
-    let engine = Engine::new(
-        "the manager",
+fn engine(name: &str) -> Result<Engine, Failure> {
+    Ok(Engine::new(
+        name,
         &Endpoint::Unix {
-            socket: "/var/run/docker.sock".into(),
+            socket: dump::SOCKET.into(),
         },
-    )?;
+    )?)
+}
+
+async fn run() -> Result<(), Failure> {
+    if let [_, command, project, service, variable] = &Vec::from_iter(std::env::args())[..]
+        && command == dump::COMMAND
+    {
+        return dump::write(&engine("the host")?, project, service, &std::env::var(variable)?).await;
+    }
+    let wanted = std::env::var(acme::WANTED).map_err(|_| "`hoist up` starts this program in a pool that needs it")?;
+    let wanted: Vec<acme::Wanted> = serde_json::from_str(&wanted)?;
+    let engine = engine("the manager")?;
     let pool_key = hex::decode(read("/etc/hoist/pool-key")?.trim_ascii())?;
     engine.sign_with(&Signer::new(&pool_key, |object| {
         tracing::warn!("{object} has no valid MAC")
     }));
-    let mut renewals = renewals::Renewals::new(&engine, &wanted)?;
-    let mut routers = routers::Routers::new(&engine, &wanted);
+    let (receivers, outside) = (receivers()?, outside::Internet::new()?);
     tracing::info!("started, version {}", env!("CARGO_PKG_VERSION"));
+    tokio::select! {
+        outcome = renew(&engine, &wanted), if !wanted.is_empty() => outcome,
+        () = watch::run(&engine, &receivers, &wanted, &outside) => Ok(()),
+    }
+}
+
+fn receivers() -> Result<Vec<Receivers>, Failure> {
+    let files = std::fs::read_dir("/run/secrets").into_iter().flatten().flatten();
+    let own = files.filter(|file| file.file_name().to_string_lossy().starts_with(PREFIX));
+    own.map(|file| Ok(serde_json::from_slice(&std::fs::read(file.path())?)?))
+        .collect()
+}
+
+async fn renew(engine: &Engine, wanted: &[acme::Wanted]) -> Result<(), Failure> {
+    let mut renewals = renewals::Renewals::new(engine, wanted)?;
+    let mut routers = routers::Routers::new(engine, wanted);
     loop {
         let round = async {
             let mut store = engine.acme_store().await?;

@@ -5,10 +5,12 @@
 mod backup;
 mod patch;
 mod step;
+mod unattended;
 
 pub use backup::BackupError;
 pub use patch::EngineRefusal;
 pub use step::{RestoredReplicas, StepError, StepFailure};
+pub use unattended::UnattendedError;
 
 use super::state::lock::holder::{Holder, locked_subject};
 use super::wait::polling::Interrupted;
@@ -105,6 +107,8 @@ pub enum DeployError {
     /// A pool cannot be saved or restored.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    #[error(transparent)]
+    Unattended(#[from] UnattendedError),
     /// A rolling upgrade cannot start. Nothing was changed.
     #[error(transparent)]
     Upgrade(UpgradeError),

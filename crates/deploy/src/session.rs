@@ -204,20 +204,24 @@ impl Session {
         context
     }
 
-    /// Plans the changes from the observed state to the requested one.
-    pub(super) fn plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
-        let situation = Situation {
+    pub(super) fn situation<'a>(&'a self, observed: &'a Observation) -> Situation<'a> {
+        Situation {
             observed,
             builder: self.builder.as_ref().map(|builder| builder.name.as_str()),
             configs: &self.contents.config_digests,
             secrets: &self.contents.secret_digests,
-        };
+        }
+    }
+
+    /// Plans the changes from the observed state to the requested one.
+    pub(super) fn plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
         let intent = if self.is_dry_run {
             intent
         } else {
             &intent.with_built_images()
         };
-        plan::up(&self.project, situation, intent).map_err(|errors| LocatedError::all(&self.project, errors))
+        plan::up(&self.project, self.situation(observed), intent)
+            .map_err(|errors| LocatedError::all(&self.project, errors))
     }
 
     /// Checks that the hosts meet the new requirements of a plan.

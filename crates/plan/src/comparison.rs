@@ -9,6 +9,7 @@
 mod attributes;
 pub(crate) mod container;
 mod fields;
+pub(crate) mod job;
 pub(crate) mod network;
 pub(crate) mod object;
 pub(crate) mod routes;

@@ -1,18 +1,63 @@
-//! Defines the Swarm service of the controller, which exists while a route has a CA.
+//! Defines the Swarm service of the controller, which exists while it has a duty: a route with a CA,
+//! a scheduled job, or receivers of alerts.
+
+mod change;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::change::ControllerPlan;
+pub(crate) use self::change::{after_removals, settle};
 use crate::ingress::{Claim, automatic, secret_reference};
+use crate::problem::{Problem, Severity};
 use crate::{Readiness, ServicePlan, digest};
 use hoist_engine::acme::{self, Wanted};
-use hoist_engine::observation::{ObservedIngress, ObservedNode, TaskState};
+use hoist_engine::jobs::Definition;
+use hoist_engine::observation::{
+    Observation, ObservedIngress, ObservedNode, ObservedObject, ObservedService, TaskState,
+};
 use hoist_engine::{ImageName, labels, models};
 
 /// The name of the service, of its program and of its image.
 pub const NAME: &str = "hoist-controller";
 
-/// Returns the service, if these claims need it. It has an exact image only if a file names one.
-pub fn service(claims: &[Claim], nodes: &[ObservedNode]) -> Option<ServicePlan> {
+/// The key of a project's receivers among the contents of its secrets. No file can have it.
+pub const RECEIVERS: &str = "x-pool: notify";
+
+/// What the controller does apart from certificates.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Duties {
+    /// The scheduled jobs by their names in the cluster, each with its `x-pool.controller.image`.
+    pub jobs: BTreeMap<String, Option<String>>,
+    /// The same for the secrets with receivers of alerts.
+    pub receivers: BTreeMap<String, Option<String>>,
+}
+
+impl Duties {
+    pub fn of<'a>(services: impl IntoIterator<Item = &'a ObservedService>, secrets: &[ObservedObject]) -> Duties {
+        let job = |found: &ObservedService| Some((found.name.clone(), Definition::of(found)?.controller_image));
+        let receivers = secrets.iter().filter(|found| found.labels.contains_key(labels::NOTIFY));
+        Duties {
+            jobs: services.into_iter().filter_map(job).collect(),
+            receivers: receivers
+                .map(|found| (found.name.clone(), found.labels.get(labels::CONTROLLER_IMAGE).cloned()))
+                .collect(),
+        }
+    }
+
+    pub fn observed(observed: &Observation) -> Duties {
+        Duties::of(
+            observed.services.iter().chain(&observed.other_services),
+            &observed.unattended.receivers,
+        )
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.jobs.is_empty() && self.receivers.is_empty()
+    }
+}
+
+/// Returns the service, if the pool needs it. It has an exact image only if a file names one.
+pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Option<ServicePlan> {
     let mut by_directory = BTreeMap::new();
     for (name, issuer) in automatic::names(claims) {
         let Some(issuer) = issuer else { continue };
@@ -27,15 +72,20 @@ pub fn service(claims: &[Claim], nodes: &[ObservedNode]) -> Option<ServicePlan> 
             .push(name.clone());
     }
     let wanted = Vec::from_iter(by_directory.into_values());
-    if wanted.is_empty() {
+    if wanted.is_empty() && duties.is_empty() {
         return None;
     }
     let mut routes = claims.iter().flat_map(|claim| &claim.routes);
     let image = routes.find_map(|route| route.options.controller_image.as_deref());
-    let mut spec = spec(&wanted);
+    let image = image.or(duties
+        .jobs
+        .values()
+        .chain(duties.receivers.values())
+        .find_map(Option::as_deref));
+    let mut spec = spec(&wanted, duties);
     // A new host needs the image, and a new version of Hoist brings a new program.
     let ids = BTreeSet::from_iter(nodes.iter().map(|node| &node.id));
-    let hash = digest::of(&(&spec, image, ids, env!("CARGO_PKG_VERSION")));
+    let hash = digest::of(&(&spec, image, ids, duties.is_empty(), env!("CARGO_PKG_VERSION")));
     spec.labels
         .get_or_insert_default()
         .insert(labels::CONFIG_HASH.to_owned(), hash);
@@ -74,11 +124,26 @@ pub fn runs(ingress: &ObservedIngress) -> bool {
         .is_some_and(|own| running.any(|task| task.service_id == own.id))
 }
 
+/// Returns the problem of a controller that does not run.
+pub fn missing(nodes: &[ObservedNode], effect: &str) -> Problem {
+    let drained = nodes.iter().find(|node| node.manager && node.ready && !has_host(nodes));
+    let command = drained.map_or_else(
+        || "hoist up".to_owned(),
+        |node| format!("hoist hosts activate {}", crate::shell::word(node.host_name())),
+    );
+    Problem::new(
+        Severity::Warning,
+        "pool",
+        format!("the controller does not run, so {effect}"),
+        command,
+    )
+}
+
 /// Returns why the controller must change.
 pub(crate) fn difference(wanted: Option<&ServicePlan>, ingress: &ObservedIngress) -> Option<&'static str> {
     match (wanted, &ingress.controller) {
         (None, None) => None,
-        (None, Some(_)) => Some("no route needs the controller"),
+        (None, Some(_)) => Some("nothing needs the controller"),
         (Some(_), None) => Some("the controller is missing"),
         (Some(wanted), Some(running)) if !wanted.is_met_by(running) => Some("the controller changes"),
         (Some(wanted), Some(_)) => {
@@ -87,7 +152,7 @@ pub(crate) fn difference(wanted: Option<&ServicePlan>, ingress: &ObservedIngress
     }
 }
 
-fn spec(wanted: &[Wanted]) -> models::ServiceSpec {
+fn spec(wanted: &[Wanted], duties: &Duties) -> models::ServiceSpec {
     let own = || Some([(labels::SYSTEM.to_owned(), labels::SYSTEM_CONTROLLER.to_owned())].into());
     let mount = |path: &str| models::Mount {
         typ: Some(models::MountType::BIND),
@@ -100,7 +165,8 @@ fn spec(wanted: &[Wanted]) -> models::ServiceSpec {
         wanted
             .iter()
             .filter_map(|one| one.issuer.ca.as_deref())
-            .chain([acme::ACCOUNT]),
+            .chain((!wanted.is_empty()).then_some(acme::ACCOUNT))
+            .chain(duties.receivers.keys().map(String::as_str)),
     );
     let container = models::TaskSpecContainerSpec {
         labels: own(),

@@ -49,6 +49,18 @@ pub enum PlanError {
         "service `{service}` is a job and cannot be scaled: a different number of replicas would run the whole job again"
     )]
     JobScaled { service: String },
+    /// A command gives replicas to an entry of `jobs`.
+    #[error("`{service}` is a job, and has no replicas")]
+    JobWithReplicas { service: String },
+    /// The controller can start only what Swarm can run.
+    #[error("job `{service}` cannot have a schedule, because it needs containers that Hoist places for `{attribute}`")]
+    JobBeyondSwarm { service: String, attribute: String },
+    /// `hoist run` with a command or options, whose container the controller cannot see.
+    #[error("a scheduled run of job `{service}` could overlap this one")]
+    JobScheduled { service: String },
+    /// `run` describes the run in progress.
+    #[error("job `{service}` is running already: {run}")]
+    JobRunning { service: String, run: String },
     /// `hoist scale` or `--scale` names a global service.
     #[error("service `{service}` is global and cannot be scaled: it has one replica on each host")]
     GlobalScaled { service: String },
@@ -162,6 +174,10 @@ impl PlanError {
             }
             PlanError::HostsFull { service, .. } | PlanError::NoHostToRun { service, .. } => (service, "deploy"),
             PlanError::JobScaled { service } | PlanError::GlobalScaled { service } => (service, "deploy.mode"),
+            PlanError::JobWithReplicas { service }
+            | PlanError::JobBeyondSwarm { service, .. }
+            | PlanError::JobScheduled { service }
+            | PlanError::JobRunning { service, .. } => (service, "triggers"),
             PlanError::TooFewHostsForPort { service, .. } => (service, "ports"),
             PlanError::VolumesApart { service, .. }
             | PlanError::VolumeElsewhere { service, .. }
@@ -195,6 +211,12 @@ impl PlanError {
             PlanError::TooFewHostsForPort { .. } => {
                 "lower `deploy.replicas`, add hosts to the group, or remove `published` so that each host chooses a port".into()
             }
+            PlanError::JobWithReplicas { service } => format!("start it with `hoist run {service}`"),
+            PlanError::JobBeyondSwarm { attribute, .. } => format!("remove `{attribute}` or `triggers`"),
+            PlanError::JobScheduled { service } => {
+                format!("run `hoist stop {service}` before it, and `hoist start {service}` after it")
+            }
+            PlanError::JobRunning { service, .. } => format!("wait for its end: `hoist logs --follow {service}`"),
             PlanError::JobScaled { service } => {
                 format!("run `hoist up --scale {service}=N` or change `deploy.replicas` to run the whole job again with N replicas")
             }

@@ -31,6 +31,7 @@ mod validate;
 pub use claims::{
     Claim, ClaimedRoute, RouteProtocol, certificate_key, certificate_name, certificates_in_use, claims, routes,
 };
+pub(crate) use difference::after as claims_after;
 pub use difference::{ImageRefresh, IngressChange, IngressPlan, is_outdated, repair};
 pub use error::IngressError;
 pub use networks::{network, network_of};

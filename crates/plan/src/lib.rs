@@ -4,6 +4,7 @@
 //! which order. Does no I/O, so the same input always gives the same plan.
 
 mod affinity;
+pub mod backups;
 pub mod comparison;
 pub mod containers;
 pub mod controller;
@@ -15,6 +16,7 @@ mod engine_types;
 pub mod error;
 pub mod ingress;
 mod intent;
+pub mod jobs;
 mod one_off;
 pub mod operations;
 pub mod order;
@@ -282,6 +284,10 @@ pub enum Action {
     SettleRegistryMirror {
         upstream: String,
         is_new: bool,
+    },
+    /// Creates, updates or removes the pool's controller, for the duties that it has when the step runs.
+    SettleController {
+        controller: controller::ControllerPlan,
     },
     /// Updates the pool's ingress to the routes that services claim when the step runs.
     SettleIngress {

@@ -137,6 +137,11 @@ impl VirtualPool {
         format!("192.0.2.{}", host + 1)
     }
 
+    /// Returns the virtual time.
+    pub fn now(&self) -> Timestamp {
+        self.0.shared.now()
+    }
+
     /// Returns a copy of the current state.
     pub fn snapshot(&self) -> Snapshot {
         Snapshot {

@@ -12,7 +12,7 @@ use hoist_compose::Project;
 use hoist_deploy::commands::history::History;
 use hoist_deploy::commands::overview::{HostLoad, LiveReplica, Overview};
 use hoist_deploy::commands::status::HostStatus;
-use hoist_deploy::commands::summary::{Details, ServiceSummary};
+use hoist_deploy::commands::summary::{BackupSummary, Details, JobSummary, ServiceSummary};
 use hoist_engine::error::cause_chain;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
@@ -120,6 +120,8 @@ fn project(details: &Details, replicas: &[LiveReplica<'_>], is_own: bool) -> Val
         "is_own": is_own,
         "services": Value::from_iter(summary.services.iter().map(|one| service(one, details, replicas))),
         "certificates": Value::from_iter(certificates),
+        "jobs": Value::from_iter(summary.jobs.iter().map(JobSummary::json)),
+        "backups": Value::from_iter(summary.backups.iter().map(BackupSummary::json)),
         "change": change,
         "revision": summary.revision.as_ref().map(|last| json!({"number": last.number, "at": last.at})),
         "differences": summary.differences,

@@ -17,7 +17,7 @@ use hoist_compose::dotenv;
 pub struct ProcessOptions {
     /// Set a variable; without a value, take it from the shell or `.env`
     #[arg(short, long = "env", value_name = "NAME[=VALUE]")]
-    environment: Vec<String>,
+    pub environment: Vec<String>,
     /// Pass the standard input to the process
     #[arg(short, long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = ArgAction::Set)]
     pub interactive: bool,

@@ -59,7 +59,7 @@ pub struct Period {
     pub until: Option<Timestamp>,
 }
 
-fn parse_time(text: &str) -> Result<Timestamp, String> {
+pub(crate) fn parse_time(text: &str) -> Result<Timestamp, String> {
     let after_epoch = || {
         let (seconds, fraction) = text.split_once('.').unwrap_or((text, ""));
         Timestamp::new(seconds.parse().ok()?, format!("{fraction:0<9}").parse().ok()?).ok()

@@ -1,4 +1,4 @@
-//! Implements `hoist save` and `hoist restore`.
+//! Implements `hoist save`, `hoist restore` and, in `repository`, `hoist backup`.
 //!
 //! `save` and `restore` have the arguments, `saving` and `restoring` the work on the pool.
 //! `inventory` describes a backup, and `file` encrypts it together with the data.
@@ -7,6 +7,7 @@ pub mod file;
 pub mod inventory;
 pub mod output;
 mod passphrase;
+pub mod repository;
 pub mod restore;
 pub mod restoring;
 pub mod save;

@@ -14,12 +14,14 @@ mod images;
 mod lost_volumes;
 mod places;
 mod projects;
+mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 pub use self::lost_volumes::restore_volumes;
 use self::projects::RestoredProject;
+pub use self::snapshots::restore_snapshots;
 use super::file::{self, BackupReader, Identities};
 use super::inventory::Inventory;
 use futures_util::future::LocalBoxFuture;
@@ -102,6 +104,10 @@ pub fn restore<'a>(
             .await
         };
         audit::recorded(&target.name, operator, &words, work).await?;
+        if target.notify != Default::default() {
+            let message = "the file of `save` has no receivers of alerts; `hoist up` gives them to the pool".to_owned();
+            operator.events.emit(Event::Note { message, place: None });
+        }
         Ok(inventory)
     })
 }

@@ -29,7 +29,13 @@ pub fn names_in(model: &Value, section: &str) -> String {
 pub fn services(loaded: &Loaded) -> Result<String, CliError> {
     let mut printed = BTreeSet::new();
     let mut text = String::new();
-    let names: BTreeSet<&str> = loaded.project.services.keys().map(String::as_str).collect();
+    let names: BTreeSet<&str> = loaded
+        .project
+        .services
+        .values()
+        .filter(|own| own.job.is_none())
+        .map(|own| own.name.as_str())
+        .collect();
     for name in names {
         after_dependencies(&loaded.project, name, &mut printed, &mut text)?;
     }

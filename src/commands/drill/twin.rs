@@ -170,7 +170,9 @@ impl Twin {
                 let joins = shared.into_iter().flatten().any(|mode| mode.starts_with("container:"));
                 let borrows =
                     (service.volumes_from.iter()).any(|from| matches!(from.source, VolumesSource::Container(_)));
-                if service.glance_image().is_some() {
+                if service.job.is_some() {
+                    Some("jobs and backups must not run twice".to_owned())
+                } else if service.glance_image().is_some() {
                     Some("its image is in the cloud".to_owned())
                 } else if joins || borrows {
                     Some("it uses a container outside of the project".to_owned())

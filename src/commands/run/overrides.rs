@@ -47,6 +47,22 @@ pub struct Overrides {
 }
 
 impl Overrides {
+    /// Returns whether the container would be that of the file, apart from its streams.
+    pub fn is_empty(&self) -> bool {
+        let lists = [
+            &self.cap_add,
+            &self.cap_drop,
+            &self.publish,
+            &self.volume,
+            &self.process.environment,
+        ];
+        let values = [&self.entrypoint, &self.process.user, &self.process.workdir];
+        lists.into_iter().all(Vec::is_empty)
+            && values.into_iter().all(Option::is_none)
+            && self.env_from_file.is_empty()
+            && self.label.is_empty()
+    }
+
     /// Changes the service with this name. The command reports an unknown one later.
     pub fn apply(
         &self,

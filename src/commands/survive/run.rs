@@ -12,6 +12,8 @@ use hoist_deploy::data::on_host::KnownPaths;
 use hoist_deploy::error::DeployError;
 use hoist_deploy::hosts::pool;
 use hoist_deploy::operator::Operator;
+use hoist_engine::Engine;
+use hoist_engine::jobs::{Definition, backup_age};
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engines, labels};
 use hoist_plan::Plan;
@@ -45,7 +47,29 @@ pub async fn model(project: &Project, operator: &Operator, plan: Option<&Plan>) 
         model.apply(project, plan);
     }
     model.read_container_rules(project);
+    if let Some(manager) = &survey.engines.manager {
+        model.backups = backups(manager, &state).await?;
+    }
     Ok(model)
+}
+
+async fn backups(manager: &Engine, state: &PoolState) -> Result<Vec<String>, DeployError> {
+    let (now, mut notes) = (jiff::Timestamp::now().as_second(), Vec::new());
+    for (own, _) in manager.job_states().await? {
+        let definition = state
+            .services
+            .iter()
+            .find(|job| own.is_of(job))
+            .and_then(|job| Definition::of(job)?.backup);
+        for (name, key) in definition.unwrap_or_default().sources {
+            notes.push(format!(
+                "volume `{name}`: {}",
+                backup_age(own.saved.get(&key).copied(), now)
+            ));
+        }
+    }
+    notes.sort();
+    Ok(notes)
 }
 
 /// Returns the services, containers and volumes of all projects. Skips hosts that are down.

@@ -3,6 +3,7 @@
 use super::differences;
 use crate::hosts::ResourceAction;
 use crate::ui::{measure, plural, style};
+use hoist_engine::jobs::Definition;
 use hoist_plan::ingress::{IngressChange, IngressPlan};
 use hoist_plan::resources::project_files;
 use hoist_plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
@@ -134,8 +135,8 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
     let resource = |effect, action, kind, name: &str| of(PlanSection::Resources, effect, action, kind, name);
     let service = |effect, action, plan: &ServicePlan| PlanLine {
         about: Some(match differences::consequence(&step.reason) {
-            Some(consequence) => format!("{}, {consequence}", replicas(plan.replicas)),
-            None => replicas(plan.replicas),
+            Some(consequence) => format!("{}, {consequence}", replicas(plan)),
+            None => replicas(plan),
         }),
         ..of(PlanSection::Services, effect, action, "service", &plan.service)
     };
@@ -259,6 +260,16 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
                 hoist_plan::registry_mirror::NAME,
             )
         },
+        Action::SettleController { controller } => resource(
+            match controller.change {
+                IngressChange::Create => Effect::Create,
+                IngressChange::Change => Effect::Change,
+                IngressChange::Remove => Effect::Remove,
+            },
+            "settle_controller",
+            "controller",
+            hoist_plan::controller::NAME,
+        ),
         Action::SettleIngress { ingress } => PlanLine {
             about: Some(ingress_routes(ingress)),
             ..of(
@@ -314,8 +325,22 @@ fn ingress_routes(ingress: &IngressPlan) -> String {
         .join("; ")
 }
 
-fn replicas(replicas: Option<u64>) -> String {
-    match replicas {
+fn replicas(planned: &hoist_plan::ServicePlan) -> String {
+    let job = planned
+        .spec
+        .labels
+        .as_ref()
+        .and_then(|own| own.get(hoist_engine::labels::JOB));
+    if let Some(Definition {
+        schedule: Some(times),
+        timezone,
+        ..
+    }) = Definition::scheduled(job)
+    {
+        return format!("job at {times} {timezone}");
+    }
+    match planned.replicas {
+        _ if job.is_some() => "job".to_owned(),
         None => "one replica on each host".to_owned(),
         Some(number) => plural::count(usize::try_from(number).unwrap_or(usize::MAX), "replica"),
     }

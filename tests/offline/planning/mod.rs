@@ -2,6 +2,7 @@
 
 mod addresses;
 mod anonymous_volumes;
+mod backups;
 mod builders;
 mod changes;
 mod containers;
@@ -153,6 +154,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::RemoveContainer { name, .. } => format!("remove container {name}"),
                 Action::SetAsideContainer { name, .. } => format!("set container {name} aside"),
                 Action::RemoveService { name, .. } => format!("remove service {name}"),
+                Action::SettleController { controller } => format!("settle controller: {:?}", controller.change),
                 Action::SettleRegistryMirror { upstream, .. } => format!("settle mirror of {upstream}"),
                 Action::SettleIngress { ingress } => format!("settle ingress on {:?}", ingress.ports),
                 Action::RemoveNetwork { name, .. } => format!("remove network {name}"),

@@ -44,6 +44,20 @@ pub struct Ca {
     _cleanup: Cleanup,
 }
 
+/// Gives this machine the address `198.18.NUMBER.1`, which local hosts reach, through a network.
+pub fn own_address(cleanup: &Cleanup, network: &str, number: u8) -> String {
+    cleanup.network(network);
+    let subnet = format!("--subnet=198.18.{number}.0/28");
+    docker(&[
+        "network",
+        "create",
+        &subnet,
+        "--opt=com.docker.network.bridge.enable_ip_masquerade=false",
+        network,
+    ]);
+    format!("198.18.{number}.1")
+}
+
 impl Ca {
     /// Starts a CA at `198.18.NUMBER.1`, which refuses every third nonce. Each test needs its own
     /// number. The `pebble` of Debian 13 suggests times for renewals, and that of 12 does not.
@@ -58,20 +72,8 @@ impl Ca {
             &format!("--build-arg=DEBIAN={debian}"),
             folder,
         ]);
-        let (name, address, cleanup) = (
-            format!("{}-ca", project.name),
-            format!("198.18.{number}.1"),
-            Cleanup::default(),
-        );
-        cleanup.container(&name).network(&name);
-        let subnet = format!("--subnet=198.18.{number}.0/28");
-        docker(&[
-            "network",
-            "create",
-            &subnet,
-            "--opt=com.docker.network.bridge.enable_ip_masquerade=false",
-            &name,
-        ]);
+        let (name, cleanup) = (format!("{}-ca", project.name), Cleanup::default());
+        let address = own_address(cleanup.container(&name), &name, number);
         let own = rcgen::generate_simple_self_signed([address.clone(), "127.0.0.1".to_owned()]).unwrap();
         project.write("ca.pem", &own.cert.pem());
         let [acme, management, dns] = [(); 3]

@@ -5,24 +5,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use age::secrecy::ExposeSecret;
-use hoist_test_support::{LocalHost, docker, inside, wait_for};
+use hoist_test_support::{LocalHost, docker, inside};
 
 use super::ca::{Ca, Fault};
 use super::clients::Clients;
-use super::{Site, assert_has, curl};
+use super::{Site, assert_has, controller_on, curl, until};
 
 const DAY: u32 = 24 * 3600;
-
-#[track_caller]
-fn until(what: &str, seconds: u64, holds: impl Fn() -> bool) {
-    wait_for(what, Duration::from_secs(seconds), || {
-        holds().then_some(()).ok_or_else(String::new)
-    });
-}
-
-fn controller_on(host: &LocalHost) -> String {
-    host.docker(&["ps", "--quiet", "--filter", "label=dev.hoist.system=controller"])
-}
 
 #[test]
 fn five_renewals_and_a_drain_fail_no_request() {

@@ -96,8 +96,19 @@ impl Site {
 }
 
 #[track_caller]
-fn assert_has(text: &str, parts: &[&str]) {
+pub fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "`{part}` is missing in:\n{text}");
     }
+}
+
+#[track_caller]
+pub fn until(what: &str, seconds: u64, holds: impl Fn() -> bool) {
+    wait_for(what, Duration::from_secs(seconds), || {
+        holds().then_some(()).ok_or_else(String::new)
+    });
+}
+
+pub fn controller_on(host: &LocalHost) -> String {
+    host.docker(&["ps", "--quiet", "--filter", "label=dev.hoist.system=controller"])
 }

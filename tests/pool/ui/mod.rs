@@ -20,6 +20,7 @@ const PARTS: &[Part<Shop>] = &[
     ("upgrade", upgrade),
     ("drain", drain),
     ("crash", crash),
+    ("jobs", jobs),
     ("foreign_service", foreign_service),
     ("killed_host", killed_host),
 ];
@@ -194,6 +195,21 @@ fn crash(shop: &Shop) {
     browser.follow("button", "Roll back to");
     browser.confirm("hoist rollback --to", "worker");
     browser.shows(".verdict", "healthy");
+}
+
+fn jobs(shop: &Shop) {
+    let job = "jobs: {clean: {image: busybox, command: 'true', triggers: {schedule: '0 3 * * *'}}}";
+    let backup = "x-backup: {repository: 's3:store.test/shop', password: key}\nsecrets: {key: {file: ca.pem}}";
+    let file = std::fs::read_to_string(shop.project.path("compose.yaml")).unwrap();
+    shop.project.compose(&format!("{file}\n{job}\n{backup}"));
+    let browser = shop.visit("Project");
+    shop.project.hoist(&["up", "clean"]);
+    browser.shows("tr", "0 3 * * *");
+    shop.project.hoist(&["run", "clean"]);
+    browser.shows("tr", "succeeded");
+    browser.shows("tr", "data\tnone yet");
+    shop.examine("jobs");
+    shop.project.compose(&format!("{file}\n{job}"));
 }
 
 fn foreign_service(shop: &Shop) {

@@ -49,6 +49,8 @@ const POOL: Object = closed(&[
     key("ingress", In(&POOL_INGRESS)),
     key("acme", In(&ACME)),
     key("controller", In(&CONTROLLER)),
+    key("notify", super::unattended::NOTIFY),
+    key("heartbeat", super::unattended::HEARTBEAT),
 ]);
 
 const POOL_INGRESS: Object = closed(&[key("trusted_proxies", DISTINCT_TEXTS), key("proxy_protocol", BOOLEAN)]);

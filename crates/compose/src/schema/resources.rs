@@ -24,6 +24,7 @@ pub const ROOT: Object = object(&[
     key("secrets", Map(&PLAIN, &In(&SECRET))),
     key("configs", Map(&PLAIN, &In(&CONFIG))),
     key("models", Map(&PLAIN_OR_ANY, &In(&MODEL))).refused("Hoist does not run models"),
+    extension("x-backup", super::unattended::BACKUP).by(Implementer::Loader),
     extension("x-hosts", hosts::HOSTS).by(Implementer::Loader),
     extension("x-pool", hosts::POOL_SETTINGS).by(Implementer::Loader),
     extension("x-openstack", openstack::OPENSTACK_SETTINGS).by(Implementer::Loader),

@@ -123,6 +123,8 @@ const SERVICE_KEYS: &[Key] = &[
     key("pre_start", List(&In(&PRE_START))),
     key("post_start", List(&In(&HOOK))).by(Implementer::Placed),
     key("pre_stop", List(&In(&HOOK))).by(Implementer::Placed),
+    // Only jobs have it.
+    key("triggers", super::unattended::TRIGGERS).by(Implementer::Loader),
     extension("x-build", super::hosts::BUILDER).by(Implementer::Loader),
     extension("x-ingress", ingress::INGRESS).services("ingress routes require a Swarm service on a pool"),
     extension("x-runtime", choice(&["service", "container"])).by(Implementer::Loader),

@@ -33,8 +33,12 @@ note is supported like the attribute that contains it.
 
 /// Returns the whole page.
 pub fn page() -> String {
-    let rows = table();
-    let own = |row: &&SupportRow| row.path.starts_with("x-") || row.path.contains(".x-");
+    let mut rows = table();
+    for row in &mut rows {
+        row.path = row.path.replace("services.*.triggers", "jobs.*.triggers");
+    }
+    let own =
+        |row: &&SupportRow| row.path.starts_with("x-") || row.path.contains(".x-") || row.path.starts_with("jobs.");
     let (hoists, specification): (Vec<&SupportRow>, Vec<&SupportRow>) = rows.iter().partition(own);
     let count = |words: fn(Support) -> bool| specification.iter().filter(|row| words(row.support)).count();
     let honoured = count(|support| {

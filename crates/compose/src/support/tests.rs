@@ -56,7 +56,7 @@ fn table_has_exactly_the_paths_of_the_specification() {
     assert!(specified.len() > 400, "only {} paths", specified.len());
     // The Compose schema only defines this as a mapping.
     specified.insert("services.*.storage_opt.*".to_owned());
-    let is_own = |path: &String| path.split('.').any(|part| part.starts_with("x-"));
+    let is_own = |path: &String| path.split('.').any(|part| part.starts_with("x-") || part == "triggers");
     let listed: BTreeSet<String> = table()
         .into_iter()
         .map(|row| row.path)

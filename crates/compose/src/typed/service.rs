@@ -69,6 +69,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
         dns_opt: texts(node, "dns_opt"),
         mounts: mounts::mounts(node, findings),
         tmpfs_options: mounts::tmpfs_options(node),
+        job: None,
         shared_mounts: mounts::shared(node, findings),
         volumes_from: attached::volumes_from(node),
         configs: list(node, "configs")

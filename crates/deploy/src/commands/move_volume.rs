@@ -118,6 +118,7 @@ impl Planner for Moving<'_> {
         let moving = volume_move::volume_move(&session.project, observed, &marks, self.volume, self.to);
         let mut planned = Planned::new(Plan::default(), moving.map_err(DeployError::VolumeMove)?);
         let moving = &planned.sequence;
+        checks::check_jobs(&session.project, observed, moving)?;
         checks::check_hosts(&context, moving).await?;
         let running = RunningMove {
             session,

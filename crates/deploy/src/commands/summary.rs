@@ -1,5 +1,6 @@
 //! Sums up a project and its pool for `hoist status`. It needs the observation of `ps`, and the locks.
 
+mod jobs;
 mod problems;
 mod services;
 
@@ -8,13 +9,14 @@ use std::collections::BTreeMap;
 use futures_util::future::BoxFuture;
 use hoist_plan::ingress::automatic::{self, CertificateStatus};
 
+pub use self::jobs::{BackupSummary, EndedRun, JobSummary};
 pub use self::services::{ServiceState, ServiceSummary};
 use super::history::differences_to_file;
 use super::ps::{self, MeshPorts};
 use super::read_state::{without_aliases, without_lost_hosts};
 use super::status::{self, HostStatus};
 use crate::error::DeployError;
-use crate::event::Events;
+use crate::event::{Event, Events};
 use crate::hosts::pool::{self, Pool, PoolSurvey};
 use crate::operator::Operator;
 use crate::state::first_reads;
@@ -38,6 +40,9 @@ pub struct Summary {
     pub hosts: Vec<HostStatus>,
     /// Empty if no manager answers.
     pub services: Vec<ServiceSummary>,
+    /// With the job of `x-backup`.
+    pub jobs: Vec<JobSummary>,
+    pub backups: Vec<BackupSummary>,
     /// Those of `tls: auto`.
     pub certificates: Vec<CertificateStatus>,
     /// The command that changes the project or its hosts now.
@@ -61,6 +66,24 @@ pub fn summary<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
         };
         first_reads::reading_ahead("status", project, operator, work).await
     })
+}
+
+/// Returns only the jobs, and warns of their problems.
+///
+/// # Errors
+///
+/// No manager answers, or the only engine does not.
+pub async fn list_jobs(project: &Project, operator: &Operator) -> Result<Vec<JobSummary>, DeployError> {
+    let pool = pool_of(project, operator, survey(project, operator).await?.as_ref())?;
+    let (observed, _silent) = observe::observe_reachable(&pool.engines, &project.name).await?;
+    let all = jobs::all(project, &observed, &pool.engines).await;
+    for Problem { cause, command, .. } in jobs::problems(project, &all, &observed) {
+        operator.events.emit(Event::Warning {
+            message: cause,
+            hint: Some(format!("run `{command}`")),
+        });
+    }
+    Ok(all)
 }
 
 /// A summary with the facts behind it.
@@ -245,7 +268,14 @@ impl Summary {
         }
         let rows = ps::replicas(&observed, &hosts, &MeshPorts::new());
         self.services = services::all(defined, &observed, &rows, &hosts, self.revision.as_ref());
-        self.problems.extend(problems::of_services(&self.services, &observed));
+        self.jobs = jobs::all(defined, &observed, engines).await;
+        self.backups = jobs::backups(project, &observed);
+        self.services
+            .retain(|service| self.jobs.iter().all(|job| job.name != service.name));
+        if !self.services.is_empty() || self.jobs.is_empty() {
+            self.problems.extend(problems::of_services(&self.services, &observed));
+        }
+        self.problems.extend(jobs::problems(project, &self.jobs, &observed));
         Ok((observed, rows))
     }
 }

@@ -113,6 +113,9 @@ impl Planner for FromFile<'_> {
         check_intent(project, self.intent)?;
         match self.contents {
             Some(contents) => Ok(contents.clone()),
+            None if !self.intent.keeps_definitions() => Contents::read(project)?
+                .with_receivers(project)?
+                .with_sources(project, true),
             None => Contents::read(project)?.with_sources(project, true),
         }
     }

@@ -45,8 +45,11 @@ impl Preflight<'_> {
     ///
     /// [`DeployError::Plan`] with the requirements that are certainly not met.
     pub async fn check(&self, project: &Project, observed: &Observation, mut plan: Plan) -> Result<Plan, DeployError> {
-        let needs_program =
-            |step: &Step| matches!(&step.action, Action::SettleIngress { ingress } if ingress.needs_program);
+        let needs_program = |step: &Step| match &step.action {
+            Action::SettleIngress { ingress } => ingress.needs_program,
+            Action::SettleController { controller } => controller.needs_program,
+            _ => false,
+        };
         if plan.steps.iter().any(needs_program) {
             Program::find(observed.nodes()).map_err(|error| LocatedError::all(project, vec![error.into()]))?;
         }

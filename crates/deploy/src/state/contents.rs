@@ -4,6 +4,7 @@
 
 pub mod bind_sources;
 pub mod in_cluster;
+mod receivers;
 pub(crate) mod routes;
 
 use std::collections::{BTreeMap, HashMap};

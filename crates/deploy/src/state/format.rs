@@ -9,14 +9,18 @@ use std::path::Path;
 use crate::error::DeployError;
 use hoist_engine::{Engine, EngineError, Engines, labels};
 
-/// The newest format that this version reads and writes: that of pools with the controller.
-const KNOWN: u32 = 2;
+/// The format of a pool whose controller only renews certificates.
+pub(crate) const WITH_CERTIFICATES: u32 = 2;
+/// The format of a pool with scheduled jobs, backups or alerts.
+pub(crate) const WITH_JOBS: u32 = 3;
+/// The newest format that this version reads and writes.
+const KNOWN: u32 = WITH_JOBS;
 
-/// Keeps versions without the controller from changing the pool. They would drop its certificates.
-pub(crate) async fn raise(manager: &Engine) -> Result<(), EngineError> {
-    let own = [(labels::FORMAT.to_owned(), KNOWN.to_string())].into();
+/// Keeps older versions from changing the pool. They would remove its controller or certificates.
+pub(crate) async fn raise(manager: &Engine, format: u32) -> Result<(), EngineError> {
+    let own = [(labels::FORMAT.to_owned(), format.to_string())].into();
     manager
-        .ensure_config(&format!("hoist-format-{KNOWN}"), &own, b"See the labels.\n")
+        .ensure_config(&format!("hoist-format-{format}"), &own, b"See the labels.\n")
         .await
 }
 

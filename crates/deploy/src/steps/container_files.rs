@@ -193,3 +193,14 @@ pub(super) fn empty(path: String, mode: u32) -> UploadedFile {
         group: 0,
     }
 }
+
+/// Removes a container that has no successor, with its secrets and its anonymous volumes.
+pub(crate) async fn remove_with_volumes(engine: &Engine, id: &str) -> Result<(), EngineError> {
+    let mounts = engine
+        .inspect_container(id)
+        .await?
+        .host_config
+        .and_then(|host| host.mounts);
+    delete_unused_secrets(engine, &mounts.unwrap_or_default(), Some(id)).await?;
+    hoist_engine::error::unless_missing(engine.remove_container(id, true, true).await)
+}

@@ -326,7 +326,7 @@ pub(crate) async fn later_failure(engine: &Engine, service: &str, id: &str) -> R
     Ok(failure(engine, service, id, &state, restarted).await)
 }
 
-pub(super) fn has_ended(state: &models::ContainerState) -> bool {
+pub(crate) fn has_ended(state: &models::ContainerState) -> bool {
     let exited = state.status.is_some_and(|status| status.to_string() == "exited");
     exited && state.running != Some(true) && state.restarting != Some(true)
 }

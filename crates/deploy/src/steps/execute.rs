@@ -328,6 +328,9 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
         }
         Action::RemoveService { service, id, .. } => services::remove(context, &service, &id).await,
         Action::SettleRegistryMirror { upstream, .. } => super::registry_mirror::settle(context, &upstream).await,
+        Action::SettleController { controller } => {
+            Box::pin(ingress::controller::settle(context, &controller.leaving)).await
+        }
         Action::SettleIngress { ingress } => ingress::settle_as_planned(context, Some(&ingress)).await,
         Action::RemoveNetwork {
             name,
@@ -418,8 +421,11 @@ fn report_failure(action: &Action, error: &StepError, context: &StepContext) {
             fail_resource(context, resource_kind(object.kind), &object.name, reason)
         }
         Action::RemoveObject { kind, name, .. } => fail_resource(context, resource_kind(*kind), name, reason),
-        Action::SettleIngress { .. } => context.report_progress(
-            hoist_plan::ingress::NAME,
+        Action::SettleIngress { .. } | Action::SettleController { .. } => context.report_progress(
+            match action {
+                Action::SettleIngress { .. } => hoist_plan::ingress::NAME,
+                _ => hoist_plan::controller::NAME,
+            },
             ServiceProgress::Failed {
                 reason,
                 log: error.log().to_vec(),
@@ -453,6 +459,7 @@ pub(crate) fn subject(action: &Action) -> String {
         Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => format!("image `{image}`"),
         Action::CreateNetwork { network } => format!("network `{}`", network.name),
         Action::SettleRegistryMirror { .. } => "the registry mirror".to_owned(),
+        Action::SettleController { .. } => "the controller".to_owned(),
         Action::SettleIngress { .. } => "the ingress".to_owned(),
         Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
         Action::CopyFiles { source, .. } => format!("path `{}`", project_files::shown(source)),

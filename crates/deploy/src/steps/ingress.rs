@@ -7,6 +7,7 @@
 //! latest claims.
 
 mod automatic;
+pub(super) mod controller;
 pub(super) mod image;
 mod networks;
 mod redirects;
@@ -18,14 +19,13 @@ use futures_util::future::try_join_all;
 use super::{remove_resource, services};
 use crate::error::StepError;
 use crate::event::Event;
-use crate::state::format;
 use crate::step_context::StepContext;
 use crate::wait::converge;
 use hoist_engine::observation::{ObservedIngress, ObservedService};
 use hoist_engine::{Engine, ImageName, labels, models};
+use hoist_plan::ServicePlan;
 use hoist_plan::ingress::{self, Claim, ImageRefresh, IngressError, IngressPlan, NAME, System, SystemConfig};
 use hoist_plan::resources::images::image_of;
-use hoist_plan::{ServicePlan, controller};
 
 /// Maximum number of attempts if claims change in the meantime. After that, the runs that changed
 /// the claims apply them.
@@ -58,12 +58,9 @@ pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&In
     }
     for _ in 0..ROUNDS {
         let nodes = manager.nodes().await?;
-        let found = ObservedIngress::among(manager.services(&[]).await?, Vec::new());
-        let controller = controller::service(&claims, &nodes);
-        match controller {
-            Some(_) => format::raise(manager).await?,
-            None => automatic::remove_controller(&context, &found).await?,
-        }
+        let all = manager.services(&[]).await?;
+        let controller = controller::prepare(&context, &claims, &all, &nodes, &BTreeSet::new()).await?;
+        let found = ObservedIngress::among(all, Vec::new());
         match ingress::system(&claims, nodes.len()) {
             // Another run added a conflicting claim in the meantime. Each error names both
             // services.
@@ -77,7 +74,7 @@ pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&In
         }
         // It starts last, because the routers must answer for its names.
         if let Some(controller) = controller {
-            Box::pin(automatic::bring_up_controller(&context, controller, &found, &nodes)).await?;
+            Box::pin(controller::bring_up(&context, controller, &found, &nodes)).await?;
         }
         let (now, _) = claimed(manager, leaving).await?;
         if now == claims {

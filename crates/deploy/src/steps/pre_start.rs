@@ -12,7 +12,6 @@ use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use crate::wait::failure_log;
 use crate::wait::failure_reason::why_replica_failed;
-use hoist_engine::error::unless_missing;
 use hoist_engine::observation::TaskState;
 use hoist_engine::{EngineError, ImageName, Progress};
 use hoist_plan::pre_start::{HookPlan, HookRuntime};
@@ -108,13 +107,6 @@ async fn as_container(context: &StepContext, planned: &ContainerPlan, running: &
         Err(EngineError::Call { message, .. }) => Some((failure_log::start_failure(&message).to_owned(), Vec::new())),
         Err(error) => return Err(error.into()),
     };
-    // Its anonymous volumes go with it.
-    let mounts = engine
-        .inspect_container(&id)
-        .await?
-        .host_config
-        .and_then(|host| host.mounts);
-    container_files::delete_unused_secrets(engine, &mounts.unwrap_or_default(), Some(&id)).await?;
-    unless_missing(engine.remove_container(&id, true, true).await)?;
+    container_files::remove_with_volumes(engine, &id).await?;
     Ok(failure)
 }

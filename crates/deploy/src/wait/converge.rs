@@ -217,6 +217,16 @@ async fn until_up(
         if let Some(stopped) = stopped {
             return Err(stopped);
         }
+        if settled
+            && planned
+                .spec
+                .labels
+                .as_ref()
+                .is_some_and(|own| own.contains_key(hoist_engine::labels::JOB))
+        {
+            context.report_progress(service, ServiceProgress::Created);
+            return Ok(());
+        }
         if settled {
             context.report_progress(
                 service,

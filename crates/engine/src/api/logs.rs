@@ -59,21 +59,29 @@ impl Engine {
             source: replica_name(container),
             host: container.host.clone(),
         };
-        self.lines(&container.id, options, writer)
+        self.lines(&format!("containers/{}", container.id), options, writer)
     }
 
     /// Returns the log of a container whose service is unknown, by id or name.
     pub fn logs_of(&self, container: &str, options: &LogOptions) -> LogStream {
-        let writer = LineOrigin {
-            service: None,
-            source: container.to_owned(),
-            host: self.name.clone(),
-        };
-        self.lines(container, options, writer)
+        self.lines(&format!("containers/{container}"), options, self.origin(container))
     }
 
-    fn lines(&self, container: &str, options: &LogOptions, writer: LineOrigin) -> LogStream {
-        let target = RequestTarget::new(format!("/containers/{container}/logs"))
+    /// Returns the log of a task on any host, through a manager. It may never end.
+    pub fn task_logs(&self, task: &str, options: &LogOptions) -> LogStream {
+        self.lines(&format!("tasks/{task}"), options, self.origin(task))
+    }
+
+    fn origin(&self, source: &str) -> LineOrigin {
+        LineOrigin {
+            service: None,
+            source: source.to_owned(),
+            host: self.name.clone(),
+        }
+    }
+
+    fn lines(&self, owner: &str, options: &LogOptions, writer: LineOrigin) -> LogStream {
+        let target = RequestTarget::new(format!("/{owner}/logs"))
             .with("stdout", "1")
             .with("stderr", "1")
             .with_flag("follow", options.follow)

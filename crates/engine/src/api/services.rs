@@ -13,6 +13,7 @@ use super::image_name::ImageName;
 use crate::client_config::credentials::Credentials;
 use crate::error::EngineError;
 use crate::models;
+use crate::state::labels::RUN;
 use crate::state::observation::{ObservedService, ObservedTask, PublishedPort, TaskState};
 use crate::transport::connection::Engine;
 use crate::transport::request::{RequestTarget, filters};
@@ -30,12 +31,15 @@ pub enum ServiceChange {
 }
 
 impl Engine {
-    /// Lists services that have all these labels, each `key` or `key=value`.
+    /// Lists services that have all these labels, each `key` or `key=value`. The runs of jobs end by
+    /// design and must never be healed or moved, so only the label [`RUN`] lists them.
     pub async fn services(&self, labels: &[&str]) -> Result<Vec<ObservedService>, EngineError> {
         let listed: Vec<models::Service> = self
             .read("list services", listing("/services", &[("label", labels)]))
             .await?;
-        Ok(self.verified_services(listed.into_iter().map(observed_service), labels))
+        let mut all = self.verified_services(listed.into_iter().map(observed_service), labels);
+        all.retain(|found| labels.contains(&RUN) || !found.labels.contains_key(RUN));
+        Ok(all)
     }
 
     /// Returns the service with this id or name; `None` if it does not exist.

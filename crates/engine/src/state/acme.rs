@@ -13,7 +13,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::labels;
@@ -106,7 +105,7 @@ pub struct Store {
     attempts: BTreeMap<String, (Attempts, VersionedConfig)>,
 }
 
-fn digest(text: &str) -> String {
+pub(super) fn digest(text: &str) -> String {
     hex::encode(&Sha256::digest(text)[..10])
 }
 
@@ -239,16 +238,6 @@ impl Engine {
         read: Option<&VersionedConfig>,
     ) -> Result<VersionedConfig, EngineError> {
         let name = format!("{PREFIX}{}", digest(&attempts.name));
-        let own = BTreeMap::from([
-            (labels::SYSTEM.to_owned(), labels::SYSTEM_CONTROLLER.to_owned()),
-            (labels::ACME.to_owned(), json!(attempts).to_string()),
-        ]);
-        match read {
-            Some(found) => self.relabel_config(found, &own).await?,
-            None => drop(self.create_config(&name, &own, b"See the labels.\n").await?),
-        }
-        let written = self.versioned_config(&name).await?;
-        let written = written.filter(|found| found.labels.get(labels::ACME) == own.get(labels::ACME));
-        written.ok_or_else(|| self.refused(&format!("change config `{name}`"), None, "someone else has changed it"))
+        self.store_shared(&name, labels::ACME, attempts, read).await
     }
 }

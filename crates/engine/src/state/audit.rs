@@ -153,6 +153,20 @@ impl AuditChain {
         Ok(Log { records, faults })
     }
 
+    /// Returns the records after this number, or else the last one.
+    ///
+    /// # Errors
+    ///
+    /// A call to the manager fails.
+    pub async fn after(&self, number: Option<u64>) -> Result<Vec<AuditRecord>, EngineError> {
+        let (last, mut records) = (self.last().await?.unwrap_or_default().number, Vec::new());
+        for number in number.map_or(last, |seen| seen.max(last.saturating_sub(KEPT)) + 1)..=last {
+            let content = self.manager.config_content(&name(number)).await?;
+            records.extend(content.and_then(|content| serde_json::from_slice::<AuditRecord>(&content).ok()));
+        }
+        Ok(records)
+    }
+
     async fn records(&self) -> Result<Vec<AuditRecord>, EngineError> {
         let configs = self.manager.versioned_configs(&[labels::AUDIT]).await?;
         let read = |config: &VersionedConfig| serde_json::from_slice(&config.content()).ok();

@@ -137,6 +137,20 @@ pub const SYSTEM_REGISTRY_MIRROR: &str = "registry-mirror";
 pub const SYSTEM_CONTROLLER: &str = "controller";
 /// On a secret or config of `tls: auto`: its description, as [`acme`](crate::acme) defines it.
 pub const ACME: &str = "dev.hoist.acme";
+/// On the Swarm service of a job, which has no replicas: its [`Definition`](crate::jobs::Definition).
+pub const JOB: &str = "dev.hoist.job";
+/// On a config: the [`JobState`](crate::jobs::JobState) of a scheduled job.
+pub const JOB_STATE: &str = "dev.hoist.job.state";
+/// On a Swarm service of one run of a job: the job's name in the cluster.
+pub const RUN: &str = "dev.hoist.run";
+/// On the secret with the [`Receivers`](crate::alerts::Receivers) of alerts: the project that names them.
+pub const NOTIFY: &str = "dev.hoist.notify";
+/// On the same secret: `x-pool.controller.image`.
+pub const CONTROLLER_IMAGE: &str = "dev.hoist.controller-image";
+/// On a config: the pool's [`Alerts`](crate::alerts::Alerts).
+pub const ALERTS: &str = "dev.hoist.alerts";
+/// On a container, network or volume that a backup needs only for a time: its purpose.
+pub const SCRATCH: &str = "dev.hoist.scratch";
 /// On a config or secret: keyed digest of its content.
 pub const CONTENT_DIGEST: &str = "dev.hoist.content";
 /// On a service that replaced another one: the other service's name in the Compose file.

@@ -1,9 +1,13 @@
 //! Observes projects and clusters: queries all engines and returns their state as plain data.
 
 pub mod acme;
+pub mod alerts;
 pub mod audit;
 mod bind_source;
+pub mod jobs;
 pub mod labels;
 pub mod observation;
 pub mod observe;
 pub mod quorum;
+pub mod replicas;
+mod shared;

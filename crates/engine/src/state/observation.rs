@@ -58,6 +58,8 @@ pub struct Observation {
     pub last_revision: Option<crate::api::objects::VersionedConfig>,
     /// The pool's ingress.
     pub ingress: ObservedIngress,
+    /// The jobs and alerts of all projects.
+    pub unattended: Unattended,
     /// The services of the pool's registry mirror, each with its tasks.
     pub registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
     /// Available images, by engine name and then by requested name.
@@ -143,6 +145,19 @@ pub struct ObservedIngress {
     pub controller: Option<ObservedService>,
     /// The certificates of `tls: auto`.
     pub acme: super::acme::Store,
+}
+
+/// What a cluster stores about jobs and alerts.
+#[derive(Debug, Clone, Default)]
+pub struct Unattended {
+    /// When it was read, in seconds since 1970.
+    pub now: i64,
+    /// Those of the scheduled jobs.
+    pub states: Vec<super::jobs::JobState>,
+    /// The secrets with the label [`labels::NOTIFY`].
+    pub receivers: Vec<ObservedObject>,
+    /// Empty without receivers.
+    pub alerts: super::alerts::Alerts,
 }
 
 /// A port that a Swarm service publishes.

@@ -8,7 +8,10 @@ use std::time::Duration;
 use futures_util::future::try_join;
 
 use super::acme::Store;
+use super::alerts::Alerts;
+use super::jobs::JobState;
 use super::labels;
+use super::observation::Unattended;
 use super::observation::{
     Cluster, Observation, ObservedContainer, ObservedImage, ObservedIngress, ObservedNetwork, ObservedNode,
     ObservedObject, ObservedService, ObservedTask, ObservedVolume, PublishedPort, ServicePort, SetAside, TaskState,
@@ -156,6 +159,7 @@ async fn query_engines(
         observation.subnet_size = Some(found.subnet_size);
         observation.other_services = found.other_services;
         observation.ingress = found.ingress;
+        observation.unattended = found.unattended;
         observation.registry_mirror = found.registry_mirror;
         observation.cluster = Some(found.cluster);
     }
@@ -228,6 +232,7 @@ struct ClusterObservation {
     data_records: Vec<DataRecord>,
     last_revision: Option<VersionedConfig>,
     ingress: ObservedIngress,
+    unattended: Unattended,
     registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
 }
 
@@ -264,6 +269,16 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
     let (mut system_tasks, system_configs) = system;
     let acme = Store::of(&secrets, &system_configs);
+    let unattended = Unattended {
+        now: jiff::Timestamp::now().as_second(),
+        states: system_configs.iter().filter_map(JobState::of).collect(),
+        receivers: secrets
+            .iter()
+            .filter(|one| one.labels.contains_key(labels::NOTIFY))
+            .cloned()
+            .collect(),
+        alerts: Alerts::among(&system_configs),
+    };
     let mut ingress_configs = Vec::from_iter(system_configs.into_iter().map(VersionedConfig::into_object));
     ingress_configs.retain(|config| inherited_labels::holds(&config.labels, &ingress));
     let of_mirror = all_services.iter().filter(|service| {
@@ -275,6 +290,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
     });
     Ok(ClusterObservation {
         registry_mirror: registry_mirror.collect(),
+        unattended,
         cluster: Cluster { id, nodes },
         address_ranges,
         subnet_size,

@@ -8,6 +8,7 @@ use super::location::Location;
 use crate::shell::word;
 use hoist_compose::Project;
 use hoist_engine::Observation;
+use hoist_engine::jobs::{JobState, backup_age};
 
 /// Why the data on a host cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +33,24 @@ pub struct LostData {
     pub volumes: Vec<String>,
     pub host: String,
     pub absence: Absence,
+    /// Those that `x-backup` covers, and the age of their last backup in words.
+    pub backup: Option<(Vec<String>, String)>,
+}
+
+/// Returns [`LostData::backup`].
+pub(super) fn backup(project: &Project, observed: &Observation, keys: &[String]) -> Option<(Vec<String>, String)> {
+    let (sources, own) = (crate::backups::sources(project), &observed.unattended);
+    let keys = Vec::from_iter(
+        sources
+            .into_iter()
+            .map(|source| source.key)
+            .filter(|key| keys.contains(key)),
+    );
+    let age = match JobState::last_backup(&own.states, &project.name, &keys) {
+        None => "`hoist backup ls` shows the backups".to_owned(),
+        saved => backup_age(saved, own.now),
+    };
+    (!keys.is_empty()).then_some((keys, age))
 }
 
 impl fmt::Display for LostData {
@@ -51,12 +70,19 @@ impl fmt::Display for LostData {
             Absence::Unknown => ("may be", "which does not answer"),
         };
         let volumes = super::listed(&self.volumes);
-        write!(f, "{volumes} of service `{service}` {verb} on host `{host}`, {state}")
+        write!(f, "{volumes} of service `{service}` {verb} on host `{host}`, {state}")?;
+        self.backup.iter().try_for_each(|(_, age)| write!(f, "; {age}"))
     }
 }
 
 impl LostData {
     pub fn restore_command(&self) -> String {
+        if let Some((keys, _)) = &self.backup {
+            return format!(
+                "hoist backup restore {}",
+                Vec::from_iter(keys.iter().map(|key| word(key))).join(" ")
+            );
+        }
         self.command("restore FILE --identity KEY", "--volume")
     }
 
@@ -109,6 +135,7 @@ pub fn lost(project: &Project, observed: &Observation) -> Vec<LostData> {
         }
     }
     let lost = found.into_iter().map(|((service, host, absence), volumes)| LostData {
+        backup: backup(project, observed, &volumes),
         service,
         volumes,
         host,

@@ -251,6 +251,7 @@ impl Pins {
                 volumes: vec![volume],
                 host: host.clone(),
                 absence: Absence::Unknown,
+                backup: None,
             }));
         }
         let runs_there = hosts
@@ -283,7 +284,7 @@ impl Pins {
         hosts.retain(|host| located.iter().all(|(_, others)| others.contains(host)));
         if hosts.is_empty() && !located.is_empty() {
             let mut all = located.iter().flat_map(|(_, hosts)| hosts);
-            if let Some(lost) = all.find_map(|host| self.lost_on(service, located, host)) {
+            if let Some(lost) = all.find_map(|host| self.lost_on(request, located, host)) {
                 return Err(PlanError::DataLost(lost));
             }
             let places = located
@@ -295,20 +296,21 @@ impl Pins {
             });
         }
         hosts.sort_by_cached_key(|host| {
-            let is_lost = self.lost_on(service, located, host).is_some();
+            let is_lost = self.lost_on(request, located, host).is_some();
             (is_lost, !request.fits(service, host), request.distance(service, host))
         });
         Ok(hosts)
     }
 
-    fn lost_on(&self, service: &Service, located: &Located, host: &str) -> Option<LostData> {
+    fn lost_on(&self, request: PinRequest<'_>, located: &Located, host: &str) -> Option<LostData> {
         let absent = located
             .iter()
             .filter_map(|(source, _)| Some((source.key.clone(), self.absence(source, host)?)));
         let (volumes, absences): (Vec<String>, Vec<Absence>) = absent.unzip();
         Some(LostData {
             absence: absences.into_iter().min_by_key(|absence| *absence == Absence::Down)?,
-            service: service.name.clone(),
+            service: request.service.name.clone(),
+            backup: super::lost::backup(request.project, request.observed, &volumes),
             volumes,
             host: host.to_owned(),
         })
@@ -339,7 +341,7 @@ impl Pins {
             .into_iter()
             .find(|(node, _)| node.host_name() == host && node.ready);
         let volumes: Vec<String> = located.iter().map(|(source, _)| source.key.clone()).collect();
-        match (self.lost_on(service, located, host), own) {
+        match (self.lost_on(request, located, host), own) {
             (Some(lost), _) if lost.absence == Absence::Down => self.waiting.push(lost),
             (Some(lost), _) => return Err(PlanError::DataLost(lost)),
             (None, Some((node, _))) if !node.active => self.waiting.push(LostData {
@@ -347,6 +349,7 @@ impl Pins {
                 volumes,
                 host: host.to_owned(),
                 absence: Absence::Drained,
+                backup: None,
             }),
             (None, Some((_, Err(rule)))) => {
                 return Err(PlanError::VolumeElsewhere {

@@ -8,7 +8,6 @@ use super::NAME;
 use super::claims::{Claim, claims};
 use crate::controller;
 use crate::problem::{Problem, Severity};
-use crate::shell::word;
 use hoist_engine::acme::Issuer;
 use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
 
@@ -138,21 +137,7 @@ impl CertificateStatus {
 /// Returns the problems of these certificates, and of the controller if they need it.
 pub fn problems(all: &[CertificateStatus], ingress: &ObservedIngress, nodes: &[ObservedNode]) -> Vec<Problem> {
     let is_missing = all.iter().any(|one| one.state != CertificateState::SelfSigned) && !controller::runs(ingress);
-    let drained = nodes
-        .iter()
-        .find(|node| node.manager && node.ready && !controller::has_host(nodes));
-    let command = drained.map_or_else(
-        || "hoist up".to_owned(),
-        |node| format!("hoist hosts activate {}", word(node.host_name())),
-    );
-    let missing = is_missing.then(|| {
-        Problem::new(
-            Severity::Warning,
-            "pool",
-            "the controller does not run, so no certificate is renewed",
-            command,
-        )
-    });
+    let missing = is_missing.then(|| controller::missing(nodes, "no certificate is renewed"));
     missing
         .into_iter()
         .chain(all.iter().filter_map(CertificateStatus::problem))

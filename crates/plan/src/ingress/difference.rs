@@ -8,6 +8,7 @@ use super::networks::{self, network_of};
 use super::system::{System, system};
 use super::validate::{self, valid_claims};
 use super::{clash, notes, redirects};
+use crate::controller::Duties;
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::{RunningService, is_orphan};
 use crate::{Action, PlanError, controller};
@@ -125,7 +126,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
     let changed_before = builder
         .settles_ingress()
         .then(|| (IngressChange::Change, "routes changed".to_owned()));
-    let Some((change, reason)) = difference(wanted.as_ref(), &claims, ingress, cluster)
+    let Some((change, reason)) = difference(wanted.as_ref(), &claims, builder.observed(), cluster)
         .or(changed_before)
         .or(requested)
     else {
@@ -137,7 +138,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
         }
         notes::of_https(builder, &claims, wanted);
     }
-    let controller = controller::service(&claims, &cluster.nodes);
+    let controller = controller::service(&claims, &Duties::observed(builder.observed()), &cluster.nodes);
     let routes = claims
         .iter()
         .filter(|claim| claim.project == builder.project().name)
@@ -246,7 +247,7 @@ fn of_running(
     if drops_redirects {
         wanted.iter_mut().for_each(System::drop_redirects);
     }
-    let (change, reason) = difference(wanted.as_ref(), &rest, &observed.ingress, cluster)?;
+    let (change, reason) = difference(wanted.as_ref(), &rest, observed, cluster)?;
     let notes = Vec::from_iter(
         wanted
             .iter()
@@ -294,7 +295,7 @@ pub(crate) fn certificates(builder: &PlanBuilder<'_>) -> BTreeSet<String> {
 
 /// Returns the claims after the current steps of the plan. Marks the claims of orphans that are
 /// removed later.
-fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
+pub(crate) fn after(builder: &PlanBuilder<'_>) -> Vec<Claim> {
     let observed = builder.observed();
     let (running, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
     let mut all: BTreeMap<String, Claim> = running.into_iter().map(|claim| (claim.name.clone(), claim)).collect();
@@ -383,11 +384,12 @@ fn described(claim: &Claim, route: &super::ClaimedRoute) -> String {
 fn difference(
     wanted: Option<&System>,
     claims: &[Claim],
-    ingress: &ObservedIngress,
+    observed: &Observation,
     cluster: &Cluster,
 ) -> Option<(IngressChange, String)> {
+    let ingress = &observed.ingress;
     let Some(wanted) = wanted else {
-        let gone = ingress.system.is_empty() && ingress.unused_configs.is_empty() && ingress.controller.is_none();
+        let gone = ingress.system.is_empty() && ingress.unused_configs.is_empty();
         return (!gone).then(|| (IngressChange::Remove, "no routes left".to_owned()));
     };
     if ingress.system.is_empty() {
@@ -405,7 +407,8 @@ fn difference(
     if !same {
         return Some((IngressChange::Change, "routes changed".to_owned()));
     }
-    if let Some(reason) = controller::difference(controller::service(claims, &cluster.nodes).as_ref(), ingress) {
+    let controller = controller::service(claims, &Duties::observed(observed), &cluster.nodes);
+    if let Some(reason) = controller::difference(controller.as_ref(), ingress) {
         return Some((IngressChange::Change, reason.to_owned()));
     }
     if ingress.unused_configs.len() > usize::from(is_taken) {

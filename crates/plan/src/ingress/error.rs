@@ -50,7 +50,7 @@ pub enum IngressError {
     #[error("`tls: auto` of service `{service}` needs host port 80, but service `{by}` publishes it")]
     ChallengePort { service: String, by: String },
     /// The image of the controller cannot be made.
-    #[error("`tls: auto` needs the program `hoist-controller` for {platform}, and this installation of Hoist has none")]
+    #[error("the pool needs the program `hoist-controller` for {platform}, and this installation of Hoist has none")]
     NoController { platform: String },
 }
 

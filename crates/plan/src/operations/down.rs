@@ -40,7 +40,8 @@ impl DownPlanOptions {
 
     /// Returns whether to remove a service or container, by its labels.
     fn takes(&self, project: &Project, own: &BTreeMap<String, String>) -> bool {
-        if labels::is_one_off(own) {
+        let defined = own.get(labels::SERVICE).and_then(|name| project.services.get(name));
+        if labels::is_one_off(own) && defined.is_none_or(|service| service.job.is_none()) {
             // A user may be working in a container of `docker compose run`.
             let chosen = own.get(labels::SERVICE).is_none_or(|name| self.is_chosen(name));
             return self.remove_orphans && (chosen || !self.whole && is_orphan(project, own));
@@ -106,6 +107,8 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
     if options.keep_resources {
         settle_ingress(&mut plan, observed, &workloads);
+        plan.steps
+            .extend(crate::controller::after_removals(observed, &plan.steps));
         return plan;
     }
     note_left_running(&mut plan, project, &left);
@@ -130,6 +133,8 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
         );
     }
     let after = [workloads.clone(), settle_ingress(&mut plan, observed, &workloads)].concat();
+    plan.steps
+        .extend(crate::controller::after_removals(observed, &plan.steps));
     remove_objects(&mut plan, observed, &left, &after);
     if options.volumes {
         let named = options.volumes(project, observed);

@@ -141,6 +141,14 @@ pub fn draining(
             }),
         }
     }
+    let is_run = |found: &&&ObservedContainer| found.is_running() && found.name.starts_with("hoist-run-");
+    draining
+        .stays
+        .extend(of_cluster.iter().filter(is_run).map(|found| ImmovableWorkload {
+            what: hoist_engine::jobs::title(found.service()),
+            why: "its run counts as failed, and is not repeated".to_owned(),
+            stops: true,
+        }));
     let placed = containers.into_iter().filter(|container| container.state == "running");
     draining.stays.extend(placed.map(|container| ImmovableWorkload {
         what: format!("container {}", container.name),

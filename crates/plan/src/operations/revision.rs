@@ -27,6 +27,7 @@ pub use unverified::{are_same, before_failure, unrecorded, without_unverified};
 use crate::digest;
 use crate::resources::{images, objects, own_names};
 use crate::swarm::service_changes;
+use hoist_compose::jobs::{as_services, as_written};
 use hoist_compose::model::{Project, Service};
 use hoist_compose::{plain_yaml, print};
 use hoist_engine::observation::ObservedContainer;
@@ -113,7 +114,9 @@ impl Applied {
     /// The parser's message if one of the projects is not valid YAML.
     pub fn changed_since(&self, before: &Applied) -> Result<Vec<String>, String> {
         let sections = differences(before.side(), self.side())?;
-        let services = sections.into_iter().filter(|section| section.kind == "services");
+        let services = sections
+            .into_iter()
+            .filter(|section| ["services", "jobs"].contains(&section.kind.as_str()));
         let mut changed: BTreeSet<String> = services.map(|section| section.name).collect();
         let differs = |(name, applied): &(&String, &AppliedService)| before.services.get(*name) != Some(*applied);
         changed.extend(self.services.iter().filter(differs).map(|(name, _)| name.clone()));
@@ -187,12 +190,12 @@ pub fn applied_with(
     let (configs, secrets) = object_names(project, digests);
     let text = project.canonical.loadable_yaml();
     let present = SourceProject {
-        document: plain_yaml("the project", &text)?,
+        document: as_services(plain_yaml("the project", &text)?),
         configs: &configs,
         secrets: &secrets,
     };
     let is_taken = |name: &String| project.services.get(name).is_some_and(taken);
-    let whole = |name: &String| is_taken(name) && services.contains_key(name);
+    let whole = |name: &String| is_taken(name) && (services.contains_key(name) || project.services[name].job.is_some());
     if !project.services.is_empty() && project.services.keys().all(whole) {
         // Other running services do not belong to the file.
         services.retain(|name, _| project.services.contains_key(name));
@@ -225,6 +228,17 @@ pub fn applied_with(
         let origin = origin.or_else(|| present.service(name).map(|_| &present));
         origin.is_some_and(|origin| merged.take(origin, name))
     });
+    // On one engine, nothing runs for a job.
+    for job in project
+        .services
+        .values()
+        .filter(|own| own.job.is_some() && !services.contains_key(&own.name))
+    {
+        let origin = if taken(job) { Some(&present) } else { before.last() };
+        if let Some(origin) = origin.filter(|_| project.hosts.is_empty()) {
+            merged.take(origin, &job.name);
+        }
+    }
     Ok(merged.finished(services))
 }
 
@@ -238,7 +252,7 @@ struct SourceProject<'a> {
 impl<'a> SourceProject<'a> {
     fn of(revision: &'a Revision) -> Result<Self, String> {
         Ok(SourceProject {
-            document: plain_yaml("revision", &revision.applied.project)?,
+            document: as_services(plain_yaml("revision", &revision.applied.project)?),
             configs: &revision.applied.configs,
             secrets: &revision.applied.secrets,
         })
@@ -334,7 +348,7 @@ impl MergedProject {
         self.document
             .insert("services".to_owned(), Value::Object(self.services));
         Applied {
-            project: print::as_loadable_yaml(&Value::Object(self.document)),
+            project: print::as_loadable_yaml(&as_written(Value::Object(self.document))),
             services,
             configs: self.configs,
             secrets: self.secrets,

@@ -53,6 +53,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         return Err(errors);
     }
     data::notes::add(&mut builder, &planned);
+    crate::jobs::add_notes(&mut builder, &chosen);
     if let Some(mirror) = mirror {
         registry_mirror::pull_after(&mut builder, mirror);
     }
@@ -60,8 +61,26 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     recreated::remove_renamed_networks(&mut builder);
     if let Some(cluster) = cluster {
         ingress::settle(&mut builder, cluster);
+        crate::controller::settle(&mut builder);
     }
     objects::remove_stale(&mut builder, &objects);
+    Ok(builder.finish())
+}
+
+/// Plans only the container of [`Intent::one_off`], with its image and its files of the project.
+///
+/// # Errors
+///
+/// Its host cannot run it.
+pub fn only_one_off(project: &Project, situation: Situation<'_>, intent: &Intent) -> Result<Plan, PlanError> {
+    let mut builder = PlanBuilder::new(project, situation, intent);
+    if let Some(one_off) = intent.one_off()
+        && let Some(service) = project.services.get(&one_off.service)
+    {
+        build_images(&mut builder, &[service]);
+        host_paths::copy_project_files(&mut builder, &[service]);
+        container_changes::one_off::plan(&mut builder, service, one_off)?;
+    }
     Ok(builder.finish())
 }
 
@@ -134,6 +153,8 @@ fn services<'a>(
             builder.note(message, Some(format!("services.{name}")));
         } else if is_global(service) && builder.target().is_cluster() && intent.replicas(&name).is_some() {
             errors.push(PlanError::GlobalScaled { service: name });
+        } else if let Some(error) = crate::jobs::check(builder, service) {
+            errors.push(error);
         } else if is_scaled_job(builder, service) {
             errors.push(PlanError::JobScaled { service: name });
         } else {
@@ -151,6 +172,7 @@ fn services<'a>(
         && let Some(service) = project.services.get(&one_off.service)
     {
         planned.push(service);
+        errors.extend(crate::jobs::check_overlap(builder.observed(), service));
         errors.extend(container_changes::one_off::plan(builder, service, one_off).err());
     }
     planned

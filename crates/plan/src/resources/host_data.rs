@@ -21,13 +21,14 @@ pub enum HostData {
 
 impl HostData {
     /// Returns the data in the volumes of a host's engine. Ignores anonymous volumes, other
-    /// drivers than `local`, Cinder volumes, and the cache of the registry mirror.
+    /// drivers than `local`, Cinder and scratch volumes, and the cache of the registry mirror.
     pub fn of(volumes: &[ObservedVolume]) -> HostData {
         let mut names: Vec<String> = volumes
             .iter()
             .filter(|volume| volume.driver == "local" && !volume.is_anonymous())
             .filter(|volume| !hoist_compose::model::cinder::is_device(volume.options.get("device")))
             .filter(|volume| !crate::registry_mirror::owns(&volume.labels))
+            .filter(|volume| !volume.labels.contains_key(hoist_engine::labels::SCRATCH))
             .map(|volume| volume.name.clone())
             .collect();
         names.sort();

@@ -101,6 +101,10 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
     if let Some(hooks) = crate::pre_start::digest(service) {
         digest = crate::digest::of(&(digest, hooks));
     }
+    let job_label = crate::jobs::label(project, service);
+    if let Some(label) = &job_label {
+        digest = crate::digest::of(&(digest, label));
+    }
     // Set after the digest: a changed number of hosts does not change the definition.
     let (update_config, rollback_config) = (spec.update_config.clone(), spec.rollback_config.clone());
     if around.apart.is_some() {
@@ -120,6 +124,7 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
     if let Some(claim) = &around.ingress {
         all.insert(labels::INGRESS.to_owned(), claim.clone());
     }
+    all.extend(job_label.map(|label| (labels::JOB.to_owned(), label)));
     spec.labels = Some(all);
     Specification {
         spec,

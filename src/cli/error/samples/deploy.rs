@@ -6,6 +6,7 @@ use crate::cli::CliError;
 use crate::hosts::HostError;
 use hoist_deploy::DeployError;
 use hoist_deploy::error::BackupError;
+use hoist_deploy::error::UnattendedError;
 use hoist_deploy::error::{HostFailure, HostFailureCause, LeaderLoss, LocatedError, StepError, StepFailure};
 use hoist_deploy::state::lock::holder::Holder;
 use hoist_plan::PlanError;
@@ -39,6 +40,42 @@ pub fn deployments() -> Vec<Sample> {
         VolumeMove(VolumeMoveError::Nowhere { volume: "data".into() }),
         Backup(BackupError::NoHost {
             volume: "shop_data".into()
+        }),
+        Unattended(UnattendedError::NotSetUp {
+            project: "shop".into(),
+            key: "x-backup"
+        }),
+        Unattended(UnattendedError::NoAnswer {
+            what: "started the backup".into()
+        }),
+        Unattended(UnattendedError::RunFailed {
+            job: "cleanup".into(),
+            reason: "stopped at its time limit of 60 s".into()
+        }),
+        Unattended(UnattendedError::NotDelivered {
+            failures: vec!["webhook 1 of project `shop`: it answers with status 404".into()]
+        }),
+        Unattended(UnattendedError::Restic {
+            action: "list the backups".into(),
+            output: "Fatal: wrong password or no key found".into()
+        }),
+        Unattended(UnattendedError::NoSnapshot {
+            volume: "data".into(),
+            at: Some("2026-05-04T10:11:12Z".into())
+        }),
+        Unattended(UnattendedError::NotLocal {
+            volume: "dta".into(),
+            known: vec!["data".into()]
+        }),
+        Unattended(UnattendedError::AlsoMissing {
+            volume: "files".into(),
+            all: "data files".into()
+        }),
+        Unattended(UnattendedError::OtherHost { host: "lab-2".into() }),
+        Unattended(UnattendedError::Unusable {
+            service: "db".into(),
+            reason: "its `load` exited with code 3".into(),
+            log: vec!["ERROR: syntax error".into()]
         }),
         Upgrade(UpgradeError::Same { service: "web".into() }),
         UpgradeStopped {

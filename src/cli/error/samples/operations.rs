@@ -40,6 +40,7 @@ pub fn volume_moves() -> Vec<Sample> {
             service: "backup".into()
         },
         Lost(hoist_plan::data::LostData {
+            backup: None,
             service: "db".into(),
             volumes: vec!["./data".into()],
             host: "lab-2".into(),

@@ -60,6 +60,20 @@ pub fn plans() -> Vec<Sample> {
         GlobalScaled {
             service: "agent".into(),
         },
+        JobWithReplicas {
+            service: "cleanup".into()
+        },
+        JobBeyondSwarm {
+            service: "cleanup".into(),
+            attribute: "privileged".into()
+        },
+        JobRunning {
+            service: "cleanup".into(),
+            run: "container `shop-cleanup-run-1a2b`".into()
+        },
+        JobScheduled {
+            service: "cleanup".into()
+        },
         JobScaled {
             service: "migrate".into()
         },
@@ -68,6 +82,7 @@ pub fn plans() -> Vec<Sample> {
             volumes: pairs([("data", "lab-1"), ("log", "lab-2")])
         },
         DataLost(hoist_plan::data::LostData {
+            backup: None,
             service: "db".into(),
             volumes: vec!["./data".into()],
             host: "lab-2".into(),

@@ -70,6 +70,7 @@ pub fn steps() -> Vec<Sample> {
             log: lines(["no connection to the database"])
         },
         WaitsForData(hoist_plan::data::LostData {
+            backup: None,
             service: "db".into(),
             volumes: vec!["./data".into()],
             host: "lab-2".into(),

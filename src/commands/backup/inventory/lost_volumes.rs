@@ -7,6 +7,7 @@ use hoist_compose::Project;
 use hoist_deploy::error::BackupError;
 use hoist_engine::Observation;
 use hoist_engine::data_records::{DataHolder, DataRecord};
+use hoist_engine::observation::ObservedNode;
 use hoist_plan::data::location::Location;
 use hoist_plan::data::{self, DataSource, Pins};
 use hoist_plan::{Intent, PlanError, UpOptions};
@@ -91,6 +92,17 @@ pub fn plan(
     inventory: &Inventory,
     sources: &BTreeSet<DataSource>,
 ) -> Result<VolumeRestore, RestoreFailure> {
+    plan_on(project, observed, inventory, sources, observed.nodes())
+}
+
+/// Does the same as [`plan`], and chooses new hosts among `nodes`.
+pub(crate) fn plan_on(
+    project: &Project,
+    observed: &Observation,
+    inventory: &Inventory,
+    sources: &BTreeSet<DataSource>,
+    nodes: &[ObservedNode],
+) -> Result<VolumeRestore, RestoreFailure> {
     // An interrupted restore keeps its host, also if it has not created the volume yet.
     let mut assumed = observed.clone();
     for record in &mut assumed.data_records {
@@ -108,7 +120,7 @@ pub fn plan(
     let (mut pins, mut planned) = (Pins::new(project, &assumed, &intent), VolumeRestore::default());
     for service in project.services.values() {
         if pins.ties.sources(&service.name).iter().any(|own| sources.contains(own)) {
-            (pins.choose(project, service, &assumed, assumed.nodes())).map_err(RestoreFailure::Placement)?;
+            (pins.choose(project, service, &assumed, nodes)).map_err(RestoreFailure::Placement)?;
             planned.services.push(service.name.clone());
         }
     }

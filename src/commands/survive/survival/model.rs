@@ -15,6 +15,8 @@ pub struct PoolModel {
     pub workloads: Vec<Workload>,
     pub volumes: Vec<LocalVolume>,
     pub rules: PoolRules,
+    /// How old the backups of the volumes are, one sentence each.
+    pub backups: Vec<String>,
     /// Hosts whose containers and volumes are unknown.
     pub(super) unasked: Vec<String>,
     /// Hosts that stand for future managers. Hoist may promote other workers instead.
@@ -127,6 +129,7 @@ impl PoolModel {
     /// Returns a pool with these hosts, on which nothing runs.
     pub fn new(nodes: Vec<ObservedNode>, rules: PoolRules) -> PoolModel {
         PoolModel {
+            backups: Vec::new(),
             nodes,
             workloads: Vec::new(),
             volumes: Vec::new(),
@@ -236,7 +239,7 @@ impl PoolModel {
             let meant = self.nodes.iter().filter(|node| is_meant(node));
             meant.map(ObservedNode::host_name).collect::<Vec<_>>().join(", ")
         };
-        let mut notes = Vec::new();
+        let mut notes = self.backups.clone();
         let down = names(&|node| !node.ready && node.active);
         if !down.is_empty() {
             notes.push(format!("down already, and counted as failed in every case: {down}"));

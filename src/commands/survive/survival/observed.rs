@@ -171,7 +171,10 @@ fn holds_data(found: &ObservedVolume) -> bool {
         driver_opts: found.options.clone().into_iter().collect(),
         ..Volume::default()
     };
-    has_local_data(&volume) && !found.is_anonymous() && !registry_mirror::owns(&found.labels)
+    has_local_data(&volume)
+        && !found.is_anonymous()
+        && !registry_mirror::owns(&found.labels)
+        && !found.labels.contains_key(labels::SCRATCH)
 }
 
 /// Returns whether a volume keeps data on a disk of its host.

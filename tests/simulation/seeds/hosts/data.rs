@@ -6,6 +6,7 @@ mod certificates;
 mod markers;
 mod session;
 mod status;
+mod unattended;
 
 use std::sync::OnceLock;
 

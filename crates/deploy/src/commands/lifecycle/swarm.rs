@@ -54,6 +54,9 @@ pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Durat
     if !targets.dry_run {
         let manager = context.manager()?;
         manager.modify_service(&found.id, stopped::stop).await?;
+        if found.labels.contains_key(hoist_engine::labels::JOB) {
+            crate::commands::jobs::until_idle(context, service, |run| run.ignores_stop = false).await?;
+        }
         // A host that is down never reports the end of its replicas.
         let mut lost = manager.nodes().await?;
         lost.retain(|node| !node.ready);

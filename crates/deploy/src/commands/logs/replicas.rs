@@ -163,7 +163,19 @@ async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<
             containers.push(found);
         }
     }
-    containers.retain(|found| selection.has(found));
+    // The containers of `hoist run` are the runs of a job.
+    let of_jobs = Selection {
+        one_offs: true,
+        ..selection.clone()
+    };
+    let is_job = |name: &str| {
+        selection
+            .project
+            .services
+            .get(name)
+            .is_some_and(|own| own.job.is_some())
+    };
+    containers.retain(|found| if is_job(found.service()) { &of_jobs } else { selection }.has(found));
     join_all(containers.into_iter().map(|mut container| async {
         container.name = final_name(&container.name).to_owned();
         let run = match container.state.as_str() {

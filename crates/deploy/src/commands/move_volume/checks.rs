@@ -2,9 +2,13 @@
 
 use super::from;
 use crate::error::DeployError;
+use crate::error::LocatedError;
 use crate::step_context::StepContext;
+use hoist_compose::Project;
+use hoist_engine::Observation;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, labels};
+use hoist_plan::PlanError;
 use hoist_plan::data;
 use hoist_plan::operations::volume_move::{VolumeMove, VolumeMoveError};
 use hoist_plan::resources::project_files;
@@ -62,4 +66,18 @@ pub(super) async fn users(engine: &Engine, name: &str) -> Result<Vec<ObservedCon
     let mut all = engine.containers(&[]).await?;
     all.retain(|found| !found.is_helper() && found.details.mounts.iter().any(|own| data::contains(name, own)));
     Ok(all)
+}
+
+/// Fails if a scheduled run uses the data. The lock of the project holds back new ones.
+pub(super) fn check_jobs(project: &Project, observed: &Observation, planned: &VolumeMove) -> Result<(), DeployError> {
+    let mut running = observed
+        .unattended
+        .states
+        .iter()
+        .filter(|state| state.project == project.name && state.current.is_some());
+    let user = running.find(|state| state.job == hoist_engine::jobs::BACKUP || planned.services.contains(&state.job));
+    user.map_or(Ok(()), |state| {
+        let (service, run) = (state.job.clone(), "it uses the data".to_owned());
+        Err(LocatedError::all(project, vec![PlanError::JobRunning { service, run }]))
+    })
 }

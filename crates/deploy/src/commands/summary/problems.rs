@@ -8,7 +8,7 @@ use crate::error::LeaderLoss;
 use crate::hosts::pool::PoolSurvey;
 use crate::state::lock::Holder;
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::observation::{ObservedNode, ObservedService, TaskState};
 use hoist_engine::{Observation, labels};
 use hoist_plan::operations::in_service::UpgradeState;
 use hoist_plan::problem::Problem;
@@ -16,9 +16,6 @@ use hoist_plan::problem::Severity::{Error, Note, Warning};
 use hoist_plan::shell::word;
 use hoist_plan::swarm::replicas;
 use hoist_plan::{ingress, standing_notes};
-
-/// A replica that has failed twice within these seconds keeps crashing, even if it runs right now.
-const CRASH_WINDOW: f64 = 120.0;
 
 pub(super) fn of_pool(project: &Project, survey: &PoolSurvey, hosts: &[HostStatus]) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -162,16 +159,8 @@ fn of_replicas(service: &ServiceSummary, is_in_swarm: bool) -> Option<Problem> {
 }
 
 fn of_crashes(service: &ServiceSummary, found: &ObservedService, observed: &Observation) -> Option<Problem> {
-    let since = jiff::Timestamp::now().as_second() as f64 - CRASH_WINDOW;
-    let own = || observed.tasks.iter().filter(|task| task.service_id == found.id);
-    // The failures of a version that was rolled back do not count.
-    let current = &own().find(|task| task.state == TaskState::Running)?.spec;
-    let has_crashed =
-        |task: &&ObservedTask| task.state == TaskState::Failed && task.since > since && task.spec == *current;
-    let mut seen = BTreeSet::new();
-    let mut crashed = own().filter(has_crashed);
-    let repeats = service.state == ServiceState::Running
-        && crashed.any(|task| !seen.insert(replicas::replica_of(&found.spec, task)));
+    let crashed = hoist_engine::replicas::crash_loop(found, &observed.tasks, jiff::Timestamp::now().as_second());
+    let repeats = service.state == ServiceState::Running && crashed.is_some();
     let command = format!("hoist logs --tail 20 {}", word(&service.name));
     repeats.then(|| {
         Problem::new(

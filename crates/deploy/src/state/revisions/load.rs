@@ -79,6 +79,16 @@ pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployErr
             }
         }
     }
+    let backups = former.backup.iter_mut();
+    for source in backups.flat_map(|own| {
+        own.skipped
+            .iter_mut()
+            .chain(own.dumps.iter_mut().map(|dump| &mut dump.volume))
+    }) {
+        if let Some(inner) = project_files::inside(Path::new(&revision.directory), source) {
+            *source = below(&project.directory, inner).display().to_string();
+        }
+    }
     // Former versions have stored these sources as paths of the hosts, but the data is in the copy
     // now.
     for relative in project.canonical.outer_sources.values() {

@@ -16,11 +16,11 @@ use hoist_plan::resources::images;
 /// A failure is only a warning, because the services run.
 pub(crate) async fn pull_on_eligible_hosts(context: &StepContext, observed: &Observation) {
     let mut wanted: BTreeMap<ImageName, BTreeMap<&str, &Engine>> = BTreeMap::new();
-    // A service with data cannot move.
+    // A service with data cannot move. The controller has no login for the runs of a job.
     for found in observed
         .services
         .iter()
-        .filter(|found| !found.labels.contains_key(labels::PINNED_TO))
+        .filter(|found| !found.labels.contains_key(labels::PINNED_TO) || found.labels.contains_key(labels::JOB))
     {
         let service = found
             .labels

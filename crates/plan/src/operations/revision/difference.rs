@@ -86,7 +86,12 @@ fn sections(side: Side<'_>, with_services: bool) -> Result<BTreeMap<(String, Str
     }
     let running = side.services.filter(|_| with_services);
     for (service, applied) in running.into_iter().flatten() {
-        let section = sections.entry(("services".to_owned(), service.clone())).or_default();
+        let kind = if document["jobs"].get(service).is_some() {
+            "jobs"
+        } else {
+            "services"
+        };
+        let section = sections.entry((kind.to_owned(), service.clone())).or_default();
         if let Some(image) = &applied.image {
             section.push(("(exact image)".to_owned(), image.clone()));
         }

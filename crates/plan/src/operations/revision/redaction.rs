@@ -30,6 +30,7 @@ impl Redaction {
     pub fn of<'a>(projects: impl IntoIterator<Item = &'a str>) -> Redaction {
         let mut values = BTreeSet::new();
         for project in projects.into_iter().filter_map(|text| plain_yaml("project", text).ok()) {
+            let project = hoist_compose::jobs::as_services(project);
             let services = project["services"].as_object().into_iter().flatten();
             let variables = services.flat_map(|(_, service)| [&service["environment"], &service["build"]["args"]]);
             for (name, value) in variables.filter_map(Value::as_object).flatten() {

@@ -111,6 +111,10 @@ fn differences(
         }
     }
     let planned = planned.spec.labels.as_ref();
+    found.extend(comparison::job::differences(
+        running.labels.get(labels::JOB),
+        planned.and_then(|own| own.get(labels::JOB)),
+    ));
     found.extend(comparison::routes::differences(
         |label| running.labels.get(label),
         |label| planned?.get(label),

@@ -265,6 +265,7 @@ impl<'a> PlacedService<'a> {
         }
         if let Some(blocker) = &self.overlap_blocker
             && update_order::starts_first(service)
+            && service.job.is_none()
         {
             let (message, path) = update_order::note(name, blocker);
             builder.note(message, path);

@@ -68,7 +68,17 @@ pub struct Session {
 
 impl Session {
     pub fn new(start: &Start, scenario: DataScenario, seed: u64) -> Session {
-        let machines = Machines::new(&start.hosts, seed, 200..=500);
+        Session::with_latency(start, scenario, seed, 200..=500)
+    }
+
+    /// `latency`: the milliseconds of a call in each direction.
+    pub fn with_latency(
+        start: &Start,
+        scenario: DataScenario,
+        seed: u64,
+        latency: std::ops::RangeInclusive<u64>,
+    ) -> Session {
+        let machines = Machines::new(&start.hosts, seed, latency);
         let copies = 1 + usize::from(scenario == DataScenario::VolumeOnEachHost);
         Session {
             scenario,

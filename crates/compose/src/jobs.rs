@@ -1,0 +1,222 @@
+//! Reads the top-level `jobs` (compose-spec, pull request 642).
+//!
+//! All stages treat a job as a service with the key `triggers`, and the result has no replicas. So it
+//! is merged, built and placed like a service. Output moves it back.
+
+use serde_json::{Value as Json, json};
+
+use crate::findings::Findings;
+use crate::model::{Deploy, Job, Service};
+use crate::schedule::{self, Schedule};
+use crate::tree::{Entry, Node, Put};
+use crate::typed::read::{duration, entries, text};
+
+/// The job that `x-backup` adds to a project with hosts.
+pub const BACKUP: &str = "hoist-backup";
+const TRIGGERS: &str = "triggers";
+/// A job may get these from a service through `extends` or an anchor.
+const WITHOUT_EFFECT: &str = "container_name healthcheck ports pre_start restart scale x-backup x-ingress \
+    deploy.mode deploy.replicas deploy.restart_policy deploy.rollback_config deploy.update_config";
+
+/// Moves the jobs of a document among its services. Returns whether each of both is a job.
+pub(crate) fn fold(document: &mut Node, findings: &mut Findings) -> Vec<(String, bool)> {
+    let mut kinds = Vec::new();
+    for (name, entry) in entries(document, "services") {
+        if let Some(triggers) = entry.value.as_map().and_then(|own| own.get(TRIGGERS)) {
+            let hint = format!("move `{name}` to the top-level `jobs`");
+            findings.error_hint("a service has no `triggers`", &triggers.key, Some(hint));
+        }
+        kinds.push((name.clone(), false));
+    }
+    let Some(root) = document.as_map_mut() else {
+        return kinds;
+    };
+    let Some(mut jobs) = root.shift_remove("jobs") else {
+        return kinds;
+    };
+    if jobs.value.tag.is_some() || jobs.value.as_map().is_none() {
+        findings.error(
+            "`jobs` must be a mapping; `!reset` and `!override` apply to single jobs",
+            &jobs.key,
+        );
+    }
+    root.put_default("services", Node::empty_map(&jobs.key));
+    if let Some((services, jobs)) = root["services"].value.as_map_mut().zip(jobs.value.as_map_mut()) {
+        for (name, entry) in std::mem::take(jobs) {
+            if services.contains_key(&name) {
+                report_clash(&name, &entry, findings);
+            } else {
+                kinds.push((name.clone(), true));
+                services.insert(name, entry);
+            }
+        }
+    }
+    kinds
+}
+
+fn report_clash(name: &str, entry: &Entry, findings: &mut Findings) {
+    let hint = "rename one of them".to_owned();
+    findings.error_hint(
+        format!("`{name}` is the name of a service and of a job"),
+        &entry.key,
+        Some(hint),
+    );
+}
+
+/// Gives `triggers` to exactly the jobs of [`fold`], whatever `extends` and `!reset` have done.
+/// `earlier`: the documents that this one is merged over.
+pub(crate) fn mark(document: &mut Node, kinds: &[(String, bool)], earlier: Option<&Node>, findings: &mut Findings) {
+    let Some(services) = document.get_mut("services").and_then(Node::as_map_mut) else {
+        return;
+    };
+    for (name, is_job) in kinds {
+        let Some(entry) = services.get_mut(name) else { continue };
+        let former = earlier.and_then(|tree| tree.get("services")?.get(name));
+        if former.is_some_and(|own| own.get(TRIGGERS).is_some() != *is_job) {
+            report_clash(name, entry, findings);
+        }
+        match entry.value.as_map_mut() {
+            Some(own) if *is_job => own.put_default(TRIGGERS, Node::empty_map(&entry.key)),
+            Some(own) => drop(own.shift_remove(TRIGGERS)),
+            None => {}
+        }
+    }
+}
+
+/// Makes a typed service a job if it has `triggers`.
+pub(crate) fn read(service: &mut Service, node: &Node, tree: &Node, findings: &mut Findings) {
+    for (name, entry) in entries(node, "depends_on") {
+        if tree
+            .get("services")
+            .and_then(|all| all.get(name)?.get(TRIGGERS))
+            .is_some()
+        {
+            let hint = "use `pre_start` for work that comes before a service".to_owned();
+            findings.error_hint(
+                format!("nothing can depend on the job `{name}`"),
+                &entry.key,
+                Some(hint),
+            );
+        }
+    }
+    let Some(triggers) = node.get(TRIGGERS) else { return };
+    for path in WITHOUT_EFFECT.split(' ') {
+        let found = path.split('.').try_fold(node, Node::get);
+        if let Some(found) = found.filter(|own| own.as_text() != Some("no")) {
+            let hint = "remove it, or write `!reset` for a value from `extends`";
+            findings.warning_hint(format!("`{path}` has no effect on a job"), &found.place, hint);
+        }
+    }
+    let own = std::mem::take(service);
+    *service = Service {
+        job: Some(read_triggers(triggers, findings)),
+        container_name: None,
+        healthcheck: None,
+        ports: Vec::new(),
+        pre_start: Vec::new(),
+        restart: None,
+        ingress: Vec::new(),
+        deploy: Deploy {
+            mode: Default::default(),
+            replicas: Some(0),
+            restart_policy: None,
+            rollback: None,
+            update: None,
+            ..own.deploy
+        },
+        ..own
+    };
+}
+
+fn read_triggers(node: &Node, findings: &mut Findings) -> Job {
+    let job = Job {
+        // An unset variable turns the schedule off.
+        schedule: text(node, "schedule").filter(|own| !own.is_empty()),
+        timezone: text(node, "x-timezone").unwrap_or_else(|| "UTC".to_owned()),
+        timeout: duration(node, "x-timeout").filter(|own| !own.is_zero()),
+        catch_up: text(node, "x-catch-up").as_deref() == Some("true"),
+    };
+    let place = |key| &node.get(key).unwrap_or(node).place;
+    if !schedule::is_zone(&job.timezone) {
+        let hint = "write a name such as `Europe/Berlin` or `UTC`".to_owned();
+        findings.error_hint(
+            format!("`{}` is no time zone", job.timezone),
+            place("x-timezone"),
+            Some(hint),
+        );
+    }
+    if let Some(Err(reason)) = job.schedule.as_ref().map(|own| Schedule::parse(own, "UTC")) {
+        let hint = "write minute, hour, day, month and weekday, such as `0 3 * * *`".to_owned();
+        findings.error_hint(
+            format!("`schedule` is no cron expression: {reason}"),
+            place("schedule"),
+            Some(hint),
+        );
+    }
+    for (key, entry) in node
+        .as_map()
+        .into_iter()
+        .flatten()
+        .filter(|_| node.get("schedule").is_none())
+    {
+        findings.warning(format!("`{key}` has no effect without `schedule`"), &entry.key);
+    }
+    job
+}
+
+/// Moves the jobs and the backup of a canonical project among its services, for code that treats
+/// all alike.
+pub fn as_services(mut project: Json) -> Json {
+    let mut take = |key| project.as_object_mut()?.shift_remove(key);
+    if let Some(Json::Object(jobs)) = take("jobs") {
+        for (name, mut job) in jobs {
+            if let (Some(own), Some(Json::Object(all))) = (job.as_object_mut(), project.get_mut("services")) {
+                own.entry(TRIGGERS).or_insert(json!({}));
+                all.insert(name, job);
+            }
+        }
+    }
+    if project["x-backup"]["repository"].is_string()
+        && project["x-hosts"].is_object()
+        && project["services"].is_object()
+    {
+        let settings = project
+            .as_object_mut()
+            .and_then(|own| own.shift_remove("x-backup"))
+            .unwrap_or_default();
+        let files = settings["files"].as_object().into_iter().flat_map(|own| own.values());
+        let keys = [&settings["password"], &settings["environment"]]
+            .into_iter()
+            .chain(files);
+        let secrets = Json::from_iter(keys.map(|key| json!({"source": key})));
+        project["services"][BACKUP] = json!({TRIGGERS: {}, "secrets": secrets, "x-backup": settings});
+    }
+    project
+}
+
+/// Reverts [`as_services`].
+pub fn as_written(mut project: Json) -> Json {
+    let Some(Json::Object(services)) = project.get_mut("services") else {
+        return project;
+    };
+    let mut jobs = Vec::new();
+    services.retain(|name, service| {
+        let is_job = service.get(TRIGGERS).is_some();
+        jobs.extend(is_job.then(|| (name.clone(), service.take())));
+        !is_job
+    });
+    for (name, mut job) in jobs {
+        if let Some(own) = job.as_object_mut().filter(|own| own[TRIGGERS] == json!({})) {
+            own.shift_remove(TRIGGERS);
+        }
+        match job.get("x-backup") {
+            _ if name != BACKUP => project["jobs"][name] = job,
+            Some(settings) => project["x-backup"] = settings.clone(),
+            None => {}
+        }
+    }
+    project
+}
+
+#[cfg(test)]
+mod tests;

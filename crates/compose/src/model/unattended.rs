@@ -1,0 +1,62 @@
+//! Defines what a pool does by itself: jobs, backups and alerts.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::FileSource;
+
+/// The `triggers` of an entry of `jobs`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Job {
+    /// A cron expression. `None`: only `hoist run` starts the job.
+    pub schedule: Option<String>,
+    /// `x-timezone`, or `UTC`.
+    pub timezone: String,
+    /// `x-timeout`: the time after which a run is stopped.
+    pub timeout: Option<Duration>,
+    /// `x-catch-up`: whether one run makes up for the missed ones.
+    pub catch_up: bool,
+}
+
+/// The settings of `x-backup` that are no attributes of the job [`BACKUP`](crate::jobs::BACKUP).
+/// They also cover inactive services. Data has the name of its volume, or the source of its mount.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Backup {
+    /// As restic names it. It has no password.
+    pub repository: String,
+    /// The numbers of backups to keep, by period. Empty: all stay.
+    pub keep: BTreeMap<String, u64>,
+    /// The data with `x-backup: false`.
+    pub skipped: Vec<String>,
+    /// Sorted by service.
+    pub dumps: Vec<Dump>,
+}
+
+/// The `x-backup` of a service.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Dump {
+    /// The service in whose container both commands run, through `sh`.
+    pub service: String,
+    /// The data that the dump belongs to.
+    pub volume: String,
+    /// `dump`: runs before the files are copied. The backup has its output.
+    pub command: String,
+    /// `load`: reads that output into a service without data. `None`: a restore writes the files.
+    pub load: Option<String>,
+}
+
+impl Dump {
+    /// Returns the variable of the backup job that has [`Self::command`].
+    pub fn variable(&self) -> String {
+        format!("DUMP_{}", self.service)
+    }
+}
+
+/// `notify` and `heartbeat` of `x-pool`.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Notify {
+    /// Where each URL comes from, with its `format`.
+    pub webhooks: Vec<(FileSource, String)>,
+    /// Where the URL comes from that is called every minute.
+    pub heartbeat: Option<FileSource>,
+}

@@ -1,0 +1,40 @@
+//! The schema of the `triggers` of jobs, of `x-backup`, and of the receivers of alerts.
+
+use super::attribute::Syntax::{List, Map, Object as In};
+use super::attribute::{Object, Syntax, closed, key};
+use super::syntax::{BOOLEAN, DURATION, INTEGER, NOT_EMPTY, TEXT, choice};
+
+pub const TRIGGERS: Syntax = In(&closed(&[
+    key("schedule", TEXT),
+    key("x-timezone", TEXT),
+    key("x-timeout", DURATION),
+    key("x-catch-up", BOOLEAN),
+]));
+
+pub const BACKUP: Syntax = In(&closed(&[
+    key("repository", TEXT),
+    key("password", TEXT),
+    key("environment", TEXT),
+    key("files", Map(&NOT_EMPTY, &TEXT)),
+    key("schedule", TEXT),
+    key("timezone", TEXT),
+    key("keep", In(&KEEP)),
+])
+.requires(&["repository", "password"]));
+
+const KEEP: Object = closed(&[
+    key("last", INTEGER.at_once()),
+    key("hourly", INTEGER.at_once()),
+    key("daily", INTEGER.at_once()),
+    key("weekly", INTEGER.at_once()),
+    key("monthly", INTEGER.at_once()),
+    key("yearly", INTEGER.at_once()),
+]);
+
+pub const NOTIFY: Syntax = List(&In(&WEBHOOK));
+const WEBHOOK: Object = closed(&[
+    key("url", TEXT),
+    key("secret", TEXT),
+    key("format", choice(&["json", "slack", "ntfy"])),
+]);
+pub const HEARTBEAT: Syntax = In(&closed(&[key("url", TEXT), key("secret", TEXT)]));

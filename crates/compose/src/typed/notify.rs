@@ -1,0 +1,62 @@
+//! Reads `notify` and `heartbeat` of `x-pool`.
+
+use std::collections::BTreeMap;
+
+use crate::findings::Findings;
+use crate::model::{FileSource, Notify};
+use crate::source::Diagnostic;
+use crate::tree::Node;
+use crate::typed::read::{list, text};
+use crate::typed::resources::file_object;
+
+/// Returns the entries of `notify`, and that of `heartbeat`.
+fn receivers(tree: &Node) -> (&[Node], Option<&Node>) {
+    tree.get("x-pool")
+        .map_or((&[], None), |pool| (list(pool, "notify"), pool.get("heartbeat")))
+}
+
+/// Returns the keys of the secrets with URLs.
+pub fn secrets(tree: &Node) -> Vec<String> {
+    let (webhooks, heartbeat) = receivers(tree);
+    webhooks
+        .iter()
+        .chain(heartbeat)
+        .filter_map(|one| text(one, "secret"))
+        .collect()
+}
+
+pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Findings) -> Notify {
+    let mut source = |node: &Node| match (text(node, "url"), text(node, "secret")) {
+        (Some(url), None) => Some(FileSource::Content(url)),
+        (None, Some(key)) => {
+            let found = tree
+                .get("secrets")
+                .and_then(|all| all.get(&key))
+                .map(|own| file_object(own, variables).source);
+            found.filter(|own| *own != FileSource::External).or_else(|| {
+                let hint = "define it under the top-level `secrets:`, with `file` or `environment`".to_owned();
+                findings.error_hint(
+                    "this secret is not defined, or external",
+                    &node.get("secret")?.place,
+                    Some(hint),
+                );
+                None
+            })
+        }
+        _ => {
+            // With a place, the message would quote the URL.
+            let message = "each entry of `x-pool.notify` and `x-pool.heartbeat` needs either `url` or `secret`";
+            findings.push(Diagnostic::error(message, None));
+            None
+        }
+    };
+    let (webhooks, heartbeat) = receivers(tree);
+    let format = |one| text(one, "format").unwrap_or_else(|| "json".to_owned());
+    Notify {
+        webhooks: webhooks
+            .iter()
+            .filter_map(|one| Some((source(one)?, format(one))))
+            .collect(),
+        heartbeat: heartbeat.and_then(source),
+    }
+}

@@ -1,0 +1,294 @@
+//! Judges the hosts, services, jobs and certificates of the pool.
+
+use std::collections::BTreeSet;
+
+use hoist_engine::acme::{Store, Wanted};
+use hoist_engine::data_records::DataRecord;
+use hoist_engine::jobs::{self, JobState};
+use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::replicas::{self, Replicas};
+use hoist_engine::{Engine, EngineError, labels};
+
+/// Causes come before their effects.
+pub(super) const EVENTS: [&str; 7] = [
+    "host",
+    "service",
+    "job-missed",
+    "job-failed",
+    "backup-missed",
+    "backup-failed",
+    "certificate",
+];
+/// The seconds between two lists of all tasks, which are long.
+const LIST_INTERVAL: i64 = 10;
+/// The most services or volumes that a message about a host names.
+const MOST_NAMES: usize = 8;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Health {
+    Good,
+    Bad,
+    /// No problem begins or ends.
+    Unknown,
+}
+
+#[derive(Clone)]
+pub(super) struct Finding {
+    pub event: &'static str,
+    pub subject: String,
+    pub health: Health,
+    /// The message if this health is new.
+    pub text: String,
+    /// The seconds that it must last before that.
+    pub delay: i64,
+    /// A task whose log explains it.
+    pub task: Option<String>,
+}
+
+impl Finding {
+    pub(super) fn new(event: &'static str, subject: &str, health: Health, text: String) -> Finding {
+        Finding {
+            event,
+            subject: subject.to_owned(),
+            health,
+            text,
+            delay: 0,
+            task: None,
+        }
+    }
+
+    fn of(event: &'static str, subject: &str, title: &str, problem: Option<String>, otherwise: &str) -> Finding {
+        let health = if problem.is_some() { Health::Bad } else { Health::Good };
+        Finding::new(
+            event,
+            subject,
+            health,
+            format!("{title} {}", problem.as_deref().unwrap_or(otherwise)),
+        )
+    }
+}
+
+#[derive(Default)]
+pub(super) struct View {
+    nodes: Vec<ObservedNode>,
+    states: Vec<JobState>,
+    /// When the following fields were read.
+    listed: i64,
+    services: Vec<ObservedService>,
+    tasks: Vec<ObservedTask>,
+    records: Vec<DataRecord>,
+    locks: Vec<(String, String)>,
+    certificates: Store,
+}
+
+fn subject_of(service: &ObservedService) -> String {
+    match [labels::PROJECT, labels::SERVICE].map(|label| service.labels.get(label)) {
+        [Some(project), Some(name)] => format!("{project}/{name}"),
+        _ => service.name.clone(),
+    }
+}
+
+fn listed(title: &str, names: impl Iterator<Item = String>) -> String {
+    let mut names = Vec::from_iter(BTreeSet::from_iter(names));
+    let more = names.split_off(names.len().min(MOST_NAMES)).len();
+    names.extend((more > 0).then(|| format!("and {more} more")));
+    if names.is_empty() {
+        String::new()
+    } else {
+        format!("; {title} {}", names.join(", "))
+    }
+}
+
+impl View {
+    pub(super) async fn update(&mut self, engine: &Engine, now: i64) -> Result<(), EngineError> {
+        self.nodes = engine.nodes().await?;
+        self.states = engine.job_states().await?.into_iter().map(|(state, _)| state).collect();
+        if (now - self.listed).abs() >= LIST_INTERVAL {
+            (self.services, self.tasks, self.records, self.locks, self.certificates) = tokio::try_join!(
+                engine.services(&[]),
+                engine.tasks(&[]),
+                engine.data_records(None),
+                crate::jobs::locks(engine, now),
+                engine.acme_store(),
+            )?;
+            let has = |service: &ObservedService, label| service.labels.contains_key(label);
+            self.services
+                .retain(|one| (has(one, labels::SERVICE) || has(one, labels::SYSTEM)) && !has(one, labels::JOB));
+            self.listed = now;
+        }
+        Ok(())
+    }
+
+    pub(super) fn findings(&self, wanted: &[Wanted], now: i64) -> Vec<Finding> {
+        let hosts = BTreeSet::from_iter(self.nodes.iter().map(ObservedNode::host_name));
+        let nodes = hosts
+            .into_iter()
+            .filter_map(|host| ObservedNode::of_host(&self.nodes, host));
+        let mut all = Vec::from_iter(nodes.map(|node| self.of_host(node, now)));
+        all.extend(self.services.iter().map(|service| self.of_service(service, now)));
+        all.extend(self.states.iter().flat_map(of_job));
+        for Wanted { issuer, names } in wanted {
+            all.extend(names.iter().map(|name| {
+                let problem = self
+                    .certificates
+                    .attempts(name, &issuer.directory)
+                    .error
+                    .map(|error| format!("cannot be renewed: {error}"));
+                let title = format!("the certificate of {name}");
+                Finding {
+                    delay: 60,
+                    ..Finding::of("certificate", name, &title, problem, "is renewed")
+                }
+            }));
+        }
+        all
+    }
+
+    fn tasks_of(&self, service: &ObservedService) -> impl Iterator<Item = &ObservedTask> {
+        self.tasks.iter().filter(|task| task.service_id == service.id)
+    }
+
+    /// A host that is down does not report the end of its tasks.
+    fn has_run_on(&self, service: &ObservedService, node: &ObservedNode) -> bool {
+        let mut pinned = service
+            .labels
+            .get(labels::PINNED_TO)
+            .into_iter()
+            .flat_map(|hosts| hosts.split(','));
+        let mut tasks = self.tasks_of(service).filter(|task| task.state <= TaskState::Running);
+        pinned.any(|host| host == node.host_name()) || tasks.any(|task| task.node_id.as_ref() == Some(&node.id))
+    }
+
+    fn of_host(&self, node: &ObservedNode, now: i64) -> Finding {
+        let host = node.host_name();
+        let problem = (!node.ready).then(|| {
+            let services = self
+                .services
+                .iter()
+                .filter(|one| one.labels.contains_key(labels::SERVICE) && self.has_run_on(one, node));
+            let data = self
+                .records
+                .iter()
+                .filter(|record| record.holders.contains_key(host))
+                .map(|DataRecord { project, key, .. }| {
+                    format!(
+                        "`{key}` of `{project}` ({})",
+                        jobs::backup_age(JobState::last_backup(&self.states, project, [key]), now)
+                    )
+                });
+            format!(
+                "is down{}{}",
+                listed("it ran", services.map(subject_of)),
+                listed("it has the data", data)
+            )
+        });
+        let mut finding = Finding {
+            delay: 4,
+            ..Finding::of("host", host, &format!("host `{host}`"), problem, "is back")
+        };
+        // A drained host is in maintenance.
+        if !node.ready && (node.unknown || !node.active) {
+            finding.health = Health::Unknown;
+        }
+        finding
+    }
+
+    /// Returns the newest crash. Crashes up to two minutes apart show for longer than a message is delayed,
+    /// and a few at the start of a service do not.
+    fn crashing(&self, service: &ObservedService, now: i64) -> Option<&ObservedTask> {
+        let newest = replicas::crash_loop(service, &self.tasks, now - 70)?;
+        let is_earlier = |task: &ObservedTask| {
+            task.state == TaskState::Failed && (60.0..190.0).contains(&(newest.since - task.since))
+        };
+        (newest.since > (now - 40) as f64 || self.tasks_of(service).any(is_earlier)).then_some(newest)
+    }
+
+    fn of_service(&self, service: &ObservedService, now: i64) -> Finding {
+        let is_usable = |task: &&ObservedTask| {
+            let mut usable = self.nodes.iter().filter(|node| node.ready && node.active);
+            service.replicas.is_some() || usable.any(|node| task.node_id.as_ref() == Some(&node.id))
+        };
+        let counted = Replicas::of(&service.spec, self.tasks_of(service).filter(is_usable));
+        let failed = counted
+            .given_up
+            .iter()
+            .filter(|task| task.state != TaskState::Shutdown)
+            .count() as u64;
+        let (ready, wanted) = (
+            counted.running + counted.completed,
+            service.replicas.unwrap_or(counted.current + counted.completed + failed),
+        );
+        let should_run = wanted > 0 && !service.labels.contains_key(labels::STOPPED);
+        let crashed = self.crashing(service, now).filter(|_| should_run);
+        let problem = if crashed.is_some() {
+            Some("keeps crashing".to_owned())
+        } else if service.labels.contains_key(labels::REPLICAS_MOVING) {
+            Some("was stopped by a `hoist volumes move` that has not finished".to_owned())
+        } else {
+            let lacks = should_run && ready < wanted && !replicas::is_job(&service.spec);
+            lacks.then(|| format!("has {ready} of {wanted} replicas"))
+        };
+        let reason = self
+            .tasks_of(service)
+            .find_map(|task| task.error.as_ref())
+            .map(|error| format!(": {error}"));
+        let (subject, problem) = (
+            subject_of(service),
+            problem.map(|text| text + &reason.unwrap_or_default()),
+        );
+        let otherwise = if should_run {
+            "has all its replicas again"
+        } else {
+            "was stopped"
+        };
+        let mut finding = Finding::of("service", &subject, &format!("service `{subject}`"), problem, otherwise);
+        (finding.delay, finding.task) = (60, crashed.map(|task| task.id.clone()));
+        // The message about the host, or the one about the deployment, covers it.
+        let mut lost = self.nodes.iter().filter(|node| !node.ready && node.active);
+        let is_changed = |(project, command): &(String, String)| {
+            service.labels.get(labels::PROJECT) == Some(project) && command != jobs::VERIFY
+        };
+        if finding.health == Health::Bad
+            && (self.locks.iter().any(is_changed)
+                || (crashed.is_none() && lost.any(|node| self.has_run_on(service, node))))
+        {
+            finding.health = Health::Unknown;
+        }
+        finding
+    }
+}
+
+fn of_job(state: &JobState) -> [Finding; 2] {
+    let (subject, title) = (
+        format!("{}/{}", state.project, state.job),
+        format!("{} of project `{}`", jobs::title(&state.job), state.project),
+    );
+    let [missed, failed] = if state.job == jobs::BACKUP {
+        ["backup-missed", "backup-failed"]
+    } else {
+        ["job-missed", "job-failed"]
+    };
+    let error = state
+        .last
+        .as_ref()
+        .and_then(jobs::Run::error)
+        .map(|error| format!("has failed: {error}"));
+    let mut steps = state
+        .last
+        .iter()
+        .flat_map(|run| &run.steps)
+        .filter(|step| step.error.is_some() && step.exit_code.is_some());
+    [
+        Finding::of(
+            missed,
+            &subject,
+            &title,
+            state.missed.as_ref().map(ToString::to_string),
+            "has run again",
+        ),
+        Finding {
+            task: steps.find_map(|step| step.task.clone()),
+            ..Finding::of(failed, &subject, &title, error, "has succeeded again")
+        },
+    ]
+}

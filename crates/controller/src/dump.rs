@@ -1,0 +1,45 @@
+//! Runs the dump command of a service in its container. A backup starts this on the host of the data,
+//! because the controller cannot reach the engines of other hosts.
+
+use std::fs::File;
+use std::io::Write;
+
+use crate::Failure;
+use hoist_engine::{Engine, jobs, labels};
+
+/// The first argument of the program for this purpose.
+pub(crate) const COMMAND: &str = "dump";
+pub(crate) const SOCKET: &str = "/var/run/docker.sock";
+/// Gets the file `output`.
+pub(crate) const FOLDER: &str = "/backup/dump";
+
+pub(crate) async fn write(engine: &Engine, project: &str, service: &str, command: &str) -> Result<(), Failure> {
+    let path = format!("{FOLDER}/output");
+    let written = run(engine, project, service, command, File::create(&path)?).await;
+    if written.is_err() {
+        // It may have filled the disk of the database.
+        std::fs::remove_file(path)?;
+    }
+    written
+}
+
+async fn run(engine: &Engine, project: &str, service: &str, command: &str, mut file: File) -> Result<(), Failure> {
+    let (project, named) = (
+        format!("{}={project}", labels::PROJECT),
+        format!("{}={service}", labels::SERVICE),
+    );
+    let mut all = engine.containers(&[&project, &named]).await?.into_iter();
+    let container = all.find(|found| found.is_running() && !found.is_one_off());
+    let container = container.ok_or_else(|| format!("no replica of `{service}` runs on the host of its data"))?;
+    let (id, mut streams) = engine
+        .exec_attached(&container.id, jobs::shell_command(command), None)
+        .await?;
+    while let Some(part) = streams.output.read().await? {
+        let target: &mut dyn Write = if part.stderr { &mut std::io::stderr() } else { &mut file };
+        target.write_all(&part.bytes)?;
+    }
+    match engine.exec_exit_code(&id, false).await? {
+        0 => Ok(file.sync_all()?),
+        code => Err(format!("the `dump` of `{service}` exited with code {code}").into()),
+    }
+}

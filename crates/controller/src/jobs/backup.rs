@@ -1,0 +1,253 @@
+//! Divides a backup into steps on the hosts that have the data now.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::steps::{only_on, refused};
+use super::{Job, container_of, mount_of};
+use crate::dump;
+use hoist_engine::data_records::DataRecord;
+use hoist_engine::jobs::{self, BackupDefinition, DataCopy, Step};
+use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
+use hoist_engine::{EngineError, labels, models};
+
+/// The name of the controller's service, and of its program.
+const CONTROLLER: &str = "hoist-controller";
+
+/// What the cluster knows about the places of a project's data.
+struct Places {
+    nodes: Vec<ObservedNode>,
+    records: Vec<DataRecord>,
+    services: Vec<ObservedService>,
+    tasks: Vec<ObservedTask>,
+}
+
+/// A host with data.
+struct Place<'a> {
+    host: &'a str,
+    node: &'a str,
+    /// Those that use this copy. `None`: all that mount the data.
+    services: Option<&'a BTreeSet<String>>,
+    is_incomplete: bool,
+}
+
+impl Places {
+    fn of(&self, name: &str, is_local: bool) -> Vec<Place<'_>> {
+        let holders = self
+            .records
+            .iter()
+            .filter(|record| record.name == name)
+            .flat_map(|record| &record.holders);
+        let used = holders
+            .filter(|(_, holder)| !holder.services.is_empty())
+            .map(|(host, holder)| Place {
+                host,
+                node: &holder.node,
+                services: Some(&holder.services),
+                is_incomplete: holder.incomplete,
+            });
+        let mut places = Vec::from_iter(used);
+        // Data that pins no service has no holders.
+        let users = Vec::from_iter(self.services.iter().filter(|service| {
+            mount_of(service, name).is_some_and(|mount| places.is_empty() || mount.read_only != Some(true))
+        }));
+        for node in self.nodes.iter().filter(|node| node.ready) {
+            let mut tasks = self.tasks.iter().filter(|task| {
+                [task.state, task.desired_state] == [TaskState::Running; 2] && task.node_id.as_ref() == Some(&node.id)
+            });
+            let has_it = node.labels.contains_key(&jobs::cinder_label(name))
+                || tasks.any(|task| users.iter().any(|user| user.id == task.service_id));
+            if has_it && places.iter().all(|known| is_local && known.host != node.host_name()) {
+                places.push(Place {
+                    host: node.host_name(),
+                    node: &node.id,
+                    services: None,
+                    is_incomplete: false,
+                });
+            }
+        }
+        places
+    }
+
+    fn steps(&self, backup: &BackupDefinition, name: &str, key: &str) -> Vec<Step> {
+        let (mut places, mut steps) = (self.of(name, !backup.remote.contains(name)), Vec::new());
+        let node = |place: &Place<'_>| self.nodes.iter().find(|node| node.id == place.node);
+        let data = DataCopy {
+            key: key.to_owned(),
+            name: name.to_owned(),
+            ..DataCopy::default()
+        };
+        if !backup.sources.contains_key(name) {
+            places.retain(|place| node(place).is_some());
+        } else if places.is_empty() {
+            return vec![refused(
+                Some(data),
+                "its host is unknown, because no Swarm replica runs with it",
+            )];
+        }
+        for place in &places {
+            let mut dumps = backup.dumps.iter().filter(|dump| dump.volume == name);
+            let dump = dumps.find(|dump| place.services.is_none_or(|own| own.contains(&dump.service)));
+            let copy = Some(DataCopy {
+                host: place.host.to_owned(),
+                node: place.node.to_owned(),
+                is_one_of_several: places.len() > 1 || (place.services.is_none() && !backup.remote.contains(name)),
+                dump: dump.cloned(),
+                ..data.clone()
+            });
+            if place.is_incomplete {
+                steps.push(refused(copy, "its restore has not finished"));
+            } else if !node(place).is_some_and(|node| node.active && (node.ready || node.unknown)) {
+                steps.push(refused(
+                    copy,
+                    &format!("host `{}` is gone, down or drained", place.host),
+                ));
+            } else {
+                let save = Step {
+                    copy,
+                    ..Step::default()
+                };
+                steps.extend(dump.map(|_| Step {
+                    dumps: true,
+                    ..save.clone()
+                }));
+                steps.push(save);
+            }
+        }
+        steps
+    }
+}
+
+fn mount(source: &str, target: &str, own: &[(&str, &str)]) -> models::Mount {
+    let labels = Some(
+        own.iter()
+            .map(|&(label, value)| (label.to_owned(), value.to_owned()))
+            .collect(),
+    );
+    let is_path = source.starts_with('/');
+    models::Mount {
+        typ: Some(if is_path {
+            models::MountType::BIND
+        } else {
+            models::MountType::VOLUME
+        }),
+        source: Some(source.to_owned()),
+        target: Some(target.to_owned()),
+        volume_options: (!is_path).then(|| models::MountVolumeOptions {
+            labels,
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}
+
+impl Job<'_> {
+    fn project_filter(&self) -> String {
+        format!("{}={}", labels::PROJECT, self.label(labels::PROJECT))
+    }
+
+    pub(super) async fn backup_steps(&self, backup: &BackupDefinition) -> Result<Vec<Step>, EngineError> {
+        let places = Places {
+            nodes: self.engine.nodes().await?,
+            records: self.engine.data_records(Some(self.label(labels::PROJECT))).await?,
+            services: self.engine.services(&[&self.project_filter()]).await?,
+            tasks: self.engine.tasks(&[&self.project_filter()]).await?,
+        };
+        // Other files and profiles of the project have data too.
+        let recorded = places
+            .records
+            .iter()
+            .filter(|record| !record.holders.is_empty() && !record.name.contains("{{"));
+        let mut sources = BTreeMap::from_iter(recorded.map(|record| (&record.name, &record.key)));
+        // A volume that got another `name` has left its former data under the same key.
+        sources.retain(|name, key| !backup.skipped.contains(*name) && backup.sources.values().all(|own| own != *key));
+        sources.extend(&backup.sources);
+        let mut steps = Vec::from_iter(
+            sources
+                .into_iter()
+                .flat_map(|(name, key)| places.steps(backup, name, key)),
+        );
+        if steps.is_empty() {
+            steps.push(refused(None, "the project has no volume to back up"));
+        }
+        Ok(steps)
+    }
+
+    /// Turns the task of the job into that of a step.
+    pub(super) async fn adapt_to(
+        &self,
+        copy: &DataCopy,
+        dumps: bool,
+        task: &mut models::TaskSpec,
+    ) -> Result<(), EngineError> {
+        task.placement = only_on(format!("node.id == {}", copy.node));
+        let (project, container) = (self.label(labels::PROJECT), task.container_spec.get_or_insert_default());
+        let scratch = mount(
+            &format!("hoist-dump-{project}"),
+            dump::FOLDER,
+            &[(labels::SCRATCH, "dump")],
+        );
+        let mounts = container
+            .mounts
+            .insert(Vec::from_iter(copy.dump.as_ref().map(|_| scratch)));
+        if let Some(dump) = copy.dump.as_ref().filter(|_| dumps) {
+            mounts.push(mount(dump::SOCKET, dump::SOCKET, &[]));
+            container.image = self
+                .engine
+                .service(CONTROLLER)
+                .await?
+                .and_then(|own| container_of(&own)?.image.clone());
+            container.command = Some(
+                [CONTROLLER, dump::COMMAND, project, &dump.service, &dump.variable]
+                    .map(str::to_owned)
+                    .into(),
+            );
+            (container.secrets, container.user) = (None, Some("0:0".to_owned()));
+            return Ok(());
+        }
+        let mut data = mount(
+            &copy.name,
+            "/backup/data",
+            &[(labels::PROJECT, project), (labels::VOLUME, &copy.key)],
+        );
+        // If this step is the first to mount the volume, it must create it as its services would.
+        let services = self.engine.services(&[&self.project_filter()]).await?;
+        if let Some(options) = services
+            .iter()
+            .find_map(|service| mount_of(service, &copy.name)?.volume_options.clone())
+        {
+            data.volume_options = Some(models::MountVolumeOptions {
+                subpath: None,
+                ..options
+            });
+        }
+        mounts.push(models::Mount {
+            read_only: Some(true),
+            ..data
+        });
+        let mut tags = vec![jobs::tag("project", project), jobs::tag("volume", &copy.key)];
+        tags.extend(copy.is_one_of_several.then(|| jobs::tag("copy", &copy.host)));
+        // Retention works on snapshots with equal tags. A volume that starts empty on another machine must
+        // not push out the backups of the lost one.
+        let is_local = self
+            .definition
+            .backup
+            .iter()
+            .all(|backup| !backup.remote.contains(&copy.name));
+        tags.extend(is_local.then(|| jobs::tag("node", &copy.node)));
+        let kind = if copy.dump.as_ref().is_some_and(|dump| dump.is_loaded) {
+            "loaded"
+        } else {
+            "files"
+        };
+        let keep = self.definition.backup.iter().flat_map(|backup| &backup.keep);
+        let keep = keep.map(|(period, number)| format!("--keep-{period}={number}"));
+        container.args = Some(
+            ["hoist-save", &copy.host, &tags.join(","), kind]
+                .map(str::to_owned)
+                .into_iter()
+                .chain(keep)
+                .collect(),
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,76 @@
+//! Decides when a run starts, and which ones are missed.
+
+use hoist_engine::jobs::{Definition, JobState, Missed};
+
+/// The seconds by which a run may be late. A new controller or a deployment needs fewer.
+const GRACE: i64 = 300;
+
+/// Why no run can start.
+pub(super) enum Obstacle {
+    Passing(String),
+    /// An operator who asks for a run gets this as its error.
+    Lasting(String),
+}
+
+impl Obstacle {
+    pub(super) fn reason(&self) -> &str {
+        let (Obstacle::Passing(reason) | Obstacle::Lasting(reason)) = self;
+        reason
+    }
+}
+
+/// Returns whether a run is wanted. A new schedule has no past.
+pub(super) fn has_work(state: &mut JobState, definition: &Definition, now: i64) -> bool {
+    let schedule = format!(
+        "{} {}",
+        definition.schedule.as_deref().unwrap_or_default(),
+        definition.timezone
+    );
+    if state.schedule != schedule {
+        (state.schedule, state.handled, state.due) = (schedule, state.handled.max(now), None);
+    }
+    let next = definition.times().and_then(|times| times.next_after(state.handled));
+    state.due.is_some() || state.requested || next.is_some_and(|next| next <= now)
+}
+
+/// Accounts for all times up to `now`. Returns whether a run starts.
+pub(super) fn advance(
+    state: &mut JobState,
+    definition: &Definition,
+    is_stopped: bool,
+    obstacle: Option<&Obstacle>,
+    now: i64,
+) -> bool {
+    let (times, reason) = (
+        definition.times(),
+        obstacle.map_or("the controller did not run", Obstacle::reason),
+    );
+    let mut miss = |due| {
+        if !is_stopped && state.missed.as_ref().is_none_or(|known| known.due < due) {
+            let count = state.missed.as_ref().map_or(0, |known| known.count) + 1;
+            state.missed = Some(Missed {
+                count,
+                due,
+                reason: reason.to_owned(),
+            });
+        }
+    };
+    while let Some(time) = times
+        .as_ref()
+        .and_then(|own| own.next_after(state.handled))
+        .filter(|time| *time <= now)
+    {
+        state.handled = time;
+        state.due.replace(time).into_iter().for_each(&mut miss);
+    }
+    let late = state.due.filter(|due| now - due > GRACE);
+    late.into_iter().for_each(miss);
+    if is_stopped || (late.is_some() && !definition.catch_up) {
+        state.due = None;
+    }
+    match obstacle {
+        None => state.due.take().is_some() | std::mem::take(&mut state.requested),
+        Some(Obstacle::Lasting(_)) => std::mem::take(&mut state.requested),
+        Some(Obstacle::Passing(_)) => false,
+    }
+}

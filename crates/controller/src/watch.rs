@@ -1,0 +1,54 @@
+//! Runs the rounds in which the controller finds problems and starts jobs.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use crate::alerts::{Detector, delivery};
+use crate::outside::Outside;
+use crate::{INTERVAL, jobs};
+use hoist_engine::Engine;
+use hoist_engine::acme::Wanted;
+use hoist_engine::alerts::Receivers;
+use hoist_engine::error::cause_chain;
+
+/// A call to a leader that has died may never end.
+const CALL_LIMIT: Duration = Duration::from_secs(15);
+
+/// Does all work of the controller apart from certificates, and never ends.
+pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], outside: &impl Outside) {
+    let engine = &engine.with_timeout(CALL_LIMIT);
+    let mut webhooks = Vec::from_iter(receivers.iter().flat_map(|one| &one.webhooks));
+    webhooks.sort_by_key(|one| &one.name);
+    webhooks.dedup_by_key(|one| &one.name);
+    // The projects of a pool often share one `x-pool`.
+    let mut urls = BTreeSet::new();
+    webhooks.retain(|one| urls.insert(&one.url));
+    let rounds = async {
+        let mut detector = Detector::new(engine, wanted, webhooks.iter().map(|one| one.name.clone()).collect());
+        loop {
+            // Alerts come first, so that they see each state of a job before it changes again.
+            let detected = if webhooks.is_empty() {
+                Ok(())
+            } else {
+                detector.round(outside.now()).await
+            };
+            for error in [detected.err(), jobs::round(engine, outside.now()).await.err()]
+                .into_iter()
+                .flatten()
+            {
+                tracing::warn!("{}", cause_chain(&error));
+            }
+            tokio::time::sleep(INTERVAL).await;
+        }
+    };
+    let deliveries = webhooks
+        .iter()
+        .map(|one| delivery::run(engine, &receivers[0].pool, one, outside));
+    let heartbeats = BTreeSet::from_iter(receivers.iter().flat_map(|one| &one.heartbeat));
+    let heartbeats = heartbeats
+        .into_iter()
+        .map(|url| delivery::heartbeat(engine, url, outside));
+    tokio::join!(rounds, join_all(deliveries), join_all(heartbeats));
+}

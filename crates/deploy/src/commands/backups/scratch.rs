@@ -1,0 +1,251 @@
+//! Provides the containers, volumes and folders that a restore needs for a time, on one host.
+//! They have a label, so the next command removes what a killed one has left.
+
+use std::collections::HashMap;
+
+use crate::commands::one_off;
+use crate::error::{DeployError, LocatedError, UnattendedError};
+use crate::session::Session;
+use crate::step_context::StepContext;
+use crate::steps::container_files::remove_with_volumes;
+use crate::steps::{containers, execute};
+use hoist_compose::Service;
+use hoist_engine::containers::ExitCondition;
+use hoist_engine::jobs::BACKUP;
+use hoist_engine::{Engine, EngineError, labels, models};
+use hoist_plan::backups::isolation;
+use hoist_plan::operations::up::only_one_off;
+use hoist_plan::{Intent, OneOff, UpOptions, data, digest};
+
+/// The most bytes of output that an error shows.
+const TAIL: usize = 1500;
+
+pub(super) struct Scratch<'a> {
+    pub session: &'a Session,
+    pub context: StepContext,
+    pub engine: Engine,
+    /// The value of [`labels::SCRATCH`].
+    purpose: String,
+}
+
+/// The end of the output of a command.
+#[derive(Default)]
+pub(super) struct Tail(Vec<u8>);
+
+impl Tail {
+    pub(super) fn push(&mut self, bytes: &[u8]) {
+        self.0.extend(bytes);
+        self.0.drain(..self.0.len().saturating_sub(TAIL));
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let text = String::from_utf8_lossy(&self.0);
+        text.lines()
+            .filter(|line| !line.is_empty())
+            .map(str::to_owned)
+            .collect()
+    }
+}
+
+/// Returns the mount of a volume or of a path.
+pub(super) fn mount(source: &str, target: &str) -> models::Mount {
+    models::Mount {
+        typ: Some(if data::is_path(source) {
+            models::MountType::BIND
+        } else {
+            models::MountType::VOLUME
+        }),
+        source: Some(source.to_owned()),
+        target: Some(target.to_owned()),
+        ..Default::default()
+    }
+}
+
+/// Runs `work` on hosts without scratch objects of the project, and leaves them so. The caller must
+/// hold its lock.
+pub(super) async fn tidily<T>(
+    session: &Session,
+    work: impl Future<Output = Result<T, DeployError>>,
+) -> Result<T, DeployError> {
+    let clear = async || {
+        for host in session
+            .observe()
+            .await?
+            .images
+            .keys()
+            .filter(|host| session.pool.engines.hosts.contains_key(*host))
+        {
+            Scratch::on(session, host)?.clear().await?;
+        }
+        Ok::<_, DeployError>(())
+    };
+    clear().await?;
+    let outcome = session
+        .operator
+        .unless_interrupted("the restore", Box::pin(work))
+        .await
+        .flatten();
+    let cleared = clear().await;
+    outcome.and_then(|value| cleared.map(|()| value))
+}
+
+impl<'a> Scratch<'a> {
+    pub(super) fn on(session: &'a Session, host: &str) -> Result<Self, EngineError> {
+        let (context, purpose) = (session.step_context(), format!("restore-{}", session.project.name));
+        Ok(Scratch {
+            engine: context.engine(host)?.clone(),
+            session,
+            context,
+            purpose,
+        })
+    }
+
+    /// Keeps the holder of the lock from removing the containers.
+    pub(super) fn without_lock(self) -> Self {
+        Scratch {
+            purpose: "list".to_owned(),
+            ..self
+        }
+    }
+
+    pub(super) fn labels(&self) -> HashMap<String, String> {
+        [(labels::SCRATCH.to_owned(), self.purpose.clone())].into()
+    }
+
+    /// Returns the name of a volume or network.
+    pub(super) fn name(&self, key: &str) -> String {
+        format!("hoist-scratch-{:.12}", digest::of(&(&self.purpose, key)))
+    }
+
+    pub(super) fn folder(&self) -> String {
+        format!("/var/lib/{}", self.name(""))
+    }
+
+    pub(super) async fn volume(&self, key: &str) -> Result<String, EngineError> {
+        let (name, labels) = (Some(self.name(key)), Some(self.labels()));
+        self.engine
+            .create_volume(models::VolumeCreateRequest {
+                name,
+                labels,
+                ..Default::default()
+            })
+            .await?;
+        Ok(self.name(key))
+    }
+
+    async fn clear(&self) -> Result<(), EngineError> {
+        let (engine, own) = (&self.engine, format!("{}={}", labels::SCRATCH, self.purpose));
+        for container in engine.containers(&[&own]).await? {
+            remove_with_volumes(engine, &container.id).await?;
+        }
+        for network in engine.networks(&[&own]).await? {
+            engine.remove_network(&network.id).await?;
+        }
+        for volume in engine.volumes(&[&own]).await? {
+            engine.remove_volume(&volume.name, false).await?;
+        }
+        if engine.has_path(&self.folder()).await? {
+            engine.delete_path(&self.folder()).await?;
+        }
+        Ok(())
+    }
+
+    /// Creates a container of a service [in isolation](isolation::alone), with more mounts and on a
+    /// network of this host. Returns its id.
+    pub(super) async fn create(
+        &self,
+        service: &Service,
+        mounts: Vec<models::Mount>,
+        network: &str,
+    ) -> Result<String, DeployError> {
+        let mut project = isolation::alone(&self.session.project, service, &self.engine.name);
+        let one_off = OneOff {
+            service: service.name.clone(),
+            slug: one_off::slug(),
+            name: None,
+            hosts: Vec::new(),
+            use_aliases: false,
+            remove: false,
+            attached: false,
+        };
+        one_off.adapt(&mut project);
+        // Files of the project that the host has stay as they are.
+        let intent = Intent::Apply(UpOptions {
+            no_recreate: true,
+            one_off: Some(Box::new(one_off)),
+            ..UpOptions::default()
+        });
+        let observed = self.session.observe().await?;
+        let plan = only_one_off(&project, self.session.situation(&observed), &intent);
+        let plan = plan.map_err(|error| LocatedError::all(&project, vec![error]))?;
+        execute::execute(&plan, &self.context).await?;
+        let mut planned = plan.one_off.expect("the project has the service");
+        planned.body.labels.get_or_insert_default().extend(self.labels());
+        let host = planned.body.host_config.get_or_insert_default();
+        host.mounts.get_or_insert_default().extend(mounts);
+        host.network_mode = Some(network.to_owned());
+        if !["none", "bridge"].contains(&network) {
+            let names = service
+                .networks
+                .values()
+                .flat_map(|own| &own.aliases)
+                .chain(&service.container_name)
+                .chain([&service.name]);
+            let endpoint = models::EndpointSettings {
+                aliases: Some(names.cloned().collect()),
+                ..Default::default()
+            };
+            planned.body.networking_config.get_or_insert_default().endpoints_config =
+                Some([(network.to_owned(), endpoint)].into());
+        }
+        let created = containers::create_unstarted(&self.context, &self.engine, &planned, &planned.name, None).await;
+        created.map_err(|error| error.of_service(&service.name))
+    }
+
+    /// Runs `provision/backup.sh` to its end, and returns what it prints.
+    pub(super) async fn restic(
+        &self,
+        action: &str,
+        words: &[&str],
+        mounts: Vec<models::Mount>,
+    ) -> Result<Vec<u8>, DeployError> {
+        let command = Some(words.iter().map(|&word| word.to_owned()).collect());
+        let id = Box::pin(self.create(
+            &Service {
+                command,
+                ..self.session.project.services[BACKUP].clone()
+            },
+            mounts,
+            "bridge",
+        ))
+        .await?;
+        let running = async {
+            let mut streams = self.engine.attach(&id, false, false, None).await?;
+            self.engine.start_container(&id).await?;
+            let (mut printed, mut errors) = (Vec::new(), Tail::default());
+            while let Some(part) = streams.output.read().await? {
+                if part.stderr {
+                    errors.push(&part.bytes)
+                } else {
+                    printed.extend(part.bytes)
+                }
+            }
+            match self.engine.wait_exit(&id, ExitCondition::NotRunning).await? {
+                0 => Ok(printed),
+                _ => Err(UnattendedError::Restic {
+                    action: action.to_owned(),
+                    output: errors.lines().join("\n"),
+                }
+                .into()),
+            }
+        };
+        let outcome = self
+            .session
+            .operator
+            .unless_interrupted("restic", Box::pin(running))
+            .await
+            .flatten();
+        let removed = remove_with_volumes(&self.engine, &id).await;
+        outcome.and_then(|printed| Ok(removed.map(|()| printed)?))
+    }
+}

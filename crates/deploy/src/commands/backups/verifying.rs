@@ -1,0 +1,113 @@
+//! Runs `backup verify`: reads the whole repository, restores the newest snapshots to scratch volumes
+//! of one host, and starts their services there on a network without a way out.
+
+use std::sync::Arc;
+
+use super::isolated::Places;
+use super::scratch::{Scratch, tidily};
+use super::{Access, Snapshot, check_file, newest, snapshots};
+use crate::commands::jobs;
+use crate::error::{DeployError, LocatedError};
+use crate::operator::Operator;
+use crate::pipeline::{Command, Locking};
+use crate::session::Session;
+use crate::state::lock::{self, Lock};
+use hoist_compose::Project;
+use hoist_engine::jobs::{BACKUP, VERIFY};
+use hoist_engine::models;
+use hoist_plan::backups::{self, isolation};
+use hoist_plan::placement;
+
+/// Returns the snapshots on which the services have started.
+///
+/// # Errors
+///
+/// The repository is damaged, a volume has no backup, or a service does not become healthy.
+pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
+    check_file(project)?;
+    let work = async |lock: &Lock, operator: &Operator| {
+        let command = Command {
+            project,
+            operator,
+            name: None,
+            words: VERIFY,
+        };
+        let session = command.change_with(&Access(Locking::First), lock).await?.session;
+        tidily(&session, run(&Scratch::on(&session, &spare_host(&session).await?)?)).await
+    };
+    Box::pin(lock::while_holding(&project.name, operator, VERIFY, work)).await
+}
+
+/// Returns a host that the most services with data may use. Its disk should not be the one of that data.
+pub(super) async fn spare_host(session: &Session) -> Result<String, DeployError> {
+    let (project, observed) = (&session.project, session.observe().await?);
+    let services = isolation::to_verify(project).unwrap_or_default();
+    let usable = observed
+        .nodes()
+        .iter()
+        .filter(|node| node.ready && observed.images.contains_key(node.host_name()));
+    let best = usable.min_by_key(|node| {
+        let excluded = services
+            .iter()
+            .filter(|service| placement::broken(&service.deploy.constraints, node).is_some());
+        let held = observed
+            .data_records
+            .iter()
+            .filter(|record| record.holders.contains_key(node.host_name()));
+        (!node.active, excluded.count(), held.count(), node.host_name())
+    });
+    best.map(|node| node.host_name().to_owned())
+        .ok_or_else(|| DeployError::NoHosts {
+            pool: project.pool.name.clone(),
+        })
+}
+
+async fn run(scratch: &Scratch<'_>) -> Result<Vec<Snapshot>, DeployError> {
+    let (session, project) = (scratch.session, &*scratch.session.project);
+    // A backup that began before the lock may delete what is being read.
+    jobs::until_idle(&scratch.context, BACKUP, |_| ())
+        .await
+        .map_err(|error| error.of_service(BACKUP))?;
+    let (all, mut chosen) = (snapshots(scratch).await?, Vec::new());
+    for source in backups::sources(project) {
+        chosen.push((newest(&all, &source.key, None)?[0].clone(), source));
+    }
+    session.note(format!("reading the whole repository on {}", scratch.engine.name));
+    scratch
+        .restic(
+            "confirm that the repository is whole",
+            &["--no-lock", "check", "--read-data"],
+            Vec::new(),
+        )
+        .await?;
+    let (mut places, mut loads) = (Places::new(), Vec::new());
+    for (snapshot, source) in &chosen {
+        let place = if source.is_path() {
+            format!("{}/{}", scratch.folder(), places.len())
+        } else {
+            scratch.volume(&source.name).await?
+        };
+        loads.extend(scratch.fetch(snapshot, source, &place).await?);
+        places.insert(source.name.clone(), place);
+    }
+    for load in &loads {
+        scratch.load(load, &places).await?;
+    }
+    let network = scratch.name("");
+    scratch
+        .engine
+        .create_network(models::NetworkCreateRequest {
+            name: network.clone(),
+            internal: Some(true),
+            // Through an address of the host, containers would reach the ports that the project publishes.
+            options: Some([("com.docker.network.bridge.inhibit_ipv4".to_owned(), "true".to_owned())].into()),
+            labels: Some(scratch.labels()),
+            ..Default::default()
+        })
+        .await?;
+    for service in isolation::to_verify(project).map_err(|error| LocatedError::all(project, vec![error]))? {
+        let (_, state) = scratch.start(service, &places, &network, None).await?;
+        session.note(format!("on the backup, service `{}` {state}", service.name));
+    }
+    Ok(chosen.into_iter().map(|(snapshot, _)| snapshot).collect())
+}

@@ -1,0 +1,76 @@
+//! Defines the errors of the commands for jobs, backups and alerts.
+
+use hoist_engine::jobs::title;
+
+#[derive(Debug, thiserror::Error)]
+pub enum UnattendedError {
+    /// `key` is that of the file.
+    #[error("project `{project}` has no `{key}` on a pool")]
+    NotSetUp { project: String, key: &'static str },
+    #[error("the controller has not {what} in time")]
+    NoAnswer { what: String },
+    #[error("{} has failed: {reason}", title(job))]
+    RunFailed { job: String, reason: String },
+    #[error("the message has not arrived: {}", failures.join("; "))]
+    NotDelivered { failures: Vec<String> },
+    #[error("restic cannot {action}:\n{output}")]
+    Restic { action: String, output: String },
+    #[error(
+        "the repository has no backup of volume `{volume}`{}",
+        at.as_ref().map(|at| format!(" from {at} or before")).unwrap_or_default()
+    )]
+    NoSnapshot { volume: String, at: Option<String> },
+    #[error("`{volume}` is no local volume or writable path of an active service")]
+    NotLocal { volume: String, known: Vec<String> },
+    /// `all`: the arguments of a command that restores it too.
+    #[error("the services also need volume `{volume}`, and would start without it")]
+    AlsoMissing { volume: String, all: String },
+    #[error("the data must go to host `{host}`, which has other data of its services, or a restore that has begun")]
+    OtherHost { host: String },
+    /// `log`: the last lines of the service or of its `load`.
+    #[error(
+        "service `{service}` does not work with the backup: {reason}{}",
+        String::from_iter(log.iter().map(|line| format!("\n{line}")))
+    )]
+    Unusable {
+        service: String,
+        reason: String,
+        log: Vec<String>,
+    },
+}
+
+impl UnattendedError {
+    /// Returns a hint about how to solve the problem.
+    pub fn hint(&self) -> String {
+        match self {
+            Self::NotSetUp { key, .. } => format!("the file needs `{key}` and `x-hosts`; then run `hoist up`"),
+            Self::NoAnswer { .. } => {
+                "`hoist status` shows whether it runs, and whether a change holds it back".to_owned()
+            }
+            Self::RunFailed { job, .. } => format!("see `hoist status` and `hoist logs {job}`"),
+            Self::NotDelivered { .. } => {
+                "correct `x-pool.notify` and run `hoist up`; the managers must reach the URL".to_owned()
+            }
+            Self::Restic { .. } => {
+                "check `x-backup` and its server; `hoist run --rm hoist-backup COMMAND` runs any command of restic"
+                    .to_owned()
+            }
+            Self::NoSnapshot { .. } => {
+                "`hoist backup ls` lists the backups, and `hoist backup now` makes one".to_owned()
+            }
+            Self::NotLocal { known, .. } if known.is_empty() => {
+                "the manual on backups says how to restore other volumes".to_owned()
+            }
+            Self::NotLocal { known, .. } => format!(
+                "use one of: {}; the manual on backups says how to restore others",
+                known.join(", ")
+            ),
+            Self::AlsoMissing { all, .. } => format!("run `hoist backup restore {all}`"),
+            Self::OtherHost { .. } => "leave out `--to`; `hoist volumes move` can move the data afterwards".to_owned(),
+            Self::Unusable { .. } => {
+                "check its `x-backup`, and that `depends_on` has all that it needs; `--at` restores an earlier backup"
+                    .to_owned()
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Reads the URLs of `x-pool.notify` and `x-pool.heartbeat` into the one secret that the controller gets.
+
+use super::{Contents, content_of};
+use crate::error::DeployError;
+use hoist_compose::model::{FileObject, FileSource, Notify, Project};
+use hoist_engine::alerts::{self, Receivers, Webhook};
+use hoist_plan::ObjectKind;
+use hoist_plan::controller::RECEIVERS;
+
+fn url(key: String, source: &FileSource) -> Result<String, DeployError> {
+    let object = FileObject {
+        name: String::new(),
+        external: false,
+        source: source.clone(),
+        labels: Default::default(),
+    };
+    let url = String::from_utf8_lossy(&content_of("URL", &key, &object)?.unwrap_or_default())
+        .trim()
+        .to_owned();
+    let reason = "it is not one URL that starts with `https://` or `http://`".to_owned();
+    alerts::is_url(&url).then_some(url).ok_or(DeployError::Content {
+        kind: "URL",
+        key,
+        reason,
+    })
+}
+
+impl Contents {
+    pub(crate) fn with_receivers(mut self, project: &Project) -> Result<Contents, DeployError> {
+        if project.notify == Notify::default() || project.hosts.is_empty() {
+            return Ok(self);
+        }
+        let webhooks = project
+            .notify
+            .webhooks
+            .iter()
+            .enumerate()
+            .map(|(index, (source, format))| {
+                Ok(Webhook {
+                    name: format!("webhook {} of project `{}`", index + 1, project.name),
+                    url: url(format!("x-pool.notify[{index}]"), source)?,
+                    format: format.clone(),
+                })
+            });
+        let receivers = Receivers {
+            pool: project.pool.name.clone(),
+            webhooks: webhooks.collect::<Result<_, DeployError>>()?,
+            heartbeat: project
+                .notify
+                .heartbeat
+                .as_ref()
+                .map(|source| url("x-pool.heartbeat".to_owned(), source))
+                .transpose()?,
+        };
+        self.insert(
+            ObjectKind::Secret,
+            RECEIVERS,
+            serde_json::json!(receivers).to_string().into_bytes(),
+        );
+        Ok(self)
+    }
+}

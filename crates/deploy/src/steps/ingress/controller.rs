@@ -1,0 +1,148 @@
+//! Creates, updates and removes the controller, for the duties that all projects give it.
+
+use std::collections::BTreeSet;
+
+use super::automatic::failed;
+use super::{bring_up_service, claimed, image};
+use crate::controller_program::Program;
+use crate::error::StepError;
+use crate::event::Event;
+use crate::state::format;
+use crate::step_context::StepContext;
+use crate::steps::remove_resource::remove_when_unused;
+use crate::steps::services;
+use hoist_engine::error::unless_missing;
+use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
+use hoist_engine::{ImageName, alerts, labels};
+use hoist_plan::ServicePlan;
+use hoist_plan::controller::{self, Duties, NAME};
+use hoist_plan::ingress::Claim;
+use hoist_plan::resources::images::image_of;
+
+fn own_context(context: &StepContext) -> StepContext {
+    context.for_system(&format!("{}={}", labels::SYSTEM, labels::SYSTEM_CONTROLLER))
+}
+
+/// Settles the controller without these secrets with receivers, and removes them.
+pub(crate) async fn settle(context: &StepContext, leaving: &BTreeSet<String>) -> Result<(), StepError> {
+    let manager = context.manager()?;
+    let (claims, _) = claimed(manager, &BTreeSet::new()).await?;
+    let (nodes, all) = tokio::try_join!(manager.nodes(), manager.services(&[]))?;
+    if let Some(planned) = prepare(context, &claims, &all, &nodes, leaving).await? {
+        bring_up(context, planned, &ObservedIngress::among(all, Vec::new()), &nodes).await?;
+    }
+    manager.remove_old_runs().await?;
+    if manager
+        .secrets(&[labels::NOTIFY])
+        .await?
+        .iter()
+        .all(|found| leaving.contains(&found.name))
+    {
+        unless_missing(manager.remove_config(alerts::CONFIG).await)?;
+    }
+    for name in leaving {
+        remove_when_unused(context, || manager.remove_secret(name)).await?;
+    }
+    Ok(())
+}
+
+/// Returns the controller that the pool needs. Removes one that it does not need.
+pub(super) async fn prepare(
+    context: &StepContext,
+    claims: &[Claim],
+    all: &[ObservedService],
+    nodes: &[ObservedNode],
+    leaving: &BTreeSet<String>,
+) -> Result<Option<ServicePlan>, StepError> {
+    let manager = context.manager()?;
+    let mut duties = Duties::of(all, &manager.secrets(&[labels::NOTIFY]).await?);
+    duties.receivers.retain(|name, _| !leaving.contains(name));
+    let planned = controller::service(claims, &duties, nodes);
+    if planned.is_some() {
+        format::raise(
+            manager,
+            if duties.is_empty() {
+                format::WITH_CERTIFICATES
+            } else {
+                format::WITH_JOBS
+            },
+        )
+        .await?;
+    } else if let Some(running) = all
+        .iter()
+        .find(|found| found.name == NAME && found.labels.contains_key(labels::SYSTEM))
+    {
+        services::remove(&own_context(context), NAME, &running.id).await?;
+    }
+    Ok(planned)
+}
+
+/// Creates or updates the controller. For a project that does not need it, a failure is a warning.
+pub(super) async fn bring_up(
+    context: &StepContext,
+    planned: ServicePlan,
+    found: &ObservedIngress,
+    nodes: &[ObservedNode],
+) -> Result<(), StepError> {
+    let mut routes = context.project.services.values().flat_map(|service| &service.ingress);
+    let mut jobs = context.project.services.values().flat_map(|service| &service.job);
+    let is_needed = routes.any(|route| route.options.automatic_tls)
+        || jobs.any(|job| job.schedule.is_some())
+        || context.project.notify != Default::default();
+    match start(context, planned, found, nodes).await {
+        Err(error) if !is_needed && !matches!(error, StepError::Interrupted) => {
+            let message = format!("the controller of other projects does not start: {error}");
+            context.events.emit(Event::Warning {
+                message,
+                hint: Some("run `hoist up` in a project with `tls: auto`, a schedule or alerts".to_owned()),
+            });
+            Ok(())
+        }
+        outcome => outcome,
+    }
+}
+
+async fn start(
+    context: &StepContext,
+    mut planned: ServicePlan,
+    found: &ObservedIngress,
+    nodes: &[ObservedNode],
+) -> Result<(), StepError> {
+    let (context, running) = (&own_context(context), found.controller.as_ref());
+    let placement = &mut planned.spec.task_template.get_or_insert_default().placement;
+    let image = match (&planned.exact_image, Program::find(nodes)) {
+        (Some(named), _) => image::pinned(context, named, NAME, None).await?,
+        (None, Ok(program)) => {
+            let constraints = placement.get_or_insert_default().constraints.get_or_insert_default();
+            constraints.push(format!("node.platform.arch=={}", program.machine));
+            let id = context.unless_interrupted(import(context, &program, nodes)).await??;
+            image::pinned(context, &planned.image, NAME, Some(id)).await?
+        }
+        // An operator without the program keeps the one that runs.
+        (None, Err(error)) => {
+            *placement = running.and_then(|own| own.spec.task_template.as_ref()?.placement.clone());
+            let current = running.and_then(image_of).ok_or(error)?;
+            image::pinned(context, &planned.image, NAME, Some(current)).await?
+        }
+    };
+    bring_up_service(context, &planned, running, image).await
+}
+
+/// Returns the id of the program's image on a host. This needs no engine on the operator's machine.
+async fn import(context: &StepContext, program: &Program, nodes: &[ObservedNode]) -> Result<ImageName, StepError> {
+    let (name, archive) = program.image().map_err(failed)?;
+    let fitting = nodes
+        .iter()
+        .filter(|node| node.ready && node.architecture == program.machine);
+    let hosts = Vec::from_iter(fitting.filter_map(|node| context.engines.hosts.get(node.host_name())));
+    for host in &hosts {
+        if let Some(found) = host.image(&name).await? {
+            return Ok(ImageName::parse(&found.id));
+        }
+    }
+    let host = hosts.first().ok_or_else(|| failed("no host of its platform answers"))?;
+    host.import_image(&name, archive).await?;
+    Ok(ImageName::parse(
+        &host.inspect_image(&name).await?.id.unwrap_or_default(),
+    ))
+}

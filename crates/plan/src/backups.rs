@@ -1,0 +1,210 @@
+//! Decides which data `x-backup` copies, and warns of what it cannot protect.
+
+pub mod isolation;
+
+use std::collections::BTreeSet;
+
+use crate::data::{self, DataSource};
+use crate::plan_builder::PlanBuilder;
+use crate::resources::volumes;
+use crate::swarm::service_changes::is_global;
+use hoist_compose::model::{Dump, Mount, MountKind, Project, Service};
+use hoist_engine::jobs::{self, BackupDefinition};
+
+/// The last parts of the names of images whose files are useless if they are copied while they change.
+const DATABASES: &str = "postgres postgresql postgis pgvector timescaledb timescaledb-ha mysql mysql-server \
+    mariadb percona percona-server mongo mongodb mongodb-community-server clickhouse clickhouse-server cassandra \
+    cockroach elasticsearch opensearch influxdb neo4j";
+
+/// Returns the data behind a mount, whether the project has a backup of it or not.
+pub fn source_of(project: &Project, mount: &Mount) -> Option<DataSource> {
+    match &mount.kind {
+        MountKind::Volume { volume: Some(key), .. } if project.volumes.contains_key(key) => {
+            Some(data::of_volume(project, key))
+        }
+        _ => DataSource::of_bind(project, mount),
+    }
+}
+
+/// Returns the name that data of the loader has on the hosts.
+fn on_hosts(project: &Project, name: &str) -> String {
+    let kind = MountKind::Bind {
+        source: name.to_owned(),
+        create_host_path: false,
+        propagation: None,
+        recursive: None,
+    };
+    let mount = data::is_path(name).then_some(Mount {
+        kind,
+        target: String::new(),
+        read_only: false,
+    });
+    mount
+        .and_then(|mount| source_of(project, &mount))
+        .map_or_else(|| name.to_owned(), |source| source.name)
+}
+
+/// Returns the names of the data that nobody wants back.
+pub fn skipped(project: &Project) -> BTreeSet<String> {
+    let named = project
+        .backup
+        .iter()
+        .flat_map(|backup| &backup.skipped)
+        .map(|name| on_hosts(project, name));
+    let in_memory = project
+        .volumes
+        .values()
+        .filter(|volume| volume.driver_opts.get("type").is_some_and(|kind| kind == "tmpfs"));
+    named.chain(in_memory.map(|volume| volume.name.clone())).collect()
+}
+
+/// Returns the data of a service that is backed up.
+pub fn of_service(project: &Project, service: &Service) -> BTreeSet<DataSource> {
+    let keys = volumes::mounted(service)
+        .into_iter()
+        .filter(|key| project.volumes.contains_key(*key));
+    let (all, skipped) = (
+        keys.map(|key| data::of_volume(project, key))
+            .chain(data::of_service(project, service)),
+        skipped(project),
+    );
+    all.filter(|source| project.backup.is_some() && !skipped.contains(&source.name) && !source.name.contains("{{"))
+        .collect()
+}
+
+/// Does the same as [`of_service`] for all services.
+pub fn sources(project: &Project) -> BTreeSet<DataSource> {
+    project
+        .services
+        .values()
+        .flat_map(|service| of_service(project, service))
+        .collect()
+}
+
+/// Returns the dumps of active services that belong to a volume or path.
+pub fn dumps_of<'a>(project: &'a Project, name: &str) -> impl Iterator<Item = &'a Dump> {
+    let all = project.backup.iter().flat_map(|backup| &backup.dumps);
+    all.filter(move |dump| on_hosts(project, &dump.volume) == name && project.services.contains_key(&dump.service))
+}
+
+pub(crate) fn definition(project: &Project) -> Option<BackupDefinition> {
+    let backup = project.backup.as_ref()?;
+    let dumps = backup.dumps.iter().map(|dump| jobs::Dump {
+        service: dump.service.clone(),
+        volume: on_hosts(project, &dump.volume),
+        variable: dump.variable(),
+        is_loaded: dump.load.is_some(),
+    });
+    Some(BackupDefinition {
+        repository: backup.repository.clone(),
+        keep: backup.keep.clone(),
+        sources: sources(project)
+            .into_iter()
+            .map(|source| (source.name, source.key))
+            .collect(),
+        remote: project
+            .volumes
+            .values()
+            .filter(|volume| !volume.is_local())
+            .map(|volume| volume.name.clone())
+            .collect(),
+        skipped: skipped(project),
+        dumps: dumps.collect(),
+    })
+}
+
+fn is_database(service: &Service) -> bool {
+    let name = service
+        .image
+        .as_deref()
+        .and_then(|image| image.split('@').next()?.rsplit('/').next()?.split(':').next());
+    service.job.is_none() && DATABASES.split(' ').any(|known| Some(known) == name)
+}
+
+/// Returns the known reasons why a `load` may succeed although data is missing.
+fn risks_of_load(project: &Project, service: &Service, dump: &Dump) -> Vec<&'static str> {
+    let Some(load) = &dump.load else { return Vec::new() };
+    let check = service
+        .healthcheck
+        .as_ref()
+        .map(|own| own.test.join(" "))
+        .unwrap_or_default();
+    let mut others = project
+        .services
+        .values()
+        .filter(|other| other.name != service.name)
+        .flat_map(|other| &other.mounts);
+    let risks = [
+        (
+            load.contains("psql") && !load.contains("ON_ERROR_STOP"),
+            "has a `load` that ignores errors; add `-v ON_ERROR_STOP=1` to `psql`",
+        ),
+        (
+            (check.contains("pg_isready") || check.contains("mysqladmin")) && !check.contains("127.0.0.1"),
+            "may seem ready for `load` while its image still sets it up; add `-h 127.0.0.1` to its healthcheck",
+        ),
+        (
+            others.any(|mount| {
+                !mount.read_only
+                    && source_of(project, mount).is_some_and(|own| own.name == on_hosts(project, &dump.volume))
+            }),
+            "shares the volume of its dump; a restore with `load` lacks the files of the others",
+        ),
+    ];
+    risks
+        .into_iter()
+        .filter_map(|(holds, risk)| holds.then_some(risk))
+        .collect()
+}
+
+pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
+    let project = builder.project();
+    let Some(backup) = &project.backup else { return };
+    let skipped = skipped(project);
+    for service in chosen {
+        let (name, own) = (&service.name, of_service(project, service));
+        let mut note = |text: &str, attribute: &str| {
+            builder.note(
+                format!("service `{name}` {text}"),
+                Some(format!("services.{name}.{attribute}")),
+            )
+        };
+        match backup.dumps.iter().find(|dump| dump.service == *name) {
+            _ if own.is_empty() || !is_database(service) => {}
+            None => note(
+                "is a database without `x-backup.dump`: a copy of files that change may not restore",
+                "image",
+            ),
+            Some(Dump { load: None, .. }) => note(
+                "has no `x-backup.load`: a restore writes its files, and does not use the dump",
+                "x-backup",
+            ),
+            Some(_) => {}
+        }
+        for dump in backup.dumps.iter().filter(|dump| dump.service == *name) {
+            for risk in risks_of_load(project, service, dump) {
+                note(risk, "x-backup");
+            }
+        }
+        let local = data::of_service(project, service);
+        for DataSource { key, .. } in own
+            .iter()
+            .filter(|source| is_global(service) || !local.contains(source))
+        {
+            note(
+                &format!("has backups of `{key}` that only restic itself restores, and not `hoist backup restore`"),
+                "volumes",
+            );
+        }
+        for mount in service.mounts.iter().filter(|mount| !mount.read_only) {
+            let why = match source_of(project, mount) {
+                Some(source) if own.contains(&source) || skipped.contains(&source.name) => continue,
+                Some(source) if source.name.contains("{{") => "its name has a placeholder",
+                Some(_) => "it has `x-shared`",
+                None if matches!(mount.kind, MountKind::Volume { .. }) => "it is an anonymous volume",
+                None => continue,
+            };
+            note(&format!("has no backup of `{}`: {why}", mount.target), "volumes");
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Compares the triggers of a job and the settings of backups, which are in a label of the service.
+
+use super::attributes::{Attributes, FieldRule, entries, ignored, set, value};
+use super::{Consequence, Difference};
+
+const RULES: &[FieldRule] = &[
+    value("schedule", "schedule"),
+    value("timezone", "timezone"),
+    value("timeout", "timeout"),
+    value("catch_up", "catch-up"),
+    value("controller_image", "controller_image"),
+    // The environment has it too.
+    ignored("backup.repository"),
+    entries("backup.keep", "keep"),
+    entries("backup.sources", "volumes"),
+    set("backup.remote", "remote"),
+    set("backup.skipped", "skipped"),
+    value("backup.dumps", "dumps"),
+];
+
+pub(crate) fn differences(running: Option<&String>, planned: Option<&String>) -> Vec<Difference> {
+    let read = |label: Option<&String>| {
+        let definition = label
+            .and_then(|label| serde_json::from_str(label).ok())
+            .unwrap_or_default();
+        Attributes::of(&definition, RULES, Consequence::ChangedInPlace)
+    };
+    read(running).differences_to(&read(planned), &|_| true)
+}

@@ -1,0 +1,136 @@
+//! Plans the change of the controller for jobs and alerts. The step of the ingress also settles it,
+//! because its routes name the certificates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Duties, RECEIVERS};
+use crate::ingress::{self, Claim, IngressChange};
+use crate::plan_builder::PlanBuilder;
+use crate::{Action, ObjectKind, ObjectPlan, Step, digest};
+use hoist_engine::jobs::Definition;
+use hoist_engine::{Observation, alerts, labels};
+
+/// The planned change of the controller.
+#[derive(Debug, Clone)]
+pub struct ControllerPlan {
+    pub change: IngressChange,
+    /// The secrets with receivers that the step removes.
+    pub leaving: BTreeSet<String>,
+    /// Whether the step creates the controller from the program of this installation.
+    pub needs_program: bool,
+}
+
+/// Adds the steps that store the file's receivers of alerts, and that settle the controller.
+pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
+    let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
+    let (mut after, mut leaving) = (builder.after_removals(), BTreeSet::new());
+    let content = builder.situation().secrets.get(RECEIVERS);
+    // Only `up` reads the URLs.
+    let is_known = content.is_some() || project.notify == Default::default();
+    if is_known && intent.up().is_some() && !intent.keeps_definitions() {
+        let own = observed
+            .unattended
+            .receivers
+            .iter()
+            .filter(|found| found.labels.get(labels::NOTIFY) == Some(&project.name));
+        leaving.extend(own.map(|found| found.name.clone()));
+        if let Some(content) = content {
+            let image = &project.pool.ingress.controller_image;
+            let name = format!("{}{:.12}", alerts::PREFIX, digest::of(&(&project.name, content, image)));
+            if !leaving.remove(&name) {
+                // Without the label of the project, it outlives `down`, as the hosts do.
+                let mut labels = BTreeMap::from([(labels::NOTIFY.to_owned(), project.name.clone())]);
+                labels.extend(image.clone().map(|image| (labels::CONTROLLER_IMAGE.to_owned(), image)));
+                let object = ObjectPlan {
+                    kind: ObjectKind::Secret,
+                    key: RECEIVERS.to_owned(),
+                    name,
+                    labels,
+                };
+                let reason = if leaving.is_empty() { "new" } else { "content changed" };
+                after.push(builder.push(Action::CreateObject { object }, Vec::new(), reason));
+            }
+        }
+    }
+    if let Some((action, reason)) = action(observed, &ingress::claims_after(builder), builder.steps(), leaving) {
+        builder.push(action, after, reason);
+    }
+}
+
+/// Returns the step that follows the steps of `down`.
+pub(crate) fn after_removals(observed: &Observation, steps: &[Step]) -> Option<Step> {
+    let (mut claims, _) = ingress::valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    let is_gone = |claim: &Claim| {
+        steps
+            .iter()
+            .any(|step| matches!(&step.action, Action::RemoveService { name, .. } if *name == claim.name))
+    };
+    claims.retain(|claim| !is_gone(claim));
+    let (action, reason) = action(observed, &claims, steps.iter(), BTreeSet::new())?;
+    let comes_first = |index: &usize| {
+        matches!(
+            steps[*index].action,
+            Action::RemoveService { .. } | Action::SettleIngress { .. }
+        )
+    };
+    Some(Step {
+        action,
+        after: (0..steps.len()).filter(comes_first).collect(),
+        reason: reason.into(),
+    })
+}
+
+fn action<'a>(
+    observed: &Observation,
+    claims: &[Claim],
+    steps: impl Iterator<Item = &'a Step>,
+    leaving: BTreeSet<String>,
+) -> Option<(Action, &'static str)> {
+    let (before, mut settles_ingress) = (Duties::observed(observed), false);
+    let mut duties = before.clone();
+    duties.receivers.retain(|name, _| !leaving.contains(name));
+    for step in steps {
+        match &step.action {
+            Action::CreateService { service } | Action::UpdateService { service, .. } => {
+                let name = service.spec.name.clone().unwrap_or_default();
+                let definition =
+                    Definition::scheduled(service.spec.labels.as_ref().and_then(|own| own.get(labels::JOB)));
+                duties.jobs.remove(&name);
+                duties.jobs.extend(definition.map(|own| (name, own.controller_image)));
+            }
+            Action::RemoveService { name, .. } => drop(duties.jobs.remove(name)),
+            Action::CreateObject { object } if object.key == RECEIVERS => {
+                duties.receivers.insert(
+                    object.name.clone(),
+                    object.labels.get(labels::CONTROLLER_IMAGE).cloned(),
+                );
+            }
+            Action::SettleIngress { .. } => settles_ingress = true,
+            _ => {}
+        }
+    }
+    if settles_ingress && duties == before {
+        return None;
+    }
+    let (wanted, running) = (
+        super::service(claims, &duties, observed.nodes()),
+        &observed.ingress.controller,
+    );
+    let is_left_over = wanted.is_none() && !observed.unattended.states.is_empty();
+    let reason = match (leaving.is_empty(), duties.receivers.is_empty()) {
+        (false, true) => "the file has no `x-pool.notify`, so alerts end",
+        (false, false) => "the receivers of alerts change",
+        (true, _) => super::difference(wanted.as_ref(), &observed.ingress)
+            .or(is_left_over.then_some("left by an interrupted run"))?,
+    };
+    let controller = ControllerPlan {
+        change: match (&wanted, running) {
+            (None, _) => IngressChange::Remove,
+            (_, None) => IngressChange::Create,
+            _ => IngressChange::Change,
+        },
+        needs_program: running.is_none() && wanted.is_some_and(|own| own.exact_image.is_none()),
+        leaving,
+    };
+    Some((Action::SettleController { controller }, reason))
+}

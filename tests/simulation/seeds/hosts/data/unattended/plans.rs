@@ -1,0 +1,137 @@
+//! Tests what commands store for jobs, backups and alerts, and that they leave nothing behind.
+
+use std::sync::Arc;
+
+use hoist::deploy::commands::down::{DownOptions, down};
+use hoist::plan::UpOptions;
+use hoist_engine::{alerts, jobs, labels};
+
+use super::{Lab, deployed};
+use crate::seeds::backups;
+use crate::seeds::commands::Ending;
+
+const DB: &str = "db: {image: 'postgres:17', volumes: ['data:/data', /scratch]}";
+const BACKUP: &str = "x-backup: {repository: 's3:store.test/shop', password: key, schedule: '@hourly'}
+secrets: {key: {file: /etc/passwd}}
+jobs: {tick: {image: tools, command: ['true'], triggers: {schedule: '* * * * *'}}}";
+
+impl Lab {
+    /// Returns the services, and the numbers of runs, states and secrets with receivers.
+    async fn objects(&self) -> String {
+        let list = self.connected(async |engine| {
+            let mut names = Vec::from_iter(engine.services(&[]).await?.into_iter().map(|found| found.name));
+            names.sort();
+            let (runs, states) = (
+                engine.services(&[labels::RUN]).await?,
+                engine.configs(&[labels::SYSTEM]).await?,
+            );
+            let receivers = engine.secrets(&[labels::NOTIFY]).await?;
+            Ok::<_, hoist_engine::EngineError>(format!(
+                "{} {:?}",
+                names.join(" "),
+                [runs.len(), states.len(), receivers.len()]
+            ))
+        });
+        list.await.unwrap().unwrap()
+    }
+
+    async fn down(&mut self) {
+        let mut options = DownOptions::default();
+        options.what.volumes = true;
+        let removing = self.session.command("down", async |operator| {
+            down(Arc::clone(&self.project), operator, options).await
+        });
+        assert_eq!(removing.await, Ending::Succeeded);
+    }
+}
+
+#[test]
+fn controller_exists_while_it_has_a_duty() {
+    deployed(1, DB, BACKUP, async |lab| {
+        lab.control(80).await;
+        lab.down().await;
+        assert_eq!(lab.objects().await, " [0, 0, 0]");
+        for url in ["https://a.test", "https://b.test"] {
+            lab.write(DB, &format!("#notify: [{{url: '{url}'}}]"));
+            assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+            assert_eq!(lab.objects().await, "hoist-controller shop_db [0, 0, 1]");
+        }
+        lab.write(DB, "#notify: [{url: 'b.test/t0ken'}]");
+        assert!(
+            matches!(lab.up(UpOptions::default()).await, Ending::Failed(error) if error.contains("notify[0]") && !error.contains("t0ken"))
+        );
+        lab.write(DB, "jobs: {tick: {image: tools}}");
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        assert_eq!(lab.objects().await, "shop_db shop_tick [0, 0, 0]");
+        lab.write(
+            DB,
+            "jobs: {tick: {image: tools, privileged: true, triggers: {schedule: '@daily'}}}",
+        );
+        assert!(
+            matches!(lab.up(UpOptions::default()).await, Ending::Failed(error) if error.contains("cannot have a schedule"))
+        );
+    });
+}
+
+#[test]
+fn saved_pool_gets_its_jobs_and_backups_back() {
+    deployed(1, DB, BACKUP, async |lab| {
+        let changes = lab.world.pool.changes();
+        lab.up(UpOptions::default()).await;
+        assert_eq!(lab.world.pool.changes(), changes);
+        // The revision of this command takes the rest from the one before.
+        lab.write(&DB.replace("17", "18"), "");
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        let project = Arc::clone(&lab.project);
+        assert_eq!(
+            lab.session
+                .command("save", async |operator| backups::save(&project, operator).await)
+                .await,
+            Ending::Succeeded
+        );
+        lab.write(DB, BACKUP);
+        lab.down().await;
+        assert_eq!(
+            lab.session
+                .command("restore", async |operator| backups::restore_own(&project, operator)
+                    .await)
+                .await,
+            Ending::Succeeded
+        );
+        assert_eq!(
+            lab.objects().await,
+            "hoist-controller shop_db shop_hoist-backup shop_tick [0, 0, 0]"
+        );
+    });
+}
+
+#[test]
+fn recorded_storage_format_3_opens_whole() {
+    fn assert_whole<T: serde::Serialize + serde::de::DeserializeOwned>(key: &str) {
+        let recorded: serde_json::Value = serde_json::from_str(include_str!("format-3.json")).unwrap();
+        let read = serde_json::json!(T::deserialize(&recorded[key]).unwrap());
+        assert!(hoist_engine::services::covers(&read, &recorded[key]), "{read}");
+    }
+    assert_whole::<jobs::Definition>(labels::JOB);
+    assert_whole::<jobs::JobState>(labels::JOB_STATE);
+    assert_whole::<alerts::Alerts>(labels::ALERTS);
+    assert_whole::<alerts::Receivers>("receivers");
+}
+
+#[test]
+fn backup_has_a_step_for_each_host_with_its_own_data() {
+let services = "agent: {image: agent, volumes: ['data:/data'], deploy: {mode: global}},
+        old: {image: old, volumes: ['/srv/old:/data']}";
+let backup = BACKUP.replace("jobs:", "x-jobs:");
+deployed(1, services, &backup, async |lab| {
+// Data stays in the backup after its service has left the file.
+lab.write(services.lines().next().unwrap(), &backup);
+assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+lab.wait_until(3595, 3600).await;
+lab.control(10).await;
+let copies = lab.state().await.current.unwrap().steps.into_iter().flat_map(|step| step.copy);
+let mut copies = Vec::from_iter(copies.map(|one| format!("{} {} {}", one.key, one.host, one.is_one_of_several)));
+copies.sort();
+assert_eq!(copies, ["/srv/old lab-1 false", "data lab-1 true", "data lab-2 true", "data lab-3 true"]);
+});
+}
