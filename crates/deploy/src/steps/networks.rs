@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::{Engine, EngineError, RetryPolicy, models, retry};
+use hoist_engine::{Engine, EngineError, RetryPolicy, labels, retry};
 use hoist_plan::NetworkPlan;
 
 /// Interval between two queries.
@@ -88,8 +88,8 @@ async fn wait_until_allocated(context: &StepContext, name: &str, id: &str) -> Re
 /// after the removal of the container that it replaces.
 pub(crate) async fn start_container(context: &StepContext, engine: &Engine, id: &str) -> Result<(), EngineError> {
     let in_cluster = context.engines.manager.is_some();
-    if in_cluster {
-        wait_for_unused_copies(engine, id).await?;
+    if let Some(manager) = &context.engines.manager {
+        wait_for_unused_copies(manager, engine, id).await?;
     }
     let lacks_network = |error: &EngineError| {
         let is_gone = message_contains(error, "network ") && message_contains(error, " not found");
@@ -101,7 +101,7 @@ pub(crate) async fn start_container(context: &StepContext, engine: &Engine, id: 
 
 /// Waits until the host has removed its unused copies of a container's networks. If the container
 /// starts during the removal, the cluster can keep its attachment, and with it the network, forever.
-async fn wait_for_unused_copies(engine: &Engine, container: &str) -> Result<(), EngineError> {
+async fn wait_for_unused_copies(manager: &Engine, engine: &Engine, container: &str) -> Result<(), EngineError> {
     let settings = engine.inspect_container(container).await?.network_settings;
     let started = Instant::now();
     for network in settings
@@ -109,18 +109,31 @@ async fn wait_for_unused_copies(engine: &Engine, container: &str) -> Result<(), 
         .unwrap_or_default()
         .keys()
     {
-        while started.elapsed() < UNUSED_COPY && engine.inspect_network(network).await.is_ok_and(is_unused_copy) {
+        while started.elapsed() < UNUSED_COPY && awaits_removal(manager, engine, network).await.unwrap_or(false) {
             tokio::time::sleep(PAUSE).await;
         }
     }
     Ok(())
 }
 
-/// A copy has an endpoint for the host's load balancer, which goes first, and knows its peers.
-fn is_unused_copy(network: models::NetworkInspect) -> bool {
-    let endpoints = network.containers.unwrap_or_default();
-    let is_copy = !endpoints.is_empty() || network.peers.is_some_and(|peers| !peers.is_empty());
-    is_copy && endpoints.keys().all(|name| name.starts_with("lb-"))
+/// Whether the host is about to remove its copy of a network, or the one that a start would make.
+async fn awaits_removal(manager: &Engine, engine: &Engine, network: &str) -> Result<bool, EngineError> {
+    let found = engine.inspect_network(network).await.unwrap_or_default();
+    let endpoints = found.containers.unwrap_or_default();
+    // A copy has an endpoint for the host's load balancer, which goes first, and knows its peers.
+    if !endpoints.is_empty() || found.peers.is_some_and(|peers| !peers.is_empty()) {
+        return Ok(endpoints.keys().all(|name| name.starts_with("lb-")));
+    }
+    // The host also tries it two seconds after a service is removed, such as the old run of a job.
+    for task in engine.containers(&[labels::TASK_SERVICE]).await? {
+        if let Some(service) = task.labels.get(labels::TASK_SERVICE)
+            && task.networks.contains_key(network)
+            && manager.service(service).await?.is_none()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Disconnects a container. A stopped one is not connected to the networks of a cluster.
