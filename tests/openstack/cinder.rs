@@ -195,8 +195,13 @@ fn volumes_follow_grow_and_go_only_with_down_volumes() {
 
 #[test]
 fn volume_is_backed_up_and_restic_restores_it() {
-hoist_test_support::run(&mut std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/setup/backup-tools"))).succeeds();
-let lab = Lab::with("
+    hoist_test_support::run(&mut std::process::Command::new(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/setup/backup-tools"
+    )))
+    .succeeds();
+    let lab = Lab::with(
+        "
 x-hosts: {web: {count: 1, openstack: {}}}
 x-backup: {repository: 'sftp:store:backups', password: id, files: {/root/.ssh/id_ed25519: id, /root/.ssh/config: ssh}}
 secrets: {id: {file: id}, ssh: {file: ssh}}
@@ -207,22 +212,26 @@ services:
     command: [sleep, '3600']
     volumes: ['data:/data']
 volumes: {data: {driver: cinder, driver_opts: {size: 1}}}
-");
-// The server is its own SFTP server.
-lab.succeed(&["hosts", "up"]);
-let printed = |script| lab.hoist(&["hosts", "ssh", "web-1", script]).succeeds().stdout.clone();
-lab.write_file("project/id", &printed("ssh-keygen -qt ed25519 -N '' -f id && cat id.pub >>.ssh/authorized_keys && cat id"));
-let settings = "set -- $SSH_CONNECTION; echo Hostname $3; echo User $USER; echo StrictHostKeyChecking accept-new";
-lab.write_file("project/ssh", &printed(settings));
-lab.says(&["up"], &["only restic itself restores"]);
-lab.succeed(&["exec", "-T", "app", "touch", "/data/of-app"]);
-lab.succeed(&["backup", "now"]);
-lab.succeed(&["backup", "verify"]);
-lab.succeed(&["down", "--volumes", "app"]);
-lab.succeed(&["create", "app"]);
-let restore = "run --rm --host web-1 -v data:/backup/data hoist-backup restore latest --tag volume=data --target /";
-lab.succeed(&Vec::from_iter(restore.split(' ')));
-lab.succeed(&["up"]);
-lab.says(&["exec", "-T", "app", "ls", "/data"], &["of-app"]);
-lab.succeed(&["down", "--volumes", "--hosts"]);
+",
+    );
+    // The server is its own SFTP server.
+    lab.succeed(&["hosts", "up"]);
+    let printed = |script| lab.hoist(&["hosts", "ssh", "web-1", script]).succeeds().stdout.clone();
+    lab.write_file(
+        "project/id",
+        &printed("ssh-keygen -qt ed25519 -N '' -f id && cat id.pub >>.ssh/authorized_keys && cat id"),
+    );
+    let settings = "set -- $SSH_CONNECTION; echo Hostname $3; echo User $USER; echo StrictHostKeyChecking accept-new";
+    lab.write_file("project/ssh", &printed(settings));
+    lab.says(&["up"], &["only restic itself restores"]);
+    lab.succeed(&["exec", "-T", "app", "touch", "/data/of-app"]);
+    lab.succeed(&["backup", "now"]);
+    lab.succeed(&["backup", "verify"]);
+    lab.succeed(&["down", "--volumes", "app"]);
+    lab.succeed(&["create", "app"]);
+    let restore = "run --rm --host web-1 -v data:/backup/data hoist-backup restore latest --tag volume=data --target /";
+    lab.succeed(&Vec::from_iter(restore.split(' ')));
+    lab.succeed(&["up"]);
+    lab.says(&["exec", "-T", "app", "ls", "/data"], &["of-app"]);
+    lab.succeed(&["down", "--volumes", "--hosts"]);
 }

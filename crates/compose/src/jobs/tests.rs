@@ -56,7 +56,7 @@ fn jobs_are_merged_included_and_extended() {
     let project = load_with_files(&[FILE, second], &[("more.yaml", "jobs: {more: {image: shop}}")])
         .unwrap()
         .project;
-    let schedule = |name| project.services[name].job.as_ref().map(|job| job.schedule.as_deref());
+    let schedule = |name: &str| project.services[name].job.as_ref().map(|job| job.schedule.as_deref());
     let expected = [
         Some(None),
         Some(Some("@daily")),

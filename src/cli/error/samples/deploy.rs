@@ -44,39 +44,31 @@ pub fn deployments() -> Vec<Sample> {
         Unattended(UnattendedError::NotSetUp {
             project: "shop".into(),
             key: "x-backup"
-        }),
-        Unattended(UnattendedError::NoAnswer {
+        }) | Unattended(UnattendedError::NoAnswer {
             what: "started the backup".into()
-        }),
-        Unattended(UnattendedError::RunFailed {
+        }) | Unattended(UnattendedError::RunFailed {
             job: "cleanup".into(),
             reason: "stopped at its time limit of 60 s".into()
-        }),
-        Unattended(UnattendedError::NotDelivered {
+        }) | Unattended(UnattendedError::NotDelivered {
             failures: vec!["webhook 1 of project `shop`: it answers with status 404".into()]
-        }),
-        Unattended(UnattendedError::Restic {
+        }) | Unattended(UnattendedError::Restic {
             action: "list the backups".into(),
             output: "Fatal: wrong password or no key found".into()
-        }),
-        Unattended(UnattendedError::NoSnapshot {
+        }) | Unattended(UnattendedError::NoSnapshot {
             volume: "data".into(),
             at: Some("2026-05-04T10:11:12Z".into())
-        }),
-        Unattended(UnattendedError::NotLocal {
+        }) | Unattended(UnattendedError::NotLocal {
             volume: "dta".into(),
             known: vec!["data".into()]
-        }),
-        Unattended(UnattendedError::AlsoMissing {
+        }) | Unattended(UnattendedError::AlsoMissing {
             volume: "files".into(),
             all: "data files".into()
-        }),
-        Unattended(UnattendedError::OtherHost { host: "lab-2".into() }),
-        Unattended(UnattendedError::Unusable {
-            service: "db".into(),
-            reason: "its `load` exited with code 3".into(),
-            log: vec!["ERROR: syntax error".into()]
-        }),
+        }) | Unattended(UnattendedError::OtherHost { host: "lab-2".into() })
+            | Unattended(UnattendedError::Unusable {
+                service: "db".into(),
+                reason: "its `load` exited with code 3".into(),
+                log: vec!["ERROR: syntax error".into()]
+            }),
         Upgrade(UpgradeError::Same { service: "web".into() }),
         UpgradeStopped {
             old: "web".into(),

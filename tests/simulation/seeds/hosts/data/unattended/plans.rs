@@ -120,18 +120,34 @@ fn recorded_storage_format_3_opens_whole() {
 
 #[test]
 fn backup_has_a_step_for_each_host_with_its_own_data() {
-let services = "agent: {image: agent, volumes: ['data:/data'], deploy: {mode: global}},
+    let services = "agent: {image: agent, volumes: ['data:/data'], deploy: {mode: global}},
         old: {image: old, volumes: ['/srv/old:/data']}";
-let backup = BACKUP.replace("jobs:", "x-jobs:");
-deployed(1, services, &backup, async |lab| {
-// Data stays in the backup after its service has left the file.
-lab.write(services.lines().next().unwrap(), &backup);
-assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
-lab.wait_until(3595, 3600).await;
-lab.control(10).await;
-let copies = lab.state().await.current.unwrap().steps.into_iter().flat_map(|step| step.copy);
-let mut copies = Vec::from_iter(copies.map(|one| format!("{} {} {}", one.key, one.host, one.is_one_of_several)));
-copies.sort();
-assert_eq!(copies, ["/srv/old lab-1 false", "data lab-1 true", "data lab-2 true", "data lab-3 true"]);
-});
+    let backup = BACKUP.replace("jobs:", "x-jobs:");
+    deployed(1, services, &backup, async |lab| {
+        // Data stays in the backup after its service has left the file.
+        lab.write(services.lines().next().unwrap(), &backup);
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        lab.wait_until(3595, 3600).await;
+        lab.control(10).await;
+        let copies = lab
+            .state()
+            .await
+            .current
+            .unwrap()
+            .steps
+            .into_iter()
+            .flat_map(|step| step.copy);
+        let mut copies =
+            Vec::from_iter(copies.map(|one| format!("{} {} {}", one.key, one.host, one.is_one_of_several)));
+        copies.sort();
+        assert_eq!(
+            copies,
+            [
+                "/srv/old lab-1 false",
+                "data lab-1 true",
+                "data lab-2 true",
+                "data lab-3 true"
+            ]
+        );
+    });
 }

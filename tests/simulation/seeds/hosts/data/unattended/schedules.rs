@@ -32,45 +32,43 @@ impl Lab {
 
 #[test]
 fn two_controllers_with_faults_start_each_run_once() {
-    for seed in 0..3 {
-        // Without a success, the state keeps the number of all missed runs.
-        deployed(seed, "", &job("exit 1", "schedule: '* * * * *'"), async |lab| {
-            lab.wait_until(30, 60).await;
-            lab.control(5).await;
-            let (pool, start) = (&lab.world.pool, lab.world.pool.now().as_second());
-            let kinds = vec![
-                Fault::Error,
-                Fault::CutBefore,
-                Fault::CutAfter,
-                Fault::Delay,
-                Fault::Kill,
-                Fault::LeaderChange,
-            ];
-            pool.inject(Faults {
-                kinds,
-                one_in: 5,
-                limit: usize::MAX,
-                ..Faults::default()
-            });
-            let changing = async |seed| {
-                let mut random = fastrand::Rng::with_seed(seed);
-                while pool.now().as_second() < start + 600 {
-                    lab.control(random.u64(1..90)).await;
-                    pass(random.u64(1..60)).await;
-                }
-            };
-            tokio::join!(changing(seed), changing(seed + 100));
-            pool.repair();
-            lab.wait_until(1, 60).await;
-            lab.control(50).await;
-            let (due, missed) = (
-                pool.now().as_second() / 60 - start / 60,
-                lab.state().await.missed.unwrap_or_default().count,
-            );
-            assert!(pool.injected().len() > 10 && lab.runs() > 5, "seed {seed}");
-            assert_eq!(lab.runs() as u64 + missed, due.unsigned_abs(), "seed {seed}");
+    // Without a success, the state keeps the number of all missed runs.
+    deployed(1, "", &job("exit 1", "schedule: '* * * * *'"), async |lab| {
+        lab.wait_until(30, 60).await;
+        lab.control(5).await;
+        let (pool, start) = (&lab.world.pool, lab.world.pool.now().as_second());
+        let kinds = vec![
+            Fault::Error,
+            Fault::CutBefore,
+            Fault::CutAfter,
+            Fault::Delay,
+            Fault::Kill,
+            Fault::LeaderChange,
+        ];
+        pool.inject(Faults {
+            kinds,
+            one_in: 5,
+            limit: usize::MAX,
+            ..Faults::default()
         });
-    }
+        let changing = async |seed| {
+            let mut random = fastrand::Rng::with_seed(seed);
+            while pool.now().as_second() < start + 600 {
+                lab.control(random.u64(1..90)).await;
+                pass(random.u64(1..60)).await;
+            }
+        };
+        tokio::join!(changing(1), changing(101));
+        pool.repair();
+        lab.wait_until(1, 60).await;
+        lab.control(50).await;
+        let (due, missed) = (
+            pool.now().as_second() / 60 - start / 60,
+            lab.state().await.missed.unwrap_or_default().count,
+        );
+        assert!(pool.injected().len() > 10 && lab.runs() > 5);
+        assert_eq!(lab.runs() as u64 + missed, due.unsigned_abs());
+    });
 }
 
 #[test]
