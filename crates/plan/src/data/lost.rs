@@ -34,11 +34,11 @@ pub struct LostData {
     pub host: String,
     pub absence: Absence,
     /// Those that `x-backup` covers, and the age of their last backup in words.
-    pub backup: Option<(Vec<String>, String)>,
+    pub backup: Option<Box<(Vec<String>, String)>>,
 }
 
 /// Returns [`LostData::backup`].
-pub(super) fn backup(project: &Project, observed: &Observation, keys: &[String]) -> Option<(Vec<String>, String)> {
+pub(super) fn backup(project: &Project, observed: &Observation, keys: &[String]) -> Option<Box<(Vec<String>, String)>> {
     let (sources, own) = (crate::backups::sources(project), &observed.unattended);
     let keys = Vec::from_iter(
         sources
@@ -50,7 +50,7 @@ pub(super) fn backup(project: &Project, observed: &Observation, keys: &[String])
         None => "`hoist backup ls` shows the backups".to_owned(),
         saved => backup_age(saved, own.now),
     };
-    (!keys.is_empty()).then_some((keys, age))
+    (!keys.is_empty()).then(|| Box::new((keys, age)))
 }
 
 impl fmt::Display for LostData {
@@ -71,13 +71,13 @@ impl fmt::Display for LostData {
         };
         let volumes = super::listed(&self.volumes);
         write!(f, "{volumes} of service `{service}` {verb} on host `{host}`, {state}")?;
-        self.backup.iter().try_for_each(|(_, age)| write!(f, "; {age}"))
+        self.backup.as_deref().map_or(Ok(()), |(_, age)| write!(f, "; {age}"))
     }
 }
 
 impl LostData {
     pub fn restore_command(&self) -> String {
-        if let Some((keys, _)) = &self.backup {
+        if let Some((keys, _)) = self.backup.as_deref() {
             return format!(
                 "hoist backup restore {}",
                 Vec::from_iter(keys.iter().map(|key| word(key))).join(" ")
