@@ -227,7 +227,7 @@ volumes: {data: {driver: cinder, driver_opts: {size: 1}}}
     lab.succeed(&["exec", "-T", "app", "touch", "/data/of-app"]);
     lab.succeed(&["backup", "now"]);
     lab.succeed(&["backup", "verify"]);
-    lab.succeed(&["down", "--volumes", "app"]);
+    lab.says(&["down", "--volumes", "app"], &["deleted with its data"]);
     lab.succeed(&["create", "app"]);
     let restore = "run --rm --host web-1 -v data:/backup/data hoist-backup restore latest --tag volume=data --target /";
     lab.succeed(&Vec::from_iter(restore.split(' ')));

@@ -83,8 +83,19 @@ fn pool_pulls_from_a_registry_with_a_password() {
     assert_eq!(search.unwrap().status.code(), Some(1));
     inside(&host.id, "! grep -rs swordfish /etc/docker /root /home");
 
+    controller_needs_no_login(&project, &registry);
     intervals_are_kept(&project, &registry, host);
     rate_limit_is_named(&project, &registry, host);
+}
+
+fn controller_needs_no_login(project: &Project, registry: &Registry) {
+    push(project, registry, "job", 1);
+    let address = &registry.address;
+    let job = format!("{{image: '{address}/job', command: env, triggers: {{schedule: '0 3 29 2 *'}}}}");
+    project.compose(&compose(registry, "daily", &format!("jobs: {{job: {job}}}")));
+    project.hoist(&["up"]);
+    assert!(project.run(&["run", "job"]).succeeds().stdout.contains("VERSION=job1"));
+    project.hoist(&["down", "job"]);
 }
 
 /// Sets the shortest interval and lets it pass. Commands can take less time than that.

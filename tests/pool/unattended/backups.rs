@@ -232,9 +232,15 @@ x-backup:
     lab.hoist("run --rm -v cache:/backup/data hoist-backup restore latest --tag volume=files --target /");
     assert_eq!(lab.hoist("exec app cat /cache/a"), "second\n");
 
-    lab.hoist("exec app sh -c 'echo broken >/state'");
+    lab.hoist("exec app sh -c 'echo broken | tee /state /files/a'");
     lab.hoist("backup now");
     lab.run("backup verify").fails(34, &["its healthcheck fails"]);
+    lab.hoist("exec app sh -c 'echo whole >/state'");
+    // The ended containers of that backup still have the volumes.
+    lab.hoist("down --volumes app");
+    let time = &all.last().unwrap()["time"];
+    lab.hoist(&format!("backup restore files --at {time}"));
+    assert_eq!(lab.hoist("exec app cat /files/a"), "second\n");
     lab.project.write("password", "another");
     lab.run("backup ls").fails(9, &["wrong password"]);
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bollard::query_parameters::RemoveVolumeOptions;
 use serde::Deserialize;
 
-use crate::error::EngineError;
+use crate::error::{EngineError, unless_missing};
 use crate::models;
 use crate::state::observation::ObservedVolume;
 use crate::transport::connection::Engine;
@@ -67,12 +67,29 @@ impl Engine {
     }
 
     /// Removes a volume and its content. Fails while a container uses it. `force` makes the call
-    /// succeed if the volume does not exist.
+    /// succeed if the volume does not exist. Ended runs of jobs stay only for their logs, and go with it.
     pub async fn remove_volume(&self, name: &str, force: bool) -> Result<(), EngineError> {
-        self.docker
-            .remove_volume(name, Some(RemoveVolumeOptions { force }))
-            .await
-            .map_err(self.failed(format!("remove volume `{name}`")))
+        loop {
+            let removed = self
+                .docker
+                .remove_volume(name, Some(RemoveVolumeOptions { force }))
+                .await;
+            let error = match removed.map_err(self.failed(format!("remove volume `{name}`"))) {
+                Err(error) if error.is_in_use() => error,
+                other => return other,
+            };
+            let users = self.containers_with_volume(name).await?;
+            if users.is_empty()
+                || !users
+                    .iter()
+                    .all(|user| user.is_run() && ["exited", "created"].contains(&user.state.as_str()))
+            {
+                return Err(error);
+            }
+            for user in users {
+                unless_missing(self.remove_container(&user.id, false, true).await)?;
+            }
+        }
     }
 
     fn observed_volume(&self, volume: VolumeEntry) -> ObservedVolume {

@@ -141,7 +141,7 @@ pub fn draining(
             }),
         }
     }
-    let is_run = |found: &&&ObservedContainer| found.is_running() && found.name.starts_with("hoist-run-");
+    let is_run = |found: &&&ObservedContainer| found.is_running() && found.is_run();
     draining
         .stays
         .extend(of_cluster.iter().filter(is_run).map(|found| ImmovableWorkload {

@@ -115,6 +115,11 @@ impl ObservedContainer {
         self.labels.contains_key(labels::TASK)
     }
 
+    /// Returns whether the controller has started the container, for a job or a backup.
+    pub fn is_run(&self) -> bool {
+        self.is_task() && self.name.starts_with("hoist-run-")
+    }
+
     /// Returns whether the container has processes, or is about to restart.
     pub fn is_running(&self) -> bool {
         matches!(self.state.as_str(), "running" | "paused" | "restarting")
