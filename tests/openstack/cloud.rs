@@ -69,18 +69,21 @@ impl Cloud {
     /// Uploads the image for servers, unless the lab already has it.
     fn upload_image(&self, name: &str) {
         let mark = self.state.join(format!("has-{name}"));
-        if mark.exists() {
+        // The version of `HOSTS_DOCKER` with which `hosts/prepare` has made the image.
+        let engine = fs::read(self.state.with_file_name("debian.squashfs.engine")).unwrap_or_default();
+        if fs::read(&mark).is_ok_and(|uploaded| uploaded == engine) {
             return;
         }
         let images = self.openstack(&["image", "list", "-f", "value", "-c", "Name"]);
-        if !images.lines().any(|there| there == name) {
-            let file = self.state.with_file_name("debian.squashfs");
-            let format = ["--disk-format", "raw", "--container-format", "bare"];
-            let about = ["--property", "os_distro=debian", name];
-            let create = ["image", "create", "--file", file.to_str().unwrap()];
-            self.openstack(&[&create[..], &format, &about].concat());
+        if images.lines().any(|there| there == name) {
+            self.openstack(&["image", "delete", name]);
         }
-        fs::write(mark, "").unwrap();
+        let file = self.state.with_file_name("debian.squashfs");
+        let format = ["--disk-format", "raw", "--container-format", "bare"];
+        let about = ["--property", "os_distro=debian", name];
+        let create = ["image", "create", "--file", file.to_str().unwrap()];
+        self.openstack(&[&create[..], &format, &about].concat());
+        fs::write(mark, engine).unwrap();
     }
 
     fn command(&self, cloud: &str) -> Command {

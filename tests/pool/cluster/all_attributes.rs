@@ -23,7 +23,7 @@ const PREPARE_HOST: &str = "set -e
     mount --bind /a /a; mount --make-shared /a";
 
 #[test]
-fn engine_of_debian_12_applies_all_attributes() {
+fn default_engine_applies_all_attributes() {
     test_engine("latest");
 }
 

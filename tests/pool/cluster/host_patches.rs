@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use hoist_test_support::{LocalHost, Project, Running, docker, engine_start, inside};
 
-use crate::cluster::host_updates::{COMPOSE, address, deployed, version};
+use crate::cluster::host_updates::{COMPOSE, address, compose_on, deployed, deployed_from, version};
 use crate::cluster::load::Load;
 
 /// Returns the least number of kills for each command.
@@ -33,7 +33,8 @@ fn killed_reboots_continue_without_a_failed_request() {
 
 #[test]
 fn killed_engine_updates_continue_without_a_failed_request() {
-    let project = deployed("patch-engine");
+    let compose = compose_on("12");
+    let project = deployed_from("patch-engine", &compose);
     let hosts = project.hosts();
     assert!(hosts.iter().all(|host| version(host).starts_with("20.10")));
     inside(&hosts[0].id, NEWER_ENGINE);
@@ -46,9 +47,9 @@ fn killed_engine_updates_continue_without_a_failed_request() {
     let starts = || -> Vec<String> { hosts.iter().map(|host| engine_start(&host.id)).collect() };
     let before = starts();
     let words = ["hosts", "patch", "--engine", "26"];
-    project.compose(&format!("{COMPOSE}x-pool: {{docker: {{version: '20.10'}}}}\n"));
+    project.compose(&format!("{compose}x-pool: {{docker: {{version: '20.10'}}}}\n"));
     project.run(&words).fails(12, &["would undo"]);
-    project.compose(COMPOSE);
+    project.compose(&compose);
     (project.run(&["hosts", "patch", "--engine", "99"])).fails(12, &["only these versions: 26."]);
     assert_eq!(starts(), before);
 

@@ -3,9 +3,10 @@
 
 mod rotation;
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use hoist_test_support::{LocalHost, Project, Running, docker, engine_start, inside, run, wait_for};
+use hoist_test_support::{LocalHost, Project, Running, docker, engine_start, inside, isolated, run, wait_for};
 
 use crate::cluster::load::{Load, Tally};
 use crate::cluster::membership::lengthen_log;
@@ -131,7 +132,16 @@ pub fn version(host: &LocalHost) -> String {
 
 /// Deploys the project to a pool with a long Raft log.
 pub fn deployed(test: &str) -> Project {
-    let project = project(test, COMPOSE);
+    deployed_from(test, COMPOSE)
+}
+
+/// Returns [`COMPOSE`] for hosts with this tag of `hoist-test-host`.
+pub fn compose_on(tag: &str) -> String {
+    COMPOSE.replace("hoist-test-host", &format!("'hoist-test-host:{tag}'"))
+}
+
+pub fn deployed_from(test: &str, compose: &str) -> Project {
+    let project = project(test, compose);
     project.hoist(&["up"]);
     lengthen_log(&project.hosts()[0], project.folder());
     project
@@ -163,9 +173,10 @@ fn certificates_are_renewed_and_hosts_reboot_under_load() {
 
 #[test]
 fn engines_are_upgraded_under_load() {
-    let project = deployed("engines");
+    let older = compose_on("12");
+    let project = deployed_from("engines", &older);
     let all = project.hosts();
-    let newer = format!("{COMPOSE}x-pool: {{docker: {{version: '26'}}}}\n");
+    let newer = format!("{older}x-pool: {{docker: {{version: '26'}}}}\n");
     for host in &all {
         assert!(version(host).starts_with("20.10"));
         inside(
@@ -184,9 +195,49 @@ fn engines_are_upgraded_under_load() {
     assert!(all.iter().all(|host| version(host).starts_with("26.")));
 }
 
+/// Without `HOSTS_DOCKER`, the newest engine is that of Debian's unstable suite.
+#[test]
+fn pool_moves_from_26_to_the_newest_engine_under_load() {
+    let older = compose_on("13");
+    let project = deployed_from("newest", &older);
+    let all = project.hosts();
+    let newest = match std::env::var("HOSTS_DOCKER") {
+        Ok(folder) => {
+            let script = concat!(env!("CARGO_MANIFEST_DIR"), "/setup/docker-package");
+            let add = r#""$0" "$1" >source.tar && shift && for host; do docker cp - "$host:/" <source.tar; done"#;
+            let mut adding = isolated(Command::new("sh"));
+            adding.current_dir(project.folder()).args(["-c", add, script, &folder]);
+            run(adding.args(all.iter().map(|host| &host.id))).succeeds();
+            "docker-ce"
+        }
+        Err(_) => {
+            all.iter().for_each(|host| drop(inside(&host.id, ADD_UNSTABLE)));
+            "docker.io"
+        }
+    };
+    let candidate = format!("apt-get -qq update && apt-cache madison {newest} | head -n 1");
+    let listed = Vec::from_iter(all.iter().map(|host| inside(&host.id, &candidate)));
+    let full = listed[0].split('|').nth(1).unwrap().trim();
+    let major = full.rsplit(':').next().unwrap().split('.').next().unwrap();
+    println!("the pool moves from Docker {} to {full}", version(&all[0]));
+
+    project.compose(&format!("{older}x-pool: {{docker: {{version: '{major}'}}}}\n"));
+    update_periods(&project, &["up"]);
+    assert!(all.iter().all(|host| version(host).starts_with(&format!("{major}."))));
+    let again = project.stderr_of(0, &["up"]);
+    assert!(again.contains("nothing to change"), "{again}");
+    project.hoist(&["status"]);
+}
+
+/// systemd stays that of Debian 13, as in `setup/test-host-image`.
+const ADD_UNSTABLE: &str = r"set -e
+    archive=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Release: trixie' | head -n 1)
+    echo deb $archive unstable main >/etc/apt/sources.list.d/unstable.list
+    printf 'Package: src:systemd\nPin: release a=unstable\nPin-Priority: -1\n' >/etc/apt/preferences.d/unstable";
+
 #[test]
 fn hosts_are_replaced_under_load() {
-    let project = deployed("replace");
+    let project = deployed_from("replace", &compose_on("12"));
     project.compose(&COMPOSE.replace("hoist-test-host", "'debian:13'"));
     update_periods(&project, &["up", "--replace-hosts"]);
     assert!(project.hosts().iter().all(|host| version(host).starts_with("26.")));

@@ -26,7 +26,7 @@ fn dropped_traffic_and_mixed_engines_are_refused() {
     cleanup.pool(&other_pool);
     let project = empty_project("paths");
     let provider = bare_hosts::provider(&project.path("machines"));
-    let names = [("metal-1", "hoist-test-host"), ("metal-2", "hoist-test-host")];
+    let names = ["metal-1", "metal-2"].map(|name| (name, "hoist-test-host:12"));
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let hosts = runtime.block_on(bare_hosts::create(&provider, &other_pool, &names));
     let write = |pool: &str| {

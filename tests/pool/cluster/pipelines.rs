@@ -48,7 +48,7 @@ fn pipeline_deploys_with_one_secret_until_it_is_revoked() {
     let [other_pool, web, agent] = ["metal", "web", "agent"].map(|part| format!("{}-{part}", operator.name));
     operator.cleanup.pool(&other_pool).image(&web).image(&agent);
     let provider = bare_hosts::provider(&operator.path("machines"));
-    let names = [("metal-1", "debian:12"), ("metal-2", "debian:12")];
+    let names = ["metal-1", "metal-2"].map(|name| (name, "hoist-test-host:bare"));
     let machines = tokio::runtime::Runtime::new()
         .unwrap()
         .block_on(bare_hosts::create(&provider, &other_pool, &names));

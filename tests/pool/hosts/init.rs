@@ -43,7 +43,7 @@ fn init_and_up_serve_a_page_from_bare_machines() {
         .pool(&other_pool)
         .image(&format!("{}-web", project.name));
     let provider = bare_hosts::provider(&installation.path().join("machines"));
-    let names = [("metal-1", "debian:12"), ("metal-2", "debian:12")];
+    let names = ["metal-1", "metal-2"].map(|name| (name, "hoist-test-host:bare"));
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let machines = runtime.block_on(bare_hosts::create(&provider, &other_pool, &names));
     let (mut init, mut ssh_settings) = ("init".to_owned(), String::new());

@@ -43,7 +43,7 @@ impl Site {
         let other_pool = format!("{}-metal", project.name);
         project.cleanup.pool(&other_pool);
         let provider = bare_hosts::provider(&project.path("machines"));
-        let names = [("metal-1", "debian:12"), ("metal-2", "debian:12")];
+        let names = ["metal-1", "metal-2"].map(|name| (name, "hoist-test-host:bare"));
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let machines = runtime.block_on(bare_hosts::create(&provider, &other_pool, &names));
         for machine in &machines {
