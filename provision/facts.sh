@@ -63,6 +63,10 @@ ip -o -4 route show 2>/dev/null | awk '{ print "route=" $1 }'
 options=$({ systemctl cat docker.service; cat /etc/default/docker /etc/sysconfig/docker; } 2>/dev/null | sed 's/#.*//')
 case $options in *--mtu*) echo mtu_option=yes ;; esac
 case $options in *--log-driver* | *--log-opt*) echo log_option=yes ;; esac
+case $options in
+  *--iptables=false* | *swarm-nftables*) ;;
+  *--firewall-backend[=\ ]nftables*) echo nftables_option=yes ;;
+esac
 echo "${SSH_CONNECTION:-}" | awk '{ print "ssh_address=" $3 }'
 
 # Docker creates these directories at its first start. Before that, use the nearest existing parent.

@@ -38,6 +38,8 @@ pub(super) struct BootstrapState {
     pub mtu_option: bool,
     /// Whether it sets the driver or options of logs.
     pub log_option: bool,
+    /// Whether it sets the firewall backend `nftables`, and nothing that lets Swarm mode accept that.
+    pub nftables_option: bool,
     /// Whether no engine has run on the host yet.
     pub never_ran: bool,
     /// Whether the snap of Docker is installed.
@@ -160,6 +162,7 @@ fn parse(output: &ScriptOutput) -> Option<HostSurvey> {
     state.pending = values.contains_key("pending");
     state.mtu_option = values.contains_key("mtu_option");
     state.log_option = values.contains_key("log_option");
+    state.nftables_option = values.contains_key("nftables_option");
     state.never_ran = values.contains_key("never_ran");
     state.snap = values.contains_key("snap");
     state.in_cluster = values.contains_key("in_cluster");

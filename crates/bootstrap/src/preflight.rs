@@ -1,7 +1,10 @@
 //! Runs the preflight checks: whether a host can be bootstrapped at all. They change nothing.
 
+use serde_json::{Map, Value};
+
 use super::facts::HostSurvey;
 use super::{Api, BootstrapError, BootstrapSettings, Sudo};
+use hoist_compose::model::nftables_excludes_swarm;
 use hoist_hosts::Host;
 
 /// Minimum free disk space in bytes, for Docker and a few images.
@@ -56,6 +59,39 @@ pub(super) fn preflight(host: &Host, survey: &HostSurvey) -> Result<(), Bootstra
     Ok(())
 }
 
+/// Refuses an engine whose firewall backend excludes Swarm mode, once it has the pool's settings.
+pub(super) fn check_firewall_backend(
+    host: &Host,
+    settings: &BootstrapSettings,
+    survey: &HostSurvey,
+) -> Result<(), BootstrapError> {
+    let state = &survey.state;
+    // The merge of the settings reports a file that is not valid.
+    let mut daemon: Map<String, Value> =
+        serde_json::from_str(state.daemon_json.as_deref().unwrap_or_default()).unwrap_or_default();
+    daemon.extend(settings.daemon.clone());
+    let (place, fix) = if state.nftables_option {
+        daemon.insert("firewall-backend".to_owned(), "nftables".into());
+        (
+            "the command line of its engine",
+            "remove `--firewall-backend` from `docker.service` on the host",
+        )
+    } else {
+        (
+            "its /etc/docker/daemon.json",
+            "add `docker: {daemon: {firewall-backend: iptables}}` to `x-pool`, which restarts the engine",
+        )
+    };
+    if !nftables_excludes_swarm(&daemon) {
+        return Ok(());
+    }
+    Err(BootstrapError::Obstacle {
+        host: host.name.clone(),
+        reason: format!("{place} sets the firewall backend `nftables`, with which Docker cannot join a Swarm cluster"),
+        hint: format!("{fix}, and run the same command again"),
+    })
+}
+
 /// Returns a message if the host's firewall seems to block the cluster's ports.
 ///
 /// This is no error, because the check may miss a rule: it can be defined elsewhere or written
@@ -102,6 +138,27 @@ mod tests {
         assert!(tty.contains("must have a tty"), "{tty}");
         assert!(refusal(|survey| survey.facts.systemd = false).contains("systemd"));
         assert!(refusal(|survey| survey.facts.free_disk = 5 << 20).contains("5 MiB"));
+    }
+
+    #[test]
+    fn nftables_backend_is_refused_unless_swarm_can_run() {
+        let is_refused = |on_host: &str, of_pool: &str, as_option: bool| {
+            let ((host, mut settings), mut survey) = (test_host(), test_survey());
+            settings.daemon = serde_json::from_str(of_pool).unwrap();
+            survey.state.daemon_json = Some(on_host.to_owned());
+            survey.state.nftables_option = as_option;
+            check_firewall_backend(&host, &settings, &survey).is_err()
+        };
+        let nftables = r#"{"firewall-backend": "nftables"}"#;
+        assert!(is_refused(nftables, "{}", false) && is_refused("", "{}", true));
+        assert!(!is_refused("", "{}", false));
+        for of_pool in [
+            r#"{"firewall-backend": "iptables"}"#,
+            r#"{"iptables": false}"#,
+            r#"{"features": {"swarm-nftables": true}}"#,
+        ] {
+            assert!(!is_refused(nftables, of_pool, false), "{of_pool}");
+        }
     }
 
     #[test]

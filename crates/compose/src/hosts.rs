@@ -207,6 +207,21 @@ fn port(node: &Node, findings: &mut Findings) -> Option<u16> {
     }
 }
 
+fn daemon(docker: &Node, findings: &mut Findings) -> Option<serde_json::Map<String, serde_json::Value>> {
+    let node = docker.get("daemon")?;
+    let serde_json::Value::Object(settings) = node.to_json() else {
+        return None;
+    };
+    if super::model::nftables_excludes_swarm(&settings) {
+        findings.error_hint(
+            "an engine with `firewall-backend: nftables` cannot join a Swarm cluster",
+            &node.get("firewall-backend")?.place,
+            Some("remove this key; the default, `iptables`, also works on systems with nftables".to_owned()),
+        );
+    }
+    Some(settings)
+}
+
 /// Returns the settings of `x-pool`, with defaults.
 pub fn pool(project: &Node, project_name: &str, base: &Base<'_>, findings: &mut Findings) -> Pool {
     let empty = Node::empty_map(&project.place);
@@ -248,10 +263,7 @@ pub fn pool(project: &Node, project_name: &str, base: &Base<'_>, findings: &mut 
             version: text(docker, "version"),
             api,
             port: port(docker, findings).unwrap_or(usual_port),
-            daemon: match docker.get("daemon").map(Node::to_json) {
-                Some(serde_json::Value::Object(daemon)) => daemon,
-                _ => defaults.daemon,
-            },
+            daemon: daemon(docker, findings).unwrap_or(defaults.daemon),
             registry_mirror: registry_mirror::upstream(node, findings),
         },
         ingress: ingress::settings(node, base, findings),

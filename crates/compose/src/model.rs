@@ -30,7 +30,7 @@ pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, 
 pub use hook::{Hook, PreStart};
 pub use hosts::{
     DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, ImagePruning,
-    LocalHosts, Pool, PoolNetworks, SshHost,
+    LocalHosts, Pool, PoolNetworks, SshHost, nftables_excludes_swarm,
 };
 pub use image::{Build, NamedContext, PullPolicy};
 pub use ingress::{IngressOptions, IngressProtocol, IngressRoute, IngressTls, PoolIngress};

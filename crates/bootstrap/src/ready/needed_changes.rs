@@ -7,7 +7,7 @@ use crate::docker::install::{DockerAction, InstallAction, install_action};
 use crate::facts::{HostSurvey, survey};
 use crate::files::{ApplyMethod, FileChanges, FilesError, management_address, needed};
 use crate::pki::{Certificate, HostTrust, Trust, TrustError, host_certificate};
-use crate::preflight::{firewall_note, preflight};
+use crate::preflight::{check_firewall_backend, firewall_note, preflight};
 use crate::ssh::options::real_address;
 use crate::ssh::session::SshSession;
 use crate::{Api, BootstrapError, BootstrapProgress, Sudo};
@@ -57,6 +57,7 @@ impl Bootstrap<'_> {
         let session = self.connect().await?;
         let survey = survey(&session, &self.host.name, self.progress).await?;
         preflight(self.host, &survey)?;
+        check_firewall_backend(self.host, self.settings, &survey)?;
         let report = HostTrust::read(&session).await?;
         let trust = self.trust_for(&report).map_err(|error| self.untrusted(error))?;
         let action = install_action(self.settings, &survey).map_err(|reason| self.unsupported(reason))?;

@@ -204,6 +204,14 @@ pub struct DockerSettings {
     pub registry_mirror: Option<String>,
 }
 
+/// Returns whether an engine with this `daemon.json` refuses Swarm mode because of nftables (moby:
+/// `IsSwarmCompatible`).
+pub fn nftables_excludes_swarm(daemon: &serde_json::Map<String, Value>) -> bool {
+    let is = |key: &str, value: Value| daemon.get(key) == Some(&value);
+    let is_allowed = daemon.get("features").is_some_and(|all| all["swarm-nftables"] == true);
+    is("firewall-backend", "nftables".into()) && !is("iptables", false.into()) && !is_allowed
+}
+
 impl Default for DockerSettings {
     fn default() -> Self {
         DockerSettings {
