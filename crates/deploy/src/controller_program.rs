@@ -1,7 +1,9 @@
 //! Finds the program `hoist-controller` of this installation, and makes its image.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io::{self, Read};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -46,7 +48,7 @@ impl Program {
 
     fn at(path: PathBuf) -> Option<Program> {
         let mut header = [0; 20];
-        std::fs::File::open(&path).ok()?.read_exact(&mut header).ok()?;
+        File::open(&path).ok()?.read_exact(&mut header).ok()?;
         let (_, machine) = MACHINES
             .into_iter()
             .find(|(number, _)| header.ends_with(&number.to_le_bytes()))?;
@@ -60,8 +62,8 @@ impl Program {
         // Engines cannot unpack sparse files.
         archive.sparse(false);
         archive.append_path_with_name(&self.path, format!("bin/{NAME}"))?;
-        for library in self.libraries() {
-            archive.append_path_with_name(&library, library.strip_prefix("/").unwrap_or(&library))?;
+        for (place, library) in places(self.libraries()?) {
+            archive.append_path_with_name(library, place.strip_prefix("/").unwrap_or(&place))?;
         }
         let archive = archive.into_inner()?;
         Ok((
@@ -70,11 +72,20 @@ impl Program {
         ))
     }
 
-    /// Returns the libraries of a build that is linked dynamically.
-    fn libraries(&self) -> BTreeSet<PathBuf> {
-        let listed = hoist_base::machine::ask("ldd", &[&self.path.to_string_lossy()]).unwrap_or_default();
-        let paths = listed
-            .split_whitespace()
+    /// Returns the libraries of a build that is linked dynamically, with their loader.
+    fn libraries(&self) -> io::Result<BTreeSet<PathBuf>> {
+        let Some(loader) = loader(&File::open(&self.path)?)? else {
+            return Ok(BTreeSet::new());
+        };
+        // The loaders of glibc and musl have this option. Not every system has `ldd`.
+        let listed = hoist_base::machine::ask(&loader, &["--list", &self.path.to_string_lossy()]).ok_or_else(|| {
+            io::Error::other(format!(
+                "`{loader} --list` does not find the libraries of {}; set `x-pool.controller.image` to an image \
+                 from `crates/controller/Dockerfile` of Hoist's repository",
+                self.path.display()
+            ))
+        })?;
+        let paths = (listed.split_whitespace().chain([loader.as_str()]))
             .filter(|word| word.starts_with('/'))
             .map(Path::new);
         // Before 2.34, glibc loads these only when it resolves a name.
@@ -85,13 +96,77 @@ impl Program {
                 path.with_file_name("libresolv.so.2"),
             ]
         };
-        paths.flat_map(with_resolver).filter(|path| path.exists()).collect()
+        Ok(paths.flat_map(with_resolver).filter(|path| path.exists()).collect())
     }
+}
+
+/// Returns the loader that a 64-bit ELF file names (System V ABI, "Program Header": `PT_INTERP`).
+fn loader(file: &File) -> io::Result<Option<String>> {
+    let number = |offset: u64, bytes: usize| {
+        let mut value = [0; 8];
+        file.read_exact_at(&mut value[..bytes], offset)?;
+        io::Result::Ok(u64::from_le_bytes(value))
+    };
+    let (first, size, count) = (number(32, 8)?, number(54, 2)?, number(56, 2)?);
+    for segment in (0..count).map(|index| first + index * size) {
+        if number(segment, 4)? == 3 {
+            let mut path = vec![0; number(segment + 32, 2)? as usize];
+            file.read_exact_at(&mut path, number(segment + 8, 8)?)?;
+            return Ok(Some(String::from_utf8_lossy(&path).trim_end_matches('\0').to_owned()));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the library for each path of the image. The image has no cache of the loader, through
+/// which some systems find libraries. So each is also in the folder of libc, which a loader searches.
+fn places(libraries: BTreeSet<PathBuf>) -> BTreeMap<PathBuf, PathBuf> {
+    let libc = libraries.iter().find(|path| path.ends_with("libc.so.6"));
+    let beside_libc = |library: &PathBuf| {
+        let name = library
+            .file_name()
+            .filter(|name| name.to_string_lossy().starts_with("lib"))?;
+        Some((libc?.with_file_name(name), library.clone()))
+    };
+    let own = libraries.iter().map(|library| (library.clone(), library.clone()));
+    libraries.iter().filter_map(beside_libc).chain(own).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn libraries_of_other_folders_are_also_beside_libc() {
+        let of_gentoo = [
+            "/lib64/ld-linux-x86-64.so.2",
+            "/usr/lib64/libc.so.6",
+            "/usr/lib/gcc/14/libgcc_s.so.1",
+        ];
+        let mut all = places(of_gentoo.map(PathBuf::from).into());
+        assert_eq!(
+            all.remove(Path::new("/usr/lib64/libgcc_s.so.1")).unwrap(),
+            Path::new(of_gentoo[2])
+        );
+        assert_eq!(all, of_gentoo.map(|path| (path.into(), path.into())).into());
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn build_without_its_loader_gets_no_image() {
+        let shell = Program::at("/bin/sh".into()).unwrap();
+        let name = loader(&File::open(&shell.path).unwrap()).unwrap().unwrap();
+        let libraries = shell.libraries().unwrap();
+        assert!(libraries.contains(Path::new(&name)), "{libraries:?}");
+
+        let mut content = std::fs::read(&shell.path).unwrap();
+        let start = content.windows(name.len()).position(|bytes| bytes == name.as_bytes());
+        content[start.unwrap() + 1] = b'X';
+        let foreign = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&foreign, content).unwrap();
+        let error = Program::at(foreign.path().into()).unwrap().image().unwrap_err();
+        assert!(error.to_string().contains("does not find the libraries"), "{error}");
+    }
 
     #[test]
     fn build_must_fit_a_manager() {

@@ -108,10 +108,18 @@ impl IngressError {
             IngressError::ChallengePort { by, .. } => {
                 format!("give `{by}` a route in `x-ingress` instead of `ports`, or use your own certificate")
             }
-            IngressError::NoController { .. } => {
-                "install Hoist from a release archive, which has the program for amd64 and arm64, or set \
-                 `x-pool.controller.image` to an image with `hoist-controller` on its `PATH`"
-                    .into()
+            IngressError::NoController { platform } => {
+                // Hosts that do not exist yet have no platform.
+                let platform = if platform.contains('/') {
+                    platform
+                } else {
+                    "linux/amd64"
+                };
+                let image = concat!("hoist-controller:", env!("CARGO_PKG_VERSION"));
+                format!(
+                    "in a clone of Hoist's repository, run `docker build --platform {platform} --tag {image} --file \
+                     crates/controller/Dockerfile .`; then add `controller: {{image: \"{image}\"}}` to `x-pool`"
+                )
             }
             IngressError::ReservedNetwork { .. } => "use a network with another name".into(),
             IngressError::Unreadable { .. } => {

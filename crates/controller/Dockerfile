@@ -1,0 +1,15 @@
+# The image for `x-pool.controller.image`. Build it at the root of the repository, for the platform
+# of the hosts:
+#
+#   docker build --platform linux/amd64 --tag hoist-controller:0.1.0 --file crates/controller/Dockerfile .
+
+FROM rust:1.95-bookworm AS build
+WORKDIR /source
+COPY . .
+# That file would make rustup download another toolchain.
+RUN rm rust-toolchain.toml \
+    && cargo build --locked --release --package hoist-controller --features program
+
+# The program has its own root certificates and time zones.
+FROM debian:bookworm-slim
+COPY --from=build /source/target/release/hoist-controller /usr/local/bin/
