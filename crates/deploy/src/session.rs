@@ -23,7 +23,7 @@ use super::state::contents::Contents;
 use super::state::digest_key;
 use super::step_context::StepContext;
 use super::steps::execute;
-use super::steps::images::{aliases, origin};
+use super::steps::images::{aliases, keepers, origin};
 use super::steps::mirror;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -183,7 +183,8 @@ impl Session {
                 .images
                 .insert(builder.name.clone(), builder.images(&images).await?);
         }
-        origin::observe(&self.operator, project, builder, &mut observed).await;
+        origin::observe(&self.operator, project, engines, builder, &mut observed).await;
+        keepers::observe(engines, &mut observed).await;
         if observed.target().is_cluster() || project.hosts.is_empty() {
             aliases::observe(engines, project, builder, &mut observed).await?;
         }

@@ -125,7 +125,18 @@ pub fn unless_missing(removed: Result<(), EngineError>) -> Result<(), EngineErro
     }
 }
 
+const OTHER_STORE: &str = "that engine has another image store, which would give it another id";
+
 impl EngineError {
+    /// Returns the error of an image that is in use under its id, which `engine` cannot give it.
+    pub fn other_store(engine: &str, image: &crate::ImageName) -> EngineError {
+        EngineError::Copy {
+            engine: engine.to_owned(),
+            image: image.to_string(),
+            reason: OTHER_STORE.to_owned(),
+        }
+    }
+
     /// Returns whether the object does not exist.
     pub fn is_not_found(&self) -> bool {
         // Managers may pass on this response of the cluster with another status code.
@@ -194,6 +205,10 @@ impl EngineError {
             }
             EngineError::Copy { reason, .. } if reason.contains("no space left") => {
                 "free disk space on the host, for example with `hoist image prune`".into()
+            }
+            EngineError::Copy { reason, .. } if reason == OTHER_STORE => {
+                "run `hoist up` for the project of this image on the machine that has built it, which gives it a name \
+                 for both stores; then run the same command again".into()
             }
             EngineError::Copy { .. } => "run the same command again; it skips the hosts that have the image".into(),
             EngineError::Build { .. } => "fix the Dockerfile and run the same command again".into(),

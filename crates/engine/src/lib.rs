@@ -16,8 +16,8 @@ mod transport;
 pub mod wait;
 
 pub use api::{
-    activity, attach, cluster, containers, data_records, exec, file_system, image_index, image_list, images, listing,
-    log_cursor, logs, networks, nodes, objects, pull_record, rate_limit, services,
+    activity, attach, cluster, containers, data_records, exec, file_system, image_index, image_list, images, keepers,
+    listing, log_cursor, logs, networks, nodes, objects, pull_record, rate_limit, services,
 };
 /// The data types of the Engine API.
 pub use bollard::models;

@@ -9,6 +9,7 @@ pub use self::change::ControllerPlan;
 pub(crate) use self::change::{after_removals, settle};
 use crate::ingress::{Claim, automatic, secret_reference};
 use crate::problem::{Problem, Severity};
+use crate::resources::kept_images;
 use crate::{Readiness, ServicePlan, digest};
 use hoist_engine::acme::{self, Wanted};
 use hoist_engine::jobs::Definition;
@@ -140,12 +141,16 @@ pub fn missing(nodes: &[ObservedNode], effect: &str) -> Problem {
 }
 
 /// Returns why the controller must change.
-pub(crate) fn difference(wanted: Option<&ServicePlan>, ingress: &ObservedIngress) -> Option<&'static str> {
+pub(crate) fn difference(wanted: Option<&ServicePlan>, observed: &Observation) -> Option<&'static str> {
+    let ingress = &observed.ingress;
     match (wanted, &ingress.controller) {
         (None, None) => None,
         (None, Some(_)) => Some("nothing needs the controller"),
         (Some(_), None) => Some("the controller is missing"),
         (Some(wanted), Some(running)) if !wanted.is_met_by(running) => Some("the controller changes"),
+        (Some(_), Some(running)) if kept_images::missing(observed, running).is_some() => {
+            Some("a host lacks the image of the controller")
+        }
         (Some(wanted), Some(_)) => {
             (wanted.must_be == Readiness::Running && !runs(ingress)).then_some("the controller does not run")
         }

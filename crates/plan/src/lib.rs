@@ -293,6 +293,8 @@ pub enum Action {
     SettleIngress {
         ingress: ingress::IngressPlan,
     },
+    /// Starts and removes the keepers of images, for the services that exist when the step runs.
+    KeepImages,
     RemoveNetwork {
         name: String,
         host: Option<String>,

@@ -9,7 +9,7 @@ mod place;
 mod reservation;
 mod spread;
 
-pub use fitness::{broken, check_hosts_for_port, fitness, fitting};
+pub use fitness::{broken, check_hosts_for_port, fitness, fitting, may_run_on};
 pub use place::{ClaimedPort, HostAffinity, PlacementFailure, PlacementRequest, Placer, ReplicaCount};
 pub use reservation::Reservation;
 

@@ -155,6 +155,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::SetAsideContainer { name, .. } => format!("set container {name} aside"),
                 Action::RemoveService { name, .. } => format!("remove service {name}"),
                 Action::SettleController { controller } => format!("settle controller: {:?}", controller.change),
+                Action::KeepImages => "keep images".to_owned(),
                 Action::SettleRegistryMirror { upstream, .. } => format!("settle mirror of {upstream}"),
                 Action::SettleIngress { ingress } => format!("settle ingress on {:?}", ingress.ports),
                 Action::RemoveNetwork { name, .. } => format!("remove network {name}"),

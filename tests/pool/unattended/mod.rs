@@ -5,6 +5,7 @@
 mod backups;
 mod jobs;
 mod outage;
+mod pruning;
 mod servers;
 
 use hoist_test_support::{CommandResult, LocalHost, Project, json, try_inside};

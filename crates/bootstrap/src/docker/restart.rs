@@ -31,6 +31,7 @@ pub(crate) async fn restart_unused_engine(ready: &ReadyHost, joined_now: bool) -
     let containers = containers.await.map_err(listing)?;
     let others = containers
         .iter()
+        .filter(|container| !container.labels.contains_key(labels::KEEPS_IMAGE))
         .filter(|container| !joined_now || !container.labels.contains_key(labels::TASK));
     if others.filter(|container| container.state == "running").count() > 0 {
         return Ok(false);

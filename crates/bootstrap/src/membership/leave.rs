@@ -33,7 +33,7 @@ pub async fn leave(host: &Host, engine: &Engine, runtime_directory: &Path) -> Re
     }
 }
 
-/// Removes an engine from its cluster, together with the containers of the cluster's replicas.
+/// Removes an engine from its cluster, together with the cluster's replicas and keepers of images.
 ///
 /// A cluster removes stopped containers shortly after their service. If the engine leaves before
 /// that, they would stay forever.
@@ -49,7 +49,8 @@ pub(super) async fn ask_to_leave(pool: &str, host: &str, engine: &Engine) -> Res
     }
     // The engine may remove some containers at the same time, so only check that none are left.
     let gone = wait_until(REMOVAL, Duration::from_millis(100), || async {
-        let left = engine.containers(&[labels::TASK]).await?;
+        let mut left = engine.containers(&[labels::TASK]).await?;
+        left.extend(engine.containers(&[labels::KEEPS_IMAGE]).await?);
         for container in &left {
             match engine.remove_container(&container.id, true, true).await {
                 Err(error) if !error.is_not_found() && !error.is_in_use() => return Err(error),

@@ -22,11 +22,13 @@ use crate::operator::Operator;
 use crate::state::first_reads;
 use crate::state::lock::{self, Holder};
 use crate::state::revisions::{self, Revisions};
+use crate::steps::images::keepers;
 use hoist_compose::Project;
 use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Observation, labels, observe};
 use hoist_plan::operations::revision::Revision;
 use hoist_plan::problem::{Problem, Severity};
+use hoist_plan::resources::kept_images;
 
 /// The state of a project at one time.
 #[derive(Debug, Clone, Default)]
@@ -180,6 +182,7 @@ fn add_pool(details: &mut Details, project: &Project, operator: &Operator, surve
     summary
         .problems
         .splice(..0, problems::of_pool(project, survey, &summary.hosts));
+    summary.problems.extend(kept_images::problems(observed));
     summary.problems.extend(problems::of_ingress(observed));
     summary.certificates = automatic::statuses(
         &observed.services,
@@ -234,6 +237,7 @@ impl Summary {
                 .any(|node| node.ready && node.host_name() == host.name)
         });
         let (of_project, of_pool) = (of_project?, of_pool?);
+        keepers::observe(engines, &mut observed).await;
         let unlock = if of_project.is_some() {
             "hoist unlock"
         } else {

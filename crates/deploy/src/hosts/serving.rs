@@ -10,12 +10,13 @@ use futures_util::future::join_all;
 use crate::error::DeployError;
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
+use crate::steps::images::from_hosts;
 use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum as PublishMode};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
-use hoist_engine::transfer::transfer;
+use hoist_engine::transfer::{has_same_store, transfer};
 use hoist_engine::wait::{Progress as Waiting, WaitError};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, in_memory, labels};
-use hoist_plan::placement;
+use hoist_plan::placement::may_run_on;
 use hoist_plan::resources::images;
 use hoist_plan::swarm::replicas;
 
@@ -155,25 +156,33 @@ pub(crate) async fn restore(node: &ObservedNode, engines: &Engines, operator: &O
         return Ok(());
     };
     for service in manager.services(&[]).await? {
-        let Some(id) = images::image_of(&service).filter(|image| image.is_id() && may_run_on(&service, node)) else {
+        let exact = images::image_of(&service).filter(images::is_in_no_registry);
+        let Some(exact) = exact.filter(|_| may_run_on(&service, node)) else {
             continue;
         };
         // An image that is copied by id loses its name, so try to copy it by name first.
-        let name = service
-            .labels
-            .get(labels::STACK_IMAGE)
-            .map(|name| ImageName::parse(name));
-        let names: Vec<ImageName> = name.into_iter().chain([id.clone()]).collect();
+        let name = service.labels.get(labels::STACK_IMAGE).filter(|_| exact.is_id());
+        let names = Vec::from_iter(
+            name.map(|name| ImageName::parse(name))
+                .into_iter()
+                .chain([exact.clone()]),
+        );
         for other in engines.hosts.values().filter(|other| other.name != new.name) {
             let found = other.images(&names).await?;
-            if let Some(name) = names
-                .iter()
-                .find(|name| found.get(*name).is_some_and(|image| image.id == id.as_str()))
-            {
-                let copied = transfer(other, std::slice::from_ref(new), name, |_, _| ()).await?;
-                copied.into_values().try_for_each(|arrived| arrived.map(drop))?;
+            let Some(there) = found.get(&exact) else { continue };
+            if !exact.is_id() {
+                // This takes the build for the platform of the host.
+                from_hosts::copy_among_hosts(engines, &exact, std::slice::from_ref(&new.name)).await?;
                 break;
             }
+            if !has_same_store(other, new).await? {
+                return Err(EngineError::other_store(&new.name, &exact).into());
+            }
+            let is_same = |name: &&ImageName| found.get(*name).is_some_and(|image| image.id == there.id);
+            let name = names.iter().find(is_same).unwrap_or(&exact);
+            let copied = transfer(other, std::slice::from_ref(new), name, |_, _| ()).await?;
+            copied.into_values().try_for_each(|arrived| arrived.map(drop))?;
+            break;
         }
     }
     wait(node.host_name(), &node.id, manager, operator).await?;
@@ -184,11 +193,4 @@ pub(crate) async fn restore(node: &ObservedNode, engines: &Engines, operator: &O
 /// Returns whether the service is global and its constraints allow this node.
 fn is_for(service: &ObservedService, node: &ObservedNode) -> bool {
     service.replicas.is_none() && !replicas::is_job(&service.spec) && may_run_on(service, node)
-}
-
-fn may_run_on(service: &ObservedService, node: &ObservedNode) -> bool {
-    let template = service.spec.task_template.as_ref();
-    let placement = template.and_then(|template| template.placement.as_ref());
-    let constraints = placement.and_then(|placement| placement.constraints.as_deref());
-    placement::broken(constraints.unwrap_or_default(), node).is_none()
 }

@@ -135,7 +135,16 @@ impl Session {
     async fn require(&self, service: &Service, image: &ImageName) -> Result<(), StepError> {
         if let Some(builder) = &self.builder
             && let Some(found) = builder.image(image.as_str()).await?
-            && (service.build.is_some() || origin::is_local(&self.operator, builder, image, &found).await)
+            && (service.build.is_some()
+                || origin::is_local(
+                    &self.operator,
+                    &self.project,
+                    &self.pool.engines,
+                    builder,
+                    image,
+                    &found,
+                )
+                .await)
         {
             // The hosts get it from this machine.
             return Ok(());

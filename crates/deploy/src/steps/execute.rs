@@ -331,6 +331,7 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
         Action::SettleController { controller } => {
             Box::pin(ingress::controller::settle(context, &controller.leaving)).await
         }
+        Action::KeepImages => super::images::keepers::settle(context).await,
         Action::SettleIngress { ingress } => ingress::settle_as_planned(context, Some(&ingress)).await,
         Action::RemoveNetwork {
             name,
@@ -461,6 +462,7 @@ pub(crate) fn subject(action: &Action) -> String {
         Action::SettleRegistryMirror { .. } => "the registry mirror".to_owned(),
         Action::SettleController { .. } => "the controller".to_owned(),
         Action::SettleIngress { .. } => "the ingress".to_owned(),
+        Action::KeepImages => "the keepers of images".to_owned(),
         Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
         Action::CopyFiles { source, .. } => format!("path `{}`", project_files::shown(source)),
         Action::CreateVolume { volume } => format!("volume `{}`", volume.name),

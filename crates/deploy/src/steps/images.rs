@@ -7,11 +7,13 @@
 pub(crate) mod aliases;
 pub(crate) mod from_hosts;
 pub(crate) mod glance;
+pub(crate) mod keepers;
+pub(crate) mod of_system;
 pub(crate) mod origin;
 pub(crate) mod private;
 pub mod pruning;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 
 use super::builds::inputs;
 use crate::error::StepError;
@@ -20,6 +22,7 @@ use crate::state::built_from;
 use crate::step_context::StepContext;
 use hoist_compose::model::PullPolicy;
 use hoist_engine::error::cause_chain;
+use hoist_engine::observation::ObservedImage;
 use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
 use hoist_plan::resources::{images, own_names};
@@ -115,7 +118,7 @@ pub(crate) async fn provide(
     }
     let always = own.is_some_and(|own| own.pull_policy == Some(PullPolicy::Always));
     if let (Some(builder), Some(found)) = (&context.builder, here)
-        && (built || by_id || (!always && origin::is_local(&context.operator, builder, image, &found).await))
+        && (built || by_id || (!always && is_local(context, builder, image, &found).await))
     {
         return send(context, builder, image, &found.id, hosts).await;
     }
@@ -132,6 +135,19 @@ pub(crate) async fn provide(
         }
     };
     context.unless_interrupted(work).await?
+}
+
+/// Returns whether no registry has this image of the operator's engine.
+async fn is_local(context: &StepContext, builder: &Engine, image: &ImageName, found: &ObservedImage) -> bool {
+    origin::is_local(
+        &context.operator,
+        &context.project,
+        &context.engines,
+        builder,
+        image,
+        found,
+    )
+    .await
 }
 
 fn runs_in_swarm_service(context: &StepContext, image: &ImageName) -> bool {
@@ -184,11 +200,17 @@ pub(crate) async fn send(
                 .await,
         );
     }
-    let arrived = transfer_with(builder, &targets, image, &context.transfer_options(), report_progress).await?;
+    let alias = own_names::of_builds(&context.project.name, image, &[id]);
+    if context.engines.manager.is_some() && !image.is_id() {
+        // `docker system prune` leaves a used image only the name that its containers have.
+        join_all(targets.iter().map(|host| host.tag(alias.as_str(), image))).await;
+    }
+    let name = aliases::name_for_copy(builder, &targets, image, &alias).await?;
+    let arrived = transfer_with(builder, &targets, &name, &context.transfer_options(), report_progress).await?;
     context.check_interrupt()?;
     let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
     let arrived = arrived.collect::<Result<_, EngineError>>()?;
-    let reference = aliases::reference(context, image, id, &arrived).await?;
+    let reference = aliases::reference(&context.engines, &alias, id, &arrived).await?;
     for host in hosts.iter().filter(|host| context.engine(host).is_ok()) {
         let progress = ImageProgress::Provided { host: host.clone() };
         context.events.emit(Event::Image {

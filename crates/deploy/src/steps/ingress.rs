@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::try_join_all;
 
+use super::images::keepers;
 use super::{remove_resource, services};
 use crate::error::StepError;
 use crate::event::Event;
@@ -82,7 +83,7 @@ pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&In
         }
         claims = now;
     }
-    Ok(())
+    keepers::settle(&context).await
 }
 
 fn system_label() -> String {

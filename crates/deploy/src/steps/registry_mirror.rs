@@ -15,7 +15,8 @@ pub(super) async fn settle(context: &StepContext, upstream: &str) -> Result<(), 
     let running = context.manager()?.services(&[&label]).await?;
     let find = |planned: &ServicePlan| running.iter().find(|service| service.name == planned.service);
     let [cache, relay, listener] = &services(upstream);
-    let registry = image::pinned(context, &cache.image, &cache.service, find(cache).and_then(image_of));
+    let registry =
+        super::images::of_system::pinned(context, &cache.image, &cache.service, find(cache).and_then(image_of));
     let registry = context.interrupt.run_until_cancelled(registry).await;
     let registry = registry.ok_or(StepError::Interrupted)??;
     let haproxy = image::provide(context, find(relay).and_then(image_of), false).await?;

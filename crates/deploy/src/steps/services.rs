@@ -240,7 +240,12 @@ pub(super) fn with_image(context: &StepContext, planned: &ServicePlan) -> models
         .references
         .lock()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
-    let exact = references.get(&planned.image).or(planned.exact_image.as_ref()).cloned();
+    // The id of an earlier version may have got an alias.
+    let exact = planned
+        .exact_image
+        .as_ref()
+        .map(|exact| references.get(exact).unwrap_or(exact));
+    let exact = references.get(&planned.image).or(exact).cloned();
     if let (Some(exact), Some(container)) = (
         exact,
         spec.task_template

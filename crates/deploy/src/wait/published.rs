@@ -20,7 +20,7 @@ pub(crate) fn port_conflict(words: &str) -> Option<&str> {
     .iter()
     .any(|sign| words.to_lowercase().contains(sign));
     // Skip the preceding text, which contains only ids of containers and endpoints.
-    let telling = ["listen tcp", "listen udp", "Bind for "]
+    let telling = ["listen tcp", "listen udp", "Bind for ", "failed to bind host port"]
         .iter()
         .find_map(|start| words.find(start));
     taken.then(|| &words[telling.unwrap_or(0)..])

@@ -14,8 +14,8 @@ use crate::transport::connection::Engine;
 /// Maximum number of images or containers that are inspected at the same time.
 const AT_ONCE: usize = 8;
 
-/// Settings of images by image id. The id is the digest of the image's configuration, so entries
-/// never become stale.
+/// Settings of images by image id. The id is a digest that covers the image's configuration, so
+/// entries never become stale.
 pub(crate) type ImageConfigs = Arc<Mutex<HashMap<String, Arc<models::ImageConfig>>>>;
 
 impl Engine {

@@ -17,6 +17,7 @@ pub mod image_list;
 pub(crate) mod image_name;
 pub mod images;
 pub(crate) mod inherited_labels;
+pub mod keepers;
 pub mod listing;
 pub mod log_cursor;
 mod log_frames;

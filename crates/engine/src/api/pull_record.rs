@@ -37,6 +37,15 @@ impl Engine {
         }))
     }
 
+    /// Returns whether the containerd image store has pulled an image from the repository of this
+    /// name. Engines before API 1.53 do not tell.
+    pub async fn has_pulled(&self, name: &ImageName) -> Result<bool, EngineError> {
+        let identity = self.inspect_image(name.as_str()).await?.identity;
+        let pulls = identity.and_then(|identity| identity.pull).unwrap_or_default();
+        let mut sources = pulls.into_iter().filter_map(|pull| pull.repository);
+        Ok(sources.any(|source| ImageName::parse(&source).repository() == name.repository()))
+    }
+
     /// Sets the time of an image's record to now. The classic image store does that when it tags an
     /// image, but not when it pulls one.
     pub async fn record_pull(&self, name: &ImageName) -> Result<(), EngineError> {

@@ -97,6 +97,13 @@ pub async fn missing_bytes(from: &Engine, to: &Engine, image: &ImageName) -> Res
     Ok(transfer.missing_bytes(transfer.ask_for_layers(to).await?))
 }
 
+/// Returns whether two engines have the same kind of image store. Otherwise they know each image by
+/// different ids.
+pub async fn has_same_store(one: &Engine, other: &Engine) -> Result<bool, EngineError> {
+    let (one, other) = tokio::try_join!(one.uses_containerd_store(), other.uses_containerd_store())?;
+    Ok(one == other)
+}
+
 /// One call of [`transfer_with`].
 struct Transfer<'a> {
     from: &'a Engine,
@@ -225,7 +232,10 @@ impl<'a> Transfer<'a> {
                 return Ok(SharedLayers::default());
             }
             match self.present(target.engine).await {
-                Ok(None) => Ok(self.shared_layers(target.engine).await),
+                Ok(None) => match self.check_id_stays(target.engine).await {
+                    Ok(()) => Ok(self.shared_layers(target.engine).await),
+                    Err(error) => Err(Err(error)),
+                },
                 Ok(Some(id)) => Err(Ok(id)),
                 Err(error) => Err(Err(error)),
             }
@@ -251,6 +261,14 @@ impl<'a> Transfer<'a> {
             groups.push(Group { targets, shared, route });
         }
         groups
+    }
+
+    /// Fails for an image that only its id names, if it would get another id on `target`.
+    async fn check_id_stays(&self, target: &Engine) -> Result<(), EngineError> {
+        if self.image.is_id() && !has_same_store(self.from, target).await? {
+            return Err(EngineError::other_store(&target.name, self.image));
+        }
+        Ok(())
     }
 
     /// Makes one attempt. Returns the image's id or the failure, for each target of each group.

@@ -102,6 +102,8 @@ pub const REPLICAS_MOVING: &str = "dev.hoist.replicas-moving";
 pub const STOPPED: &str = "dev.hoist.stopped";
 /// On a container that is never started and only gives access to a volume: the volume.
 pub const HOLDS_VOLUME: &str = "dev.hoist.holds-volume";
+/// On a [keeper](crate::keepers): its image, as a Swarm service names it.
+pub const KEEPS_IMAGE: &str = "dev.hoist.keeps-image";
 /// On a volume that `hoist restore` has created: the id of the backup.
 pub const RESTORED_FROM: &str = "dev.hoist.restored-from";
 /// On a config that exists while `hoist restore` writes a volume: the volume.

@@ -64,6 +64,10 @@ pub struct Observation {
     pub registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
     /// Available images, by engine name and then by requested name.
     pub images: BTreeMap<String, BTreeMap<ImageName, ObservedImage>>,
+    /// The [keepers](crate::keepers) of all projects. Empty if the observation is only displayed.
+    pub keepers: Vec<ObservedContainer>,
+    /// The images that need a keeper, each with the hosts that should have it and do not.
+    pub missing_images: BTreeMap<ImageName, BTreeSet<String>>,
     /// The images that this command has pulled already. In a cluster, each value has the current
     /// digest.
     pub pulled: BTreeMap<ImageName, ImageName>,

@@ -111,8 +111,14 @@ async fn query_engines(
         WaitMode::Thorough => MANAGER_LIMIT,
         WaitMode::Brief => ANSWER_LIMIT,
     };
-    let asked =
-        (engines.hosts.values()).map(|engine| within(host_limit, engine, observe_host(engine, label, images, wait)));
+    let with_keepers = wait == WaitMode::Thorough && engines.manager.is_some();
+    let asked = (engines.hosts.values()).map(|engine| {
+        within(
+            host_limit,
+            engine,
+            observe_host(engine, label, images, wait, with_keepers),
+        )
+    });
     let only = engines.hosts.first().filter(|_| engines.manager.is_none());
     let (cluster, version, hosts, built) = tokio::join!(
         async {
@@ -172,6 +178,7 @@ async fn query_engines(
                 observation.containers.extend(in_use);
                 observation.set_aside.extend(aside);
                 observation.replicas.extend(found.replicas);
+                observation.keepers.extend(found.keepers);
                 observation.volumes.extend(found.volumes);
                 observation.networks.extend(found.networks);
                 observation.images.insert(name.clone(), found.images);
@@ -378,6 +385,7 @@ struct HostObservation {
     containers: Vec<ObservedContainer>,
     /// Containers that are tasks of Swarm services.
     replicas: Vec<ObservedContainer>,
+    keepers: Vec<ObservedContainer>,
     volumes: Vec<ObservedVolume>,
     networks: Vec<ObservedNetwork>,
     images: BTreeMap<ImageName, ObservedImage>,
@@ -390,10 +398,18 @@ async fn observe_host(
     label: &str,
     images: &[ImageName],
     wait: WaitMode,
+    with_keepers: bool,
 ) -> Result<HostObservation, EngineError> {
     let filter = [label];
-    let (containers, volumes, networks, images) = tokio::try_join!(
+    let (containers, keepers, volumes, networks, images) = tokio::try_join!(
         engine.containers(&filter),
+        async {
+            if with_keepers {
+                engine.containers(&[labels::KEEPS_IMAGE]).await
+            } else {
+                Ok(Vec::new())
+            }
+        },
         // List all volumes and networks: external ones do not have the project's label.
         engine.volumes(&[]),
         engine.networks(&[]),
@@ -408,6 +424,7 @@ async fn observe_host(
     Ok(HostObservation {
         containers,
         replicas,
+        keepers,
         volumes,
         networks: networks.into_iter().filter(|network| network.host.is_some()).collect(),
         images,

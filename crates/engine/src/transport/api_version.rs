@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use http::{Method, Request, Response, StatusCode, Uri};
 
-/// The newest version `1.N` whose answers fit the models: that of engine 29.7.
+/// The newest version `1.N` whose answers fit the models. Engine 29.7 has 1.55.
 const NEWEST: u32 = 56;
 
 /// The `N` of the version that calls to one engine have; 0 before its first answer.

@@ -120,8 +120,9 @@ fn action<'a>(
     let reason = match (leaving.is_empty(), duties.receivers.is_empty()) {
         (false, true) => "the file has no `x-pool.notify`, so alerts end",
         (false, false) => "the receivers of alerts change",
-        (true, _) => super::difference(wanted.as_ref(), &observed.ingress)
-            .or(is_left_over.then_some("left by an interrupted run"))?,
+        (true, _) => {
+            super::difference(wanted.as_ref(), observed).or(is_left_over.then_some("left by an interrupted run"))?
+        }
     };
     let controller = ControllerPlan {
         change: match (&wanted, running) {

@@ -10,6 +10,7 @@ use super::validate::{self, valid_claims};
 use super::{clash, notes, redirects};
 use crate::controller::Duties;
 use crate::plan_builder::PlanBuilder;
+use crate::resources::kept_images;
 use crate::running_service::{RunningService, is_orphan};
 use crate::{Action, PlanError, controller};
 use hoist_compose::model::{Protocol, Service};
@@ -408,8 +409,15 @@ fn difference(
         return Some((IngressChange::Change, "routes changed".to_owned()));
     }
     let controller = controller::service(claims, &Duties::observed(observed), &cluster.nodes);
-    if let Some(reason) = controller::difference(controller.as_ref(), ingress) {
+    if let Some(reason) = controller::difference(controller.as_ref(), observed) {
         return Some((IngressChange::Change, reason.to_owned()));
+    }
+    if ingress
+        .system
+        .iter()
+        .any(|own| kept_images::missing(observed, own).is_some())
+    {
+        return Some((IngressChange::Change, "a host lacks its image".to_owned()));
     }
     if ingress.unused_configs.len() > usize::from(is_taken) {
         return Some((IngressChange::Change, "its last change is not complete".to_owned()));

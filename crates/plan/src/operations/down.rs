@@ -107,8 +107,7 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
     if options.keep_resources {
         settle_ingress(&mut plan, observed, &workloads);
-        plan.steps
-            .extend(crate::controller::after_removals(observed, &plan.steps));
+        settle_controller(&mut plan, observed);
         return plan;
     }
     note_left_running(&mut plan, project, &left);
@@ -133,8 +132,7 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
         );
     }
     let after = [workloads.clone(), settle_ingress(&mut plan, observed, &workloads)].concat();
-    plan.steps
-        .extend(crate::controller::after_removals(observed, &plan.steps));
+    settle_controller(&mut plan, observed);
     remove_objects(&mut plan, observed, &left, &after);
     if options.volumes {
         let named = options.volumes(project, observed);
@@ -158,6 +156,13 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
         remove_anonymous_volumes(&mut plan, project, observed, options);
     }
     plan
+}
+
+/// Adds the steps for the controller and for the images of its jobs.
+fn settle_controller(plan: &mut Plan, observed: &Observation) {
+    let steps = &mut plan.steps;
+    steps.extend(crate::controller::after_removals(observed, steps));
+    steps.extend(crate::resources::kept_images::after_removals(observed, steps));
 }
 
 /// Adds the removal of a network or volume. If a service that keeps running uses it, adds a note

@@ -62,6 +62,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     if let Some(cluster) = cluster {
         ingress::settle(&mut builder, cluster);
         crate::controller::settle(&mut builder);
+        crate::resources::kept_images::settle(&mut builder);
     }
     objects::remove_stale(&mut builder, &objects);
     Ok(builder.finish())

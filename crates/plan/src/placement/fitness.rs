@@ -3,7 +3,7 @@
 use super::constraint::Constraint;
 use crate::error::PlanError;
 use hoist_compose::model::{Service, cinder};
-use hoist_engine::observation::ObservedNode;
+use hoist_engine::observation::{ObservedNode, ObservedService};
 
 /// A host's fitness for a service. `Err` contains the rule that excludes the host.
 pub type Fitness = Result<(), String>;
@@ -54,6 +54,14 @@ pub(super) fn node_fits(node: &ObservedNode, constraints: &[(&str, Constraint)])
 pub fn broken<'a>(constraints: &'a [String], node: &ObservedNode) -> Option<&'a str> {
     let holds = |text: &&String| Constraint::parse(text).is_none_or(|constraint| constraint.holds(node));
     constraints.iter().find(|text| !holds(text)).map(String::as_str)
+}
+
+/// Returns whether the constraints of a running Swarm service allow a node.
+pub fn may_run_on(service: &ObservedService, node: &ObservedNode) -> bool {
+    let template = service.spec.task_template.as_ref();
+    let placement = template.and_then(|template| template.placement.as_ref());
+    let constraints = placement.and_then(|placement| placement.constraints.as_deref());
+    broken(constraints.unwrap_or_default(), node).is_none()
 }
 
 /// Returns the nodes that fit the service.

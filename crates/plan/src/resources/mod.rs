@@ -6,6 +6,7 @@ pub mod encryption;
 pub mod host_data;
 pub mod host_paths;
 pub mod images;
+pub mod kept_images;
 pub(crate) mod mtu;
 pub(crate) mod networks;
 pub(crate) mod objects;

@@ -2,6 +2,7 @@
 
 use super::{RunningMove, from, has_ended};
 use crate::error::DeployError;
+use crate::steps::images::from_hosts;
 use crate::steps::services;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::transfer::transfer;
@@ -87,6 +88,10 @@ impl RunningMove<'_> {
             let project = &self.session.project;
             let image = match observed.services.iter().find(own).map(images::image_of) {
                 Some(Some(image)) if image.is_id() => image,
+                Some(Some(alias)) if images::is_in_no_registry(&alias) => {
+                    from_hosts::copy_among_hosts(&self.context.engines, &alias, &[host.to_owned()]).await?;
+                    continue;
+                }
                 Some(_) => continue,
                 None => images::name(project, &project.services[name.as_str()]),
             };

@@ -8,43 +8,70 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join_all, try_join_all};
 
-use crate::step_context::StepContext;
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
-use hoist_engine::observation::ObservedBuild;
-use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation};
+use hoist_engine::observation::{ObservedBuild, ObservedNode};
+use hoist_engine::transfer::has_same_store;
+use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, labels};
+use hoist_plan::placement;
 use hoist_plan::resources::{images, own_names};
 
-/// Returns how services name an image that has arrived on hosts: its id if all know it by that,
-/// otherwise an alias, which this adds on all hosts that have the image. `arrived` has the id on
-/// each host of this run.
-pub(super) async fn reference(
-    context: &StepContext,
+/// Returns the name under which to copy an image. An id would not find it in another store, so the
+/// source then gets the alias.
+pub(crate) async fn name_for_copy(
+    source: &Engine,
+    targets: &[Engine],
     image: &ImageName,
+    alias: &ImageName,
+) -> Result<ImageName, EngineError> {
+    if !image.is_id() || !has_other_store(source, targets).await? {
+        return Ok(image.clone());
+    }
+    source.tag(image.as_str(), alias).await?;
+    Ok(alias.clone())
+}
+
+async fn has_other_store(source: &Engine, targets: impl IntoIterator<Item = &Engine>) -> Result<bool, EngineError> {
+    let same = try_join_all(targets.into_iter().map(|target| has_same_store(source, target))).await?;
+    Ok(same.contains(&false))
+}
+
+/// Returns how services name an image that has arrived on hosts: its id if all know it by that,
+/// otherwise its alias. `arrived` has the id on each host of this run.
+pub(super) async fn reference(
+    engines: &Engines,
+    alias: &ImageName,
     id: &str,
     arrived: &BTreeMap<String, String>,
 ) -> Result<ImageName, EngineError> {
-    let alias = &own_names::of_builds(&context.project.name, image, &[id]);
-    let hosts = context.engines.hosts.values();
-    let is_same = arrived.values().all(|there| there == id);
-    if is_same {
+    if arrived.values().all(|there| there == id) {
         // Hosts that got the image in an earlier run may need the alias.
-        let earlier = hosts.clone().filter(|host| !arrived.contains_key(&host.name));
+        let earlier = engines.hosts.values().filter(|host| !arrived.contains_key(&host.name));
         let found = join_all(earlier.map(|host| host.image(alias.as_str()))).await;
         if !found.iter().any(|found| matches!(found, Ok(Some(_)))) {
             return Ok(ImageName::parse(id));
         }
     }
-    let tags = hosts.map(|host| async move {
-        let there = arrived.get(&host.name).map_or(id, String::as_str);
-        unless_missing(host.tag(there, alias).await)
-    });
-    try_join_all(tags).await?;
+    add(engines, alias, id, arrived).await?;
     Ok(alias.clone())
 }
 
-/// Adds the aliases that hosts have for the current images of the operator's engine. Makes no call
-/// while all ids are the same.
+/// Adds an alias on all hosts that have the image: under their id in `arrived`, or else under `id`.
+pub(crate) async fn add(
+    engines: &Engines,
+    alias: &ImageName,
+    id: &str,
+    arrived: &BTreeMap<String, String>,
+) -> Result<(), EngineError> {
+    let tags = engines.hosts.values().map(|host| async move {
+        let there = arrived.get(&host.name).map_or(id, String::as_str);
+        unless_missing(host.tag(there, alias).await)
+    });
+    try_join_all(tags).await.map(drop)
+}
+
+/// Adds the aliases of the current images of the operator's engine: those that hosts have, and those
+/// that a host will need. Makes no call while all hosts have the images under the same ids.
 pub(crate) async fn observe(
     engines: &Engines,
     project: &Project,
@@ -54,20 +81,41 @@ pub(crate) async fn observe(
     let Some(builder) = builder.filter(|_| engines.manager.is_some()) else {
         return Ok(());
     };
-    let candidates = project.services.values().filter_map(|service| {
+    // Each alias with its image, and whether a service needs it.
+    let mut candidates: BTreeMap<ImageName, (ImageName, bool)> = BTreeMap::new();
+    for service in project.services.values() {
         let image = images::name(project, service);
-        let id = images::local_image_id(observed, Some(&builder.name), service, &image)?;
-        let mut on_hosts = observed.images.values().filter_map(|found| found.get(&image));
+        let Some(id) = images::local_image_id(observed, Some(&builder.name), service, &image) else {
+            continue;
+        };
         let alias = own_names::of_builds(&project.name, &image, &[&id]);
-        on_hosts.any(|found| found.id != id).then_some((alias, image))
-    });
-    let candidates: BTreeMap<ImageName, ImageName> = candidates.collect();
+        let running = (observed.services.iter()).find(|own| own.labels.get(labels::SERVICE) == Some(&service.name));
+        let is_needed = match running.zip(running.and_then(images::image_of)) {
+            Some((running, runs)) if runs.is_id() && runs.as_str() == id => {
+                // A host with the other store has joined the pool.
+                let fits = |node: &&ObservedNode| node.ready && node.active && placement::may_run_on(running, node);
+                let hosts = observed
+                    .nodes()
+                    .iter()
+                    .filter(fits)
+                    .map(|node| node.host_name().to_owned());
+                let lacking = images::hosts_without_image(observed, &image, &id, hosts);
+                has_other_store(builder, lacking.iter().filter_map(|host| engines.hosts.get(host))).await?
+            }
+            Some((_, runs)) => runs == alias,
+            None => false,
+        };
+        let mut on_hosts = observed.images.values().filter_map(|found| found.get(&image));
+        if is_needed || on_hosts.any(|found| found.id != id) {
+            candidates.entry(alias).or_insert((image, false)).1 |= is_needed;
+        }
+    }
     let aliases: Vec<ImageName> = candidates.keys().cloned().collect();
     let hosts = engines.hosts.values();
     let hosts: Vec<&Engine> = hosts.filter(|host| observed.images.contains_key(&host.name)).collect();
     let listed = try_join_all(hosts.iter().map(|host| host.images(&aliases))).await?;
-    for (alias, image) in candidates {
-        if listed.iter().any(|found| found.contains_key(&alias)) {
+    for (alias, (image, is_needed)) in candidates {
+        if is_needed || listed.iter().any(|found| found.contains_key(&alias)) {
             let properties = builder.image_properties(&image).await?;
             let exact = Some(alias);
             observed.builds.insert(image, ObservedBuild { exact, properties });

@@ -26,6 +26,11 @@ pub(crate) async fn provide(
     {
         Box::pin(send_builds(context, image, builds, exact, hosts)).await?;
     } else if on_pool && is_only_on_hosts(context, image).await? {
+        if image.is_id()
+            && let Some(source) = host_with(&context.engines, image).await
+        {
+            return Box::pin(images::send(context, source, image, image.as_str(), hosts)).await;
+        }
         let copying = Box::pin(copy_among_hosts(&context.engines, image, hosts));
         let copied = context.interrupt.run_until_cancelled(copying).await;
         let copied = copied.ok_or(StepError::Interrupted)?;
@@ -48,6 +53,12 @@ async fn is_only_on_hosts(context: &StepContext, image: &ImageName) -> Result<bo
         Some(here) if image.is_id() => here.image(image.as_str()).await?.is_none(),
         _ => image.is_id() || own_names::is_own(image.as_str()),
     })
+}
+
+async fn host_with<'a>(engines: &'a Engines, image: &ImageName) -> Option<&'a Engine> {
+    let found = join_all(engines.hosts.values().map(|host| host.image(image.as_str()))).await;
+    let mut hosts = engines.hosts.values().zip(found);
+    hosts.find_map(|(host, found)| found.ok()?.map(|_| host))
 }
 
 /// Sends each host the build for its platform.

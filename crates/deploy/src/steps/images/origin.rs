@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 use crate::operator::Operator;
 use crate::state::json_file;
 use hoist_compose::Project;
+use hoist_compose::model::{PullPolicy, Service};
 use hoist_engine::observation::ObservedImage;
-use hoist_engine::{Engine, ImageName, Logins, Observation};
+use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins, Observation, labels};
 use hoist_plan::resources::images;
 
 /// What a registry has answered for one name of an image.
@@ -24,16 +25,55 @@ struct Answer {
     in_registry: bool,
 }
 
-/// Returns whether no registry has this image of the operator's engine. Returns false if the
-/// registry gives no clear answer, so that its outage does not change the image of a service.
-pub(crate) async fn is_local(operator: &Operator, builder: &Engine, image: &ImageName, found: &ObservedImage) -> bool {
-    is_in_no_registry(&operator.state, &operator.credentials, builder, image, found).await
+/// Returns whether no registry has this image of the operator's engine.
+///
+/// Without a clear answer of the registry, the image counts as local unless something shows that it
+/// was pulled, so that an outage does not change the image of a service. With `pull_policy: never`,
+/// the registry is not asked, and only a service that runs the registry's image keeps that.
+pub(crate) async fn is_local(
+    operator: &Operator,
+    project: &Project,
+    engines: &Engines,
+    builder: &Engine,
+    image: &ImageName,
+    found: &ObservedImage,
+) -> bool {
+    let Some(digest) = &found.digest else { return true };
+    if !digest.ends_with(&found.id) || image.is_id() || image.has_digest() {
+        return false;
+    }
+    let never_pulls =
+        |service: &Service| service.pull_policy == Some(PullPolicy::Never) && images::name(project, service) == *image;
+    if !project.services.values().any(never_pulls) {
+        if let Some(in_registry) = ask_registry(&operator.state, &operator.credentials, builder, image, found).await {
+            return !in_registry;
+        }
+        if builder.has_pulled(image).await.unwrap_or(true) {
+            return false;
+        }
+    }
+    !runs_by_digest(project, engines, image).await.unwrap_or(true)
+}
+
+/// Returns whether a Swarm service of the project has this image from its registry.
+async fn runs_by_digest(project: &Project, engines: &Engines, image: &ImageName) -> Result<bool, EngineError> {
+    let Some(manager) = &engines.manager else {
+        return Ok(false);
+    };
+    let services = manager
+        .services(&[&format!("{}={}", labels::PROJECT, project.name)])
+        .await?;
+    let mut references = services
+        .iter()
+        .filter_map(|own| images::running_reference(Some(own), image));
+    Ok(references.any(|reference| reference.has_digest()))
 }
 
 /// Removes the digests of the operator's images that no registry has.
 pub(crate) async fn observe(
     operator: &Operator,
     project: &Project,
+    engines: &Engines,
     builder: Option<&Engine>,
     observed: &mut Observation,
 ) {
@@ -47,35 +87,32 @@ pub(crate) async fn observe(
     let names: Vec<ImageName> = without_build.map(|service| images::name(project, service)).collect();
     let used = of_builder.iter_mut().filter(|(image, _)| names.contains(image));
     join_all(used.map(|(image, found)| async move {
-        if is_local(operator, builder, image, found).await {
+        if is_local(operator, project, engines, builder, image, found).await {
             found.digest = None;
         }
     }))
     .await;
 }
 
-async fn is_in_no_registry(
+/// Returns whether the registry has an image; `None` if it gives no clear answer.
+async fn ask_registry(
     state: &Path,
     logins: &Logins,
     builder: &Engine,
     image: &ImageName,
     found: &ObservedImage,
-) -> bool {
-    let Some(digest) = &found.digest else { return true };
-    if !digest.ends_with(&found.id) || image.is_id() || image.has_digest() {
-        return false;
-    }
+) -> Option<bool> {
     let path = state.join("image-origins.json");
     let read = || json_file::read::<BTreeMap<String, Answer>>(&path).unwrap_or_default();
     if let Some(answer) = read().get(image.as_str()).filter(|answer| answer.id == found.id) {
-        return !answer.in_registry;
+        return Some(answer.in_registry);
     }
     let credentials = logins.for_image(image).await;
     let in_registry = match builder.registry_has(&image.with_digest(&found.id), &credentials).await {
         Ok(in_registry) => in_registry,
         Err(error) => {
-            tracing::debug!(%image, %error, "assuming that the image came from its registry");
-            return false;
+            tracing::debug!(%image, %error, "the registry does not say whether it has the image");
+            return None;
         }
     };
     let (mut answers, id) = (read(), found.id.clone());
@@ -83,7 +120,7 @@ async fn is_in_no_registry(
     if let Err(error) = json_file::write(&path, &answers) {
         tracing::debug!(%error, "the next command asks the registry again");
     }
-    !in_registry
+    Some(in_registry)
 }
 
 #[cfg(test)]
@@ -92,45 +129,37 @@ mod tests {
 
     use super::*;
 
-    /// Returns whether the image counts as local, and the number of calls, in two commands.
-    async fn judged(name: &str, digest: Option<char>, refusal: Option<u16>) -> [(bool, usize); 2] {
+    /// Returns the answer and the number of calls, in two commands.
+    async fn asked(refusal: Option<u16>) -> [(Option<bool>, usize); 2] {
         let simulation = Simulation::one_engine("desk").await;
         if let Some(status) = refusal {
             let message = "refused".to_owned();
             let answer = Err(Refusal { status, message });
             simulation.change(|state| state.answer_instead("desk", "GET /distribution/*/json", usize::MAX, answer));
         }
-        let id = |digit: char| format!("sha256:{}", digit.to_string().repeat(64));
-        let found = ObservedImage {
-            id: id('1'),
-            digest: digest.map(|digit| format!("{name}@{}", id(digit))),
-        };
+        let id = format!("sha256:{}", "1".repeat(64));
+        let digest = Some(format!("app@{id}"));
+        let found = ObservedImage { id, digest };
         let state = tempfile::tempdir().unwrap();
         let logins = Logins::new(state.path().join("config.json"), None, |problem| panic!("{problem}"));
-        let (engine, image) = (&simulation.engines().hosts["desk"], ImageName::parse(name));
+        let (engine, image) = (&simulation.engines().hosts["desk"], ImageName::parse("app"));
         let command = async || {
-            let is_local = is_in_no_registry(state.path(), &logins, engine, &image, &found).await;
-            (is_local, simulation.take_calls().len())
+            let in_registry = ask_registry(state.path(), &logins, engine, &image, &found).await;
+            (in_registry, simulation.take_calls().len())
         };
         [command().await, command().await]
     }
 
     #[tokio::test]
-    async fn classic_image_store_needs_no_registry() {
-        assert_eq!(judged("app", None, None).await, [(true, 0); 2]);
-        assert_eq!(judged("app", Some('2'), None).await, [(false, 0); 2]);
+    async fn registry_is_asked_once() {
+        assert_eq!(asked(None).await, [(Some(true), 1), (Some(true), 0)]);
+        assert_eq!(asked(Some(404)).await, [(Some(false), 1), (Some(false), 0)]);
+        assert_eq!(asked(Some(403)).await, [(Some(false), 1), (Some(false), 0)]);
     }
 
     #[tokio::test]
-    async fn registry_is_asked_once_if_the_digest_is_the_id() {
-        assert_eq!(judged("app", Some('1'), None).await, [(false, 1), (false, 0)]);
-        assert_eq!(judged("app", Some('1'), Some(404)).await, [(true, 1), (true, 0)]);
-        assert_eq!(judged("app", Some('1'), Some(403)).await, [(true, 1), (true, 0)]);
-    }
-
-    #[tokio::test]
-    async fn outage_of_a_registry_makes_no_image_local() {
-        let [first, second] = judged("app", Some('1'), Some(500)).await;
-        assert!(!first.0 && !second.0 && second.1 > 0);
+    async fn outage_of_a_registry_is_not_remembered() {
+        let [first, second] = asked(Some(500)).await;
+        assert!(first.0.is_none() && second.0.is_none() && second.1 > 0);
     }
 }

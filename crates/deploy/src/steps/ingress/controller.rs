@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::automatic::failed;
-use super::{bring_up_service, claimed, image};
+use super::{bring_up_service, claimed};
 use crate::controller_program::Program;
 use crate::error::StepError;
 use crate::event::Event;
 use crate::state::format;
 use crate::step_context::StepContext;
+use crate::steps::images::{keepers, of_system};
 use crate::steps::remove_resource::remove_when_unused;
 use crate::steps::services;
 use hoist_engine::error::unless_missing;
@@ -31,6 +32,7 @@ pub(crate) async fn settle(context: &StepContext, leaving: &BTreeSet<String>) ->
     if let Some(planned) = prepare(context, &claims, &all, &nodes, leaving).await? {
         bring_up(context, planned, &ObservedIngress::among(all, Vec::new()), &nodes).await?;
     }
+    keepers::settle(context).await?;
     manager.remove_old_runs().await?;
     if manager
         .secrets(&[labels::NOTIFY])
@@ -111,18 +113,18 @@ async fn start(
     let (context, running) = (&own_context(context), found.controller.as_ref());
     let placement = &mut planned.spec.task_template.get_or_insert_default().placement;
     let image = match (&planned.exact_image, Program::find(nodes)) {
-        (Some(named), _) => image::pinned(context, named, NAME, None).await?,
+        (Some(named), _) => of_system::pinned(context, named, NAME, None).await?,
         (None, Ok(program)) => {
             let constraints = placement.get_or_insert_default().constraints.get_or_insert_default();
             constraints.push(format!("node.platform.arch=={}", program.machine));
             let id = context.unless_interrupted(import(context, &program, nodes)).await??;
-            image::pinned(context, &planned.image, NAME, Some(id)).await?
+            of_system::pinned(context, &planned.image, NAME, Some(id)).await?
         }
         // An operator without the program keeps the one that runs.
         (None, Err(error)) => {
             *placement = running.and_then(|own| own.spec.task_template.as_ref()?.placement.clone());
             let current = running.and_then(image_of).ok_or(error)?;
-            image::pinned(context, &planned.image, NAME, Some(current)).await?
+            of_system::pinned(context, &planned.image, NAME, Some(current)).await?
         }
     };
     bring_up_service(context, &planned, running, image).await

@@ -5,16 +5,15 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use hoist_plan::resources::images::is_in_no_registry;
 use hoist_plan::resources::platforms;
 
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
 use crate::step_context::StepContext;
-use crate::steps::images::{self, origin};
+use crate::steps::images::of_system::{exists, send};
 use hoist_compose::model::Build;
 use hoist_engine::error::cause_chain;
-use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, ImageName};
 use hoist_plan::digest;
 use hoist_plan::ingress::NAME;
@@ -33,15 +32,22 @@ pub(in crate::steps) async fn provide(
     refresh: bool,
 ) -> Result<ImageName, StepError> {
     let work = async {
+        // An image that is gone everywhere is replaced.
+        let current = match current {
+            Some(copied) if is_in_no_registry(&copied) && !exists(context, &copied).await? => None,
+            other => other,
+        };
         let reference = match current {
             Some(reference) if !refresh => reference,
             // Debian's package is older, so it never replaces the official image.
-            Some(reference) if !reference.is_id() => official(context).await?.map_err(|reason| missing(&reason))?,
+            Some(reference) if !is_in_no_registry(&reference) => {
+                official(context).await?.map_err(|reason| missing(&reason))?
+            }
             _ => choose(context, refresh).await?,
         };
         // Hosts pull an image with a registry digest themselves.
-        if reference.is_id() {
-            send(context, reference.as_str()).await?;
+        if is_in_no_registry(&reference) {
+            return send(context, &reference, NAME).await;
         }
         Ok(reference)
     };
@@ -141,77 +147,4 @@ async fn build(context: &StepContext, builder: &Engine, name: &str, refresh: boo
     let id = builder.build(name, &build, &credentials, line).await?;
     report_progress(ImageProgress::Built);
     Ok(builder.image(name).await?.map_or(id, |built| built.id))
-}
-
-/// Streams an image that no registry has to the hosts that lack it. The source is the operator's
-/// engine or a host that has the image.
-pub(in crate::steps) async fn send(context: &StepContext, id: &str) -> Result<(), StepError> {
-    let hosts: Vec<&Engine> = context.engines.hosts.values().collect();
-    let found = join_all(hosts.iter().map(|host| host.image(id))).await;
-    let mut hosts_without_image = Vec::new();
-    let mut source = None;
-    for (host, found) in hosts.into_iter().zip(found) {
-        match found? {
-            Some(_) => source = source.or(Some(host)),
-            None => hosts_without_image.push(host.clone()),
-        }
-    }
-    if hosts_without_image.is_empty() {
-        return Ok(());
-    }
-    let here = context.local_engine().await;
-    if let Some(here) = &here
-        && here.image(id).await?.is_some()
-    {
-        source = Some(here);
-    }
-    let source = source.ok_or_else(|| missing("neither this machine nor a host has the image that is in use"))?;
-    // Send the image under its name, so that people recognize it on the hosts.
-    let tags = source.inspect_image(id).await?.repo_tags.unwrap_or_default();
-    let own = tags.iter().find(|tag| tag.starts_with(&format!("{NAME}:")));
-    let name = own.or(tags.first()).map_or(id, String::as_str);
-    let report_progress = |progress| {
-        context.events.emit(Event::Image {
-            image: name.to_owned(),
-            progress,
-        });
-    };
-    let (image, options) = (ImageName::parse(name), context.transfer_options());
-    let sent = transfer_with(source, &hosts_without_image, &image, &options, |host, bytes| {
-        let host = host.to_owned();
-        report_progress(ImageProgress::Sending { host, bytes });
-    })
-    .await?;
-    context.check_interrupt()?;
-    for (host, outcome) in sent {
-        outcome?;
-        report_progress(ImageProgress::Provided { host });
-    }
-    Ok(())
-}
-
-/// Returns the exact image of a system service. As for services, an image of this machine that
-/// came from no registry is sent to the hosts.
-pub(in crate::steps) async fn pinned(
-    context: &StepContext,
-    name: &ImageName,
-    service: &str,
-    mut current: Option<ImageName>,
-) -> Result<ImageName, StepError> {
-    if let (None, Some(builder)) = (&current, &context.builder)
-        && let Some(found) = builder.image(name.as_str()).await?
-        && origin::is_local(&context.operator, builder, name, &found).await
-    {
-        current = Some(ImageName::parse(&found.id));
-    }
-    match current {
-        Some(id) if id.is_id() => send(context, id.as_str()).await.map(|()| id),
-        Some(pinned) => Ok(pinned),
-        None => {
-            let credentials = context.credentials.for_image(name).await;
-            let digest = context.manager()?.registry_digest(name, &credentials).await;
-            let digest = digest.map_err(|error| images::missing(name, service, &error))?;
-            Ok(name.with_digest(&digest))
-        }
-    }
 }

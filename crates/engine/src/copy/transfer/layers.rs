@@ -4,12 +4,14 @@
 //! number of layers from the bottom. The Engine API does not list layers; the images reveal them.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use bollard::query_parameters::ListImagesOptions;
 use futures_util::future::join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::Transfer;
+use crate::api::services::is_empty;
 use crate::error::EngineError;
 use crate::models;
 use crate::transport::connection::Engine;
@@ -49,7 +51,7 @@ impl Transfer<'_> {
             Err(error) => Err(error),
         };
         if let Some(named) = found(&self.image.reference()).await?
-            && same_image(&named, &self.original)
+            && self.is_same(target, &named).await?
         {
             return Ok(named.id);
         }
@@ -61,6 +63,27 @@ impl Transfer<'_> {
             target.tag(id, self.image).await?;
         }
         Ok(unnamed.id)
+    }
+
+    async fn is_same(&self, target: &Engine, found: &models::ImageInspect) -> Result<bool, EngineError> {
+        if found.id == self.original.id {
+            return Ok(true);
+        }
+        let (mut one, mut other) = (content(found), content(&self.original));
+        let has_interval = |content: &Value| content.pointer("/Config/Healthcheck/StartInterval").is_some();
+        if has_interval(&one) != has_interval(&other) {
+            // Engines before 25 keep this field of an image, but do not report it.
+            let (source, target) = tokio::try_join!(self.from.version(), target.version())?;
+            if !source.supports_api(1, 44) || !target.supports_api(1, 44) {
+                for content in [&mut one, &mut other] {
+                    let check = content
+                        .pointer_mut("/Config/Healthcheck")
+                        .and_then(Value::as_object_mut);
+                    check.and_then(|check| check.remove("StartInterval"));
+                }
+            }
+        }
+        Ok(found.root_fs.is_some() && one == other)
     }
 
     /// Returns the layers that need not be sent to `target`. If it cannot tell, these are none.
@@ -130,7 +153,7 @@ impl Transfer<'_> {
 
 impl Engine {
     /// Returns whether the engine keeps its images in containerd instead of its own store.
-    pub(super) async fn uses_containerd_store(&self) -> Result<bool, EngineError> {
+    pub async fn uses_containerd_store(&self) -> Result<bool, EngineError> {
         let status = self.info().await?.driver_status.unwrap_or_default();
         let mut words = status.iter().flatten();
         Ok(words.any(|word| word.starts_with("io.containerd.snapshotter")))
@@ -163,16 +186,80 @@ fn bytes(size: i64) -> u64 {
     u64::try_from(size).unwrap_or(0)
 }
 
-fn same_image(one: &models::ImageInspect, other: &models::ImageInspect) -> bool {
-    one.id == other.id
-        || (one.root_fs.is_some() && of(one) == of(other) && one.config == other.config && one.created == other.created)
+/// Returns what an image is in any store, in a form that does not depend on the engine's version.
+fn content(image: &models::ImageInspect) -> Value {
+    // Engines before 25 report Go's zero time for an image without one.
+    let created = image.created.as_ref().filter(|time| !time.starts_with("0001-"));
+    let created = created.and_then(|time| time.parse::<jiff::Timestamp>().ok());
+    let mut config = json!(image.config);
+    // The keys of these two are their content, and their values are always empty.
+    let sets = ["ExposedPorts", "Volumes"].map(|name| {
+        let set = config.get_mut(name).map(Value::take);
+        BTreeSet::from_iter(
+            set.iter()
+                .filter_map(Value::as_object)
+                .flat_map(|set| set.keys().cloned()),
+        )
+    });
+    let labels = config.get_mut("Labels").map(Value::take);
+    let labels = labels
+        .and_then(|labels| labels.as_object().cloned())
+        .unwrap_or_default();
+    json!({
+        "Layers": of(image), "Created": created.map(|time| time.to_string()), "Platform": [&image.os, &image.architecture],
+        "Sets": sets, "Labels": labels, "Config": without_empty_fields(config),
+    })
+}
+
+fn without_empty_fields(value: Value) -> Value {
+    let fields = match value {
+        Value::Object(fields) => fields,
+        Value::Null => serde_json::Map::new(),
+        other => return other,
+    };
+    let filled = fields.into_iter().filter(|(_, value)| !is_empty(value));
+    Value::Object(
+        filled
+            .map(|(name, value)| (name, without_empty_fields(value)))
+            .collect(),
+    )
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+
+    fn image(created: &str, config: Value) -> Value {
+        let report = json!({"Created": created, "Config": config, "RootFS": {"Type": "layers", "Layers": ["a"]}});
+        content(&serde_json::from_value(report).unwrap())
+    }
+
+    #[test]
+    fn missing_field_of_an_image_equals_an_empty_one() {
+        let ports = json!({"80/tcp": {}, "81/tcp": {}, "82/tcp": {}, "83/tcp": {}});
+        let of_engine_20 = json!({
+            "User": "", "Env": [], "Cmd": ["sh"], "Volumes": null, "WorkingDir": "", "Entrypoint": null,
+            "OnBuild": null, "Labels": {}, "ExposedPorts": ports, "Healthcheck": {"Test": ["NONE"], "Retries": 0},
+        });
+        let of_engine_29 = json!({"Cmd": ["sh"], "ExposedPorts": ports, "Healthcheck": {"Test": ["NONE"]}});
+        assert_eq!(
+            image("2026-01-01T13:00:00+01:00", of_engine_20),
+            image("2026-01-01T12:00:00Z", of_engine_29)
+        );
+        assert_eq!(image("0001-01-01T00:00:00Z", json!({})), image("", Value::Null));
+    }
+
+    #[test]
+    fn images_differ_in_names_that_have_no_value() {
+        for config in [
+            json!({"Labels": {"beta": ""}}),
+            json!({"Volumes": {"/data": {}}}),
+            json!({"ExposedPorts": {"80/tcp": {}}}),
+            json!({"Entrypoint": [""]}),
+        ] {
+            assert_ne!(image("", config), image("", json!({})));
+        }
+    }
 
     #[test]
     fn shared_size_ends_at_the_first_step_that_differs() {

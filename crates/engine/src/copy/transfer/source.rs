@@ -85,9 +85,12 @@ impl Transfer<'_> {
 
 /// Runs `reader` on a thread of its own and feeds it an export until it returns.
 async fn consume<T: Send + 'static>(
-    mut export: Export,
+    export: Export,
     reader: impl FnOnce(ChunkReader) -> io::Result<T> + Send + 'static,
 ) -> Result<T, String> {
+    // The thread starts with the first chunk, because virtual time stands still while it waits.
+    let mut export = std::pin::pin!(export.peekable());
+    export.as_mut().peek().await;
     let (feed, queue) = mpsc::channel(QUEUE);
     let rest = Bytes::new();
     let reading = tokio::task::spawn_blocking(move || reader(ChunkReader { queue, rest }));

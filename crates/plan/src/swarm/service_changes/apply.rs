@@ -3,8 +3,8 @@
 use super::placed::PlacedService;
 use crate::plan_builder::{PlanBuilder, readiness};
 use crate::preflight::engine_versions;
-use crate::resources::images;
 use crate::resources::objects::Objects;
+use crate::resources::{images, kept_images, own_names};
 use crate::swarm::replicas;
 use crate::swarm::service_spec::{self, ServiceInputs, Specification};
 use crate::{
@@ -52,9 +52,18 @@ pub(super) fn apply(builder: &mut PlanBuilder<'_>, placed: &PlacedService<'_>, o
     }
     let change = placed.change(&planned, differences);
     let change = change.or_else(|| unfinished_update(builder, placed.running?)).or(again);
-    match exact {
-        Some(exact) => placed.provide_exact(builder, exact),
-        None => provide_image(builder, service, image_id.as_deref(), &placed.fitting, change.is_some()),
+    // The image of a scheduled job may be on other hosts, although this machine does not have it.
+    let lost = placed
+        .running
+        .and_then(|running| kept_images::missing(situation.observed, running));
+    let lost = lost.filter(|(kept, _)| image_id.is_none() && planned.exact_image.as_ref() == Some(kept));
+    match (exact, lost) {
+        (Some(exact), _) => placed.provide_exact(builder, exact),
+        (None, Some((kept, hosts))) if !builds(builder, &image) => {
+            let hosts = hosts.into_iter().map(str::to_owned).collect();
+            builder.provide_image(service, kept, hosts, "from another host");
+        }
+        (None, _) => provide_image(builder, service, image_id.as_deref(), &placed.fitting, change.is_some()),
     }
     placed.provide_paths(builder, change.is_some());
     placed.push(builder, planned, change);
@@ -122,6 +131,11 @@ fn differences(
     found
 }
 
+fn builds(builder: &PlanBuilder<'_>, image: &ImageName) -> bool {
+    let builds = |step: &Step| matches!(&step.action, Action::BuildImage { image: built, .. } if built == image);
+    builder.steps().any(builds)
+}
+
 /// Provides the service's image.
 ///
 /// An image built on the operator's engine must be on every host that fits, because a replica may
@@ -135,8 +149,7 @@ fn provide_image(
     changing: bool,
 ) {
     let image = images::name(builder.project(), service);
-    let builds = |step: &Step| matches!(&step.action, Action::BuildImage { image: built, .. } if *built == image);
-    let built_by_this_plan = builder.steps().any(builds);
+    let built_by_this_plan = builds(builder, &image);
     let hosts = fitting.iter().map(|node| node.host_name().to_owned());
     let hosts: Vec<String> = match local_image_id {
         Some(id) if !built_by_this_plan => images::hosts_without_image(builder.observed(), &image, id, hosts),
@@ -146,7 +159,15 @@ fn provide_image(
     if hosts.is_empty() && (!changing || local_image_id.is_some()) {
         return;
     }
-    let reason = if builder.observed().builds.contains_key(&image) {
+    // An image of this machine is among the builds too if it has an alias.
+    let here = images::at_builder(builder.observed(), builder.situation().builder, &image);
+    let alias = here.map(|found| own_names::of_builds(&builder.project().name, &image, &[&found.id]));
+    let reason = if builder
+        .observed()
+        .builds
+        .get(&image)
+        .is_some_and(|build| alias.is_none() || build.exact != alias)
+    {
         "from its builder"
     } else if local_image_id.is_some() || built_by_this_plan {
         "from this machine"
