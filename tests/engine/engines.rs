@@ -32,17 +32,27 @@ pub struct Daemon {
 
 impl Daemon {
     pub async fn start(name: &str) -> Daemon {
-        Daemon::after(None, name).await
+        Daemon::after(None, name, &[]).await
+    }
+
+    /// Starts an engine with one of the two image stores. Engines before 27 lack this option.
+    pub async fn with_store(name: &str, is_containerd: bool) -> Daemon {
+        Daemon::after(
+            None,
+            name,
+            &["--feature", &format!("containerd-snapshotter={is_containerd}")],
+        )
+        .await
     }
 
     /// Starts an engine whose data must fit into a file system of this size.
     pub async fn with_disk(name: &str, mebibytes: u32) -> Daemon {
         let mount = format!("mkdir \"$2\" && mount -t tmpfs -o size={mebibytes}m none \"$2\"");
-        Daemon::after(Some(&mount), name).await
+        Daemon::after(Some(&mount), name, &[]).await
     }
 
     /// Starts the engine after an optional `mount` command, in which `$2` is its data folder.
-    async fn after(mount: Option<&str>, name: &str) -> Daemon {
+    async fn after(mount: Option<&str>, name: &str, options: &[&str]) -> Daemon {
         let folder = tempfile::Builder::new().prefix("hoist-engine-test-").tempdir().unwrap();
         let at = |name: &str| folder.path().join(name).display().to_string();
         let log = std::fs::File::create(folder.path().join("log")).unwrap();
@@ -79,6 +89,7 @@ impl Daemon {
                 "--containerd-plugins-namespace",
                 &format!("{name}-plugins"),
             ])
+            .args(options)
             .stdout(Stdio::null())
             .stderr(log);
         let process = command.spawn().expect("these tests need unshare and dockerd");

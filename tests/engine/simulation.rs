@@ -3,6 +3,7 @@
 //! what takes time.
 
 mod calls;
+mod images;
 mod real_cluster;
 mod scenarios;
 mod settings;
@@ -51,6 +52,30 @@ const VARYING: [&str; 3] = [
     ".Network.Spec.Labels",
 ];
 
+/// What engine 29 reports and the simulation does not. Hoist reads none of it.
+const NOT_SIMULATED_OF_29: [&str; 8] = [
+    // These depend on the machine, and on the archive that the image came from.
+    ".HostConfig.MaskedPaths",
+    ".ImageManifestDescriptor.mediaType",
+    ".ImageManifestDescriptor.size",
+    ".ImageManifestDescriptor.annotations",
+    // The number of free addresses of a network.
+    ".answer.Status: {\"IPAM\"",
+    // A rename adds names on a network without DNS, and a failed start drops that network.
+    "renamed/json.answer.NetworkSettings.Networks.bridge.DNSNames",
+    "rival/json.answer.NetworkSettings.Networks.bridge:",
+    // The message has the id of an endpoint.
+    "has active endpoints (name:\\\"sim-check-web\\\" id:",
+];
+
+/// Returns whether a difference is an address that engines since 28 choose at random.
+fn is_random_address(difference: &str) -> bool {
+    difference.ends_with("simulated: \"ADDRESS\"")
+        && [".MacAddress: \"", ": \"fd"]
+            .iter()
+            .any(|real| difference.contains(real))
+}
+
 /// Removes ports that are published for IPv6, which some machines lack.
 fn without_ipv6(value: &mut Value) {
     match value {
@@ -61,24 +86,40 @@ fn without_ipv6(value: &mut Value) {
                     .any(|field| item.get(*field) == Some(&json!("::")))
             });
             items.iter_mut().for_each(without_ipv6);
+            if items.iter().all(|item| item.get("PrivatePort").is_some()) {
+                items.sort_by_key(|port| port["PrivatePort"].as_u64());
+            }
         }
-        Value::Object(fields) => fields.values_mut().for_each(without_ipv6),
+        Value::Object(fields) => {
+            // Engine 29 gives a port that is not published an empty address.
+            fields.retain(|name, value| name != "IP" || value != "");
+            fields.values_mut().for_each(without_ipv6);
+        }
         _ => {}
     }
 }
 
-/// Fails if the engines answer a call differently. The rules of the simulation were written with
-/// API 1.41, so a later version may show more differences.
+/// Fails if the engines answer a call differently. The simulation follows engines 20.10 and 29,
+/// so a version between them may show differences.
 fn assert_equal_answers(text: &str, real: &Path, simulated: &Path) {
     let calls = calls(text);
     let version = send(real, "GET", "/version", "").1["ApiVersion"].take();
-    let (mut real, mut simulated) = (answers(real, &calls), answers(simulated, &calls));
+    let root = send(real, "GET", "/info", "").1["DockerRootDir"].take();
+    let in_usual_folder = json!(answers(real, &calls))
+        .to_string()
+        .replace(root.as_str().unwrap(), "/var/lib/docker");
+    let mut real: Vec<Value> = serde_json::from_str(&in_usual_folder).unwrap();
+    let mut simulated = answers(simulated, &calls);
     real.iter_mut().chain(&mut simulated).for_each(without_ipv6);
     let mut found = Vec::new();
     for (call, (real, simulated)) in calls.iter().zip(real.iter().zip(&simulated)) {
         differences(&format!("{} {}", call.method, call.path), real, simulated, &mut found);
     }
     found.retain(|difference| !VARYING.iter().any(|place| difference.contains(place)));
+    if version.as_str() >= Some("1.52") {
+        let is_known = |difference: &str| NOT_SIMULATED_OF_29.iter().any(|place| difference.contains(place));
+        found.retain(|difference| !is_known(difference) && !is_random_address(difference));
+    }
     let (number, found) = (found.len(), found.join("\n"));
     assert!(number == 0, "{number} differences from API {version}:\n{found}");
 }
@@ -94,6 +135,12 @@ async fn simulate(real: &Path, image: &str, is_cluster: bool) -> Simulation {
         false => Simulation::one_engine(&host).await,
     };
     simulation.set_api_version(&host, &text(&read("/version")["ApiVersion"]));
+    if read("/info")["DriverStatus"]
+        .to_string()
+        .contains("io.containerd.snapshotter")
+    {
+        simulation.change(|state| state.use_containerd_store(&host));
+    }
     simulation.push_image(image, read(&format!("/images/{image}/json"))["Config"].clone());
     let (repository, tag) = image.split_once(':').unwrap();
     let target = format!("/images/create?fromImage={repository}&tag={tag}");

@@ -120,17 +120,20 @@ async fn equal_deployments_have_equal_objects() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn older_engine_leaves_no_difference() {
-    let (engine, cluster) = (
+async fn old_and_new_engines_leave_no_difference() {
+    let shop = SHOP.replace("x-runtime: container", "labels: {old: 'true'}");
+    for simulation in [
         Simulation::one_engine("lab-1").await,
         Simulation::cluster(&["lab-1"]).await,
-    );
-    let shop = SHOP.replace("x-runtime: container", "labels: {old: 'true'}");
-    for simulation in [engine, cluster] {
+    ] {
         simulation.set_api_version("lab-1", "1.41");
         up(&simulation, &shop).await.unwrap();
-        let second = plan(&simulation, &shop).await;
-        assert!(second.is_empty(), "{second:#?}");
+        // The engine is upgraded.
+        for version in ["1.41", "1.55"] {
+            simulation.set_api_version("lab-1", version);
+            let next = plan(&simulation, &shop).await;
+            assert!(next.is_empty(), "{version}: {next:#?}");
+        }
     }
 }
 

@@ -6,7 +6,8 @@
 //!
 //! The files `schema/*.types` declare the structures. A line without indentation begins a type.
 //! Each other line is a field: its name, its type, `?` if it is left out while empty, and the
-//! version of the Engine API that introduced it (`1.44`) or removed it (`until:1.42`). `+ NAME`
+//! version of the Engine API that introduced it (`1.44`), removed it (`until:1.42`), or began to leave
+//! it out while empty (`?1.52`). `+ NAME`
 //! includes the fields of another type. These are the field types:
 //!
 //! | type | content |
@@ -31,6 +32,7 @@ use crate::version::ApiVersion;
 static TYPES: LazyLock<HashMap<&'static str, Vec<Field>>> = LazyLock::new(|| {
     read(&[
         include_str!("schema/container.types"),
+        include_str!("schema/image.types"),
         include_str!("schema/network.types"),
         include_str!("schema/cluster.types"),
     ])
@@ -40,7 +42,7 @@ static TYPES: LazyLock<HashMap<&'static str, Vec<Field>>> = LazyLock::new(|| {
 struct Field {
     name: &'static str,
     field_type: FieldType,
-    omitted_if_empty: bool,
+    omitted_if_empty_since: ApiVersion,
     since: ApiVersion,
     until: ApiVersion,
 }
@@ -133,7 +135,7 @@ fn fill_type(name: &'static str, given: Map<String, Value>, version: ApiVersion)
             continue;
         }
         let value = fill(&field.field_type, value, version, field.name)?;
-        if !(field.omitted_if_empty && is_empty(&field.field_type, &value)) {
+        if !(version >= field.omitted_if_empty_since && is_empty(&field.field_type, &value)) {
             filled.insert(field.name.to_owned(), value);
         }
     }
@@ -212,19 +214,20 @@ fn field(line: &'static str) -> Field {
     let mut field = Field {
         name,
         field_type: field_type_of(field_type),
-        omitted_if_empty: false,
+        omitted_if_empty_since: ApiVersion::NEVER,
         since: ApiVersion::OLDEST,
         until: ApiVersion::NEVER,
     };
     for word in words {
-        match word.strip_prefix("until:") {
-            Some(version) => field.until = version.parse().unwrap_or(ApiVersion::NEVER),
-            None if word == "?" => field.omitted_if_empty = true,
-            None => {
-                field.since = word
-                    .parse()
-                    .unwrap_or_else(|_| panic!("`{line}`: unknown word `{word}`"))
-            }
+        let version = |text: &str| {
+            text.parse()
+                .unwrap_or_else(|_| panic!("`{line}`: unknown word `{word}`"))
+        };
+        match (word.strip_prefix("until:"), word.strip_prefix('?')) {
+            (Some(until), _) => field.until = version(until),
+            (_, Some("")) => field.omitted_if_empty_since = ApiVersion::OLDEST,
+            (_, Some(since)) => field.omitted_if_empty_since = version(since),
+            _ => field.since = version(word),
         }
     }
     field
@@ -257,7 +260,7 @@ mod tests {
     #[test]
     fn all_declared_types_exist() {
         for name in TYPES.keys() {
-            form(name, json!({}), ApiVersion::NEWEST).unwrap();
+            form(name, json!({}), ApiVersion::DEFAULT).unwrap();
         }
     }
 
@@ -274,18 +277,18 @@ mod tests {
 
     #[test]
     fn missing_fields_get_their_zero_value() {
-        let policy = form("RestartPolicy", json!({"Name": "always"}), ApiVersion::NEWEST);
+        let policy = form("RestartPolicy", json!({"Name": "always"}), ApiVersion::DEFAULT);
         assert_eq!(policy.unwrap(), json!({"Name": "always", "MaximumRetryCount": 0}));
-        let words = form("Config", json!({"Cmd": "true"}), ApiVersion::NEWEST).unwrap();
+        let words = form("Config", json!({"Cmd": "true"}), ApiVersion::DEFAULT).unwrap();
         assert_eq!((&words["Cmd"], &words["Env"]), (&json!(["true"]), &Value::Null));
         assert!(words.get("StopTimeout").is_none());
     }
 
     #[test]
     fn fields_that_no_engine_has_are_reported() {
-        let refused = form("RestartPolicy", json!({"Nam": "always"}), ApiVersion::NEWEST).unwrap_err();
+        let refused = form("RestartPolicy", json!({"Nam": "always"}), ApiVersion::DEFAULT).unwrap_err();
         assert_eq!(refused.status, 501);
-        let refused = form("RestartPolicy", json!({"Name": 3}), ApiVersion::NEWEST).unwrap_err();
+        let refused = form("RestartPolicy", json!({"Name": 3}), ApiVersion::DEFAULT).unwrap_err();
         assert_eq!(refused.status, 400);
     }
 }

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod containers;
+mod engine_29;
 mod events;
 mod faults;
 mod identity;
@@ -86,6 +87,7 @@ pub struct State {
 #[derive(Debug, Clone)]
 struct SimulatedHost {
     api: ApiVersion,
+    has_containerd_store: bool,
     condition: outages::Condition,
     events: events::Events,
     /// The output of `uname -m`.
@@ -131,7 +133,8 @@ impl State {
         };
         for name in hosts {
             let host = SimulatedHost {
-                api: ApiVersion::NEWEST,
+                api: ApiVersion::DEFAULT,
+                has_containerd_store: false,
                 condition: outages::Condition::default(),
                 events: events::Events::new(),
                 architecture: "x86_64".to_owned(),
@@ -158,6 +161,7 @@ impl State {
     /// Returns the answer of a host's engine to a call.
     pub(crate) fn answer(&mut self, host: usize, call: &ApiCall) -> Result<SimulatedResponse, Refusal> {
         let outcome = self.route(host, call);
+        let outcome = outcome.map_err(|refusal| self.hosts[host].reworded(refusal));
         if call.method != "GET" && !matches!(outcome, Ok(SimulatedResponse::Later)) {
             self.note_change();
         }
@@ -212,6 +216,15 @@ impl State {
             .ok_or_else(|| Refusal::not_found("no such host"))?;
         host.api = version;
         Ok(())
+    }
+
+    /// Gives a host the containerd image store, as a new engine 29 has. As on a real engine, the
+    /// images of the other store are then hidden.
+    pub fn use_containerd_store(&mut self, host: &str) {
+        if let Some(host) = self.hosts.get_mut(host) {
+            host.has_containerd_store = true;
+            host.images.clear();
+        }
     }
 
     /// Makes containers with a healthcheck stay `starting` when they start. With `false`, the checks

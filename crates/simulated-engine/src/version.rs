@@ -7,7 +7,7 @@ use std::str::FromStr;
 pub(crate) struct ApiVersion(u32);
 
 /// The last engine with each API version.
-const ENGINES: [(u32, &str); 11] = [
+const ENGINES: [(u32, &str); 15] = [
     (41, "20.10.24"),
     (42, "23.0.6"),
     (43, "24.0.9"),
@@ -19,11 +19,16 @@ const ENGINES: [(u32, &str); 11] = [
     (49, "28.1.1"),
     (50, "28.2.2"),
     (51, "28.5.2"),
+    (52, "29.1.5"),
+    (53, "29.2.1"),
+    (54, "29.5.3"),
+    (55, "29.7.2"),
 ];
 
 impl ApiVersion {
     pub(crate) const OLDEST: ApiVersion = ApiVersion(0);
-    pub(crate) const NEWEST: ApiVersion = ApiVersion(51);
+    /// That of a new simulated engine.
+    pub(crate) const DEFAULT: ApiVersion = ApiVersion(51);
     /// Later than any version.
     pub(crate) const NEVER: ApiVersion = ApiVersion(u32::MAX);
     /// Engines label anonymous volumes.
@@ -35,6 +40,10 @@ impl ApiVersion {
     pub(crate) const V1_47: ApiVersion = ApiVersion(47);
     /// The list of aliases no longer contains the id of the container.
     pub(crate) const V1_45: ApiVersion = ApiVersion(45);
+    /// Engine 29: many empty fields are left out.
+    pub(crate) const V1_52: ApiVersion = ApiVersion(52);
+    /// The containerd image store reports where an image was pulled from.
+    pub(crate) const V1_53: ApiVersion = ApiVersion(53);
 
     /// Returns the version of an engine with this API; `None` if there is none.
     pub(crate) fn engine(self) -> Option<&'static str> {

@@ -1,5 +1,8 @@
 //! Images of an engine, and those of a registry that has every image.
 
+mod archives;
+mod reports;
+
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
@@ -7,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::State;
 use crate::call::{ApiCall, ApiResult, Refusal, SimulatedResponse};
-use crate::fields::{Fields, has_labels};
+use crate::fields::Fields;
 use crate::schema::form;
 use crate::version::ApiVersion;
 
@@ -27,8 +30,10 @@ pub(super) struct SimulatedRegistry {
 /// An image that an engine has.
 #[derive(Debug, Clone)]
 pub(super) struct SimulatedImage {
-    /// `sha256:…`
+    /// `sha256:…`: the digest of its configuration, or on the containerd store that of its manifest.
     pub id: String,
+    /// The digest of its configuration, which is the same in both stores.
+    content: String,
     /// Names with a tag: `nginx:latest`.
     tags: Vec<String>,
     /// Names with the digest in the registry.
@@ -146,11 +151,16 @@ impl State {
     /// Pulls an image from the registry.
     pub(super) fn pull(&mut self, host: usize, name: &str) -> Result<(), Refusal> {
         self.registry.check_rate_limit()?;
+        if name.starts_with("sha256:") || name.starts_with("hoist.invalid/") {
+            return Err(Refusal::not_found(format!("no registry has {name}")));
+        }
         let digest = self.registry.digest(name);
         let config = self.registry.config(&digest);
         let reference = ImageReference::parse(name);
+        let content = sha256(&digest);
         let image = SimulatedImage {
-            id: sha256(&digest),
+            id: self.image_id(host, &content, Some(&digest)),
+            content,
             tags: Vec::new(),
             digests: vec![format!("{}@{digest}", reference.repository)],
             config,
@@ -159,6 +169,15 @@ impl State {
         let tag = reference.digest.is_none().then(|| reference.listed());
         self.add_image(host, image, tag);
         Ok(())
+    }
+
+    /// Returns the id that the store of a host gives an image. The containerd store writes a manifest
+    /// for an image that comes without one.
+    fn image_id(&self, host: usize, content: &str, manifest: Option<&str>) -> String {
+        if !self.hosts[host].has_containerd_store {
+            return content.to_owned();
+        }
+        manifest.map_or_else(|| sha256(&format!("manifest of {content}")), str::to_owned)
     }
 
     /// Adds an image or its names, and moves the tag from its previous image.
@@ -188,8 +207,10 @@ impl State {
         };
         if call.parameter("fromSrc") == "-" {
             let name = format!("{}:{}", call.parameter("repo"), call.parameter("tag"));
+            let content = sha256(&self.ids.of_engine());
             let image = SimulatedImage {
-                id: sha256(&self.ids.of_engine()),
+                id: self.image_id(host, &content, None),
+                content,
                 tags: Vec::new(),
                 digests: Vec::new(),
                 config: json!({}),
@@ -207,51 +228,6 @@ impl State {
         };
         self.pull(host, &name)?;
         message(format!("Status: Downloaded newer image for {name}"))
-    }
-
-    pub(super) fn list_images(&self, host: usize, call: &ApiCall) -> ApiResult {
-        let filters = call.filters()?;
-        if let Some(other) = filters
-            .keys()
-            .find(|name| !["reference", "label"].contains(&name.as_str()))
-        {
-            return Err(Refusal::not_simulated(format!("the filter `{other}` for images")));
-        }
-        let wanted = |image: &&SimulatedImage| {
-            let named = |pattern: &String| {
-                let pattern = pattern.replace('\\', "");
-                image.tags.contains(&pattern) || image.digests.contains(&pattern)
-            };
-            let by_name = filters.get("reference").is_none_or(|names| names.iter().any(named));
-            by_name && has_labels(image.config.get("Labels"), filters.get("label"))
-        };
-        let summaries = self.hosts[host].images.iter().filter(wanted).map(|image| {
-            json!({
-                "Containers": -1, "Created": 0, "Id": image.id, "Labels": image.config.get("Labels"),
-                "ParentId": "", "RepoDigests": image.digests, "RepoTags": image.tags, "SharedSize": -1,
-                "Size": 0, "VirtualSize": 0,
-            })
-        });
-        SimulatedResponse::ok(summaries.collect())
-    }
-
-    pub(super) fn inspect_image(&self, host: usize, name: &str) -> ApiResult {
-        let image = self.image(host, name).ok_or_else(|| State::no_image(name))?;
-        let config = form("Config", image.config.clone(), self.hosts[host].api)?;
-        SimulatedResponse::ok(json!({
-            "Id": image.id, "RepoTags": image.tags, "RepoDigests": image.digests, "Parent": "",
-            "Comment": "", "Created": image.created, "DockerVersion": "", "Author": "", "Config": config,
-            "Architecture": "amd64", "Os": "linux", "Size": 0,
-            "GraphDriver": {"Data": null, "Name": "overlay2"},
-            "RootFS": {"Type": "layers", "Layers": [sha256(&image.id)]},
-            "Metadata": {"LastTagTime": image.created},
-        }))
-    }
-
-    /// Returns a description of the image in place of its archive.
-    pub(super) fn export_image(&self, host: usize, name: &str) -> ApiResult {
-        let image = self.image(host, name).ok_or_else(|| State::no_image(name))?;
-        SimulatedResponse::ok(json!({"Id": image.id, "Config": image.config}))
     }
 
     pub(super) fn tag_image(&mut self, host: usize, name: &str, call: &ApiCall) -> ApiResult {

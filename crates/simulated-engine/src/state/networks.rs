@@ -201,7 +201,7 @@ impl State {
             });
             connected.insert(format!("lb-{name}"), balancer);
         }
-        if report.text("Scope") == "local" || !connected.is_empty() {
+        if report.text("Scope") == "local" || !connected.is_empty() || self.hosts[host].is_29() {
             report["Containers"] = Value::Object(connected);
         }
         SimulatedResponse::ok(form("Network", report, self.hosts[host].api)?)
@@ -214,8 +214,14 @@ impl State {
         }
         let all = self.networks_of_cluster(host).chain(self.hosts[host].networks.values());
         let wanted = all.filter(|network| has_labels(network.report.get("Labels"), filters.get("label")));
-        let reports = wanted.map(|network| form("Network", network.report.clone(), self.hosts[host].api));
-        SimulatedResponse::ok(reports.collect::<Result<Value, _>>()?)
+        let reports = wanted.map(|network| {
+            let mut report = form("Network", network.report.clone(), self.hosts[host].api)?;
+            if let (true, Some(fields)) = (self.hosts[host].is_29(), report.as_object_mut()) {
+                fields.remove("Containers");
+            }
+            Ok(report)
+        });
+        SimulatedResponse::ok(reports.collect::<Result<Value, Refusal>>()?)
     }
 
     pub(super) fn remove_network(&mut self, host: usize, wanted: &str) -> ApiResult {
@@ -230,9 +236,19 @@ impl State {
                 "{name} is a pre-defined network and cannot be removed"
             )));
         }
-        if !self.connected(host, &id).is_empty() || self.hosts[host].held_networks.contains(&name) {
+        let connected = self.connected(host, &id);
+        if !connected.is_empty() || self.hosts[host].held_networks.contains(&name) {
+            let endpoint = |own: &Value| format!("name:\"{}\" id:\"{:.12}\"", own.text("Name"), own.text("EndpointID"));
+            let reason = if self.hosts[host].is_29() {
+                format!(
+                    "has active endpoints ({})",
+                    Vec::from_iter(connected.values().map(endpoint)).join(", ")
+                )
+            } else {
+                format!("id {id} has active endpoints")
+            };
             return Err(Refusal::forbidden(format!(
-                "error while removing network: network {name} id {id} has active endpoints"
+                "error while removing network: network {name} {reason}"
             )));
         }
         self.hosts[host].networks.shift_remove(&id);

@@ -66,7 +66,9 @@ impl State {
         match (call.method.as_str(), path) {
             ("GET", ["images", "json"]) => self.list_images(host, call),
             ("POST", ["images", "create"]) => self.create_image(host, call),
-            ("GET", ["images", name @ .., "json"]) => self.inspect_image(host, &name.join("/")),
+            ("POST", ["images", "load"]) => self.load_image(host, call),
+            ("GET", ["images", name @ .., "json"]) => self.inspect_image(host, &name.join("/"), call),
+            ("GET", ["images", name @ .., "history"]) => self.image_history(host, &name.join("/")),
             ("GET", ["images", name @ .., "get"]) => self.export_image(host, &name.join("/")),
             ("POST", ["images", name @ .., "tag"]) => self.tag_image(host, &name.join("/"), call),
             ("DELETE", ["images", name @ ..]) => self.remove_image(host, &name.join("/"), call),

@@ -22,10 +22,15 @@ impl State {
     pub(super) fn info(&self, host: usize) -> ApiResult {
         let own = &self.hosts[host];
         let running = own.containers.values().filter(|container| container.is_running());
+        let (driver, status) = if own.has_containerd_store {
+            ("overlayfs", ["driver-type", "io.containerd.snapshotter.v1"])
+        } else {
+            ("overlay2", ["Backing Filesystem", "extfs"])
+        };
         SimulatedResponse::ok(json!({
             "ID": format!("engine-{host}"), "Name": self.hosts.get_index(host).map(|(name, _)| name),
             "Containers": own.containers.len(), "ContainersRunning": running.count(), "Images": own.images.len(),
-            "Driver": "overlay2", "NCPU": PROCESSORS, "MemTotal": MEMORY, "OSType": "linux",
+            "Driver": driver, "DriverStatus": [status], "NCPU": PROCESSORS, "MemTotal": MEMORY, "OSType": "linux",
             "Architecture": own.architecture, "OperatingSystem": "Debian GNU/Linux 12 (bookworm)",
             "KernelVersion": "6.1.0", "ServerVersion": own.api.engine(), "CgroupVersion": "1",
             "CgroupDriver": "cgroupfs", "DefaultRuntime": "runc", "LoggingDriver": "json-file",

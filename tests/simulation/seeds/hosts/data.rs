@@ -3,6 +3,7 @@
 
 mod cases;
 mod certificates;
+mod image_stores;
 mod markers;
 mod session;
 mod status;

@@ -31,8 +31,10 @@ impl State {
     }
 
     pub(in crate::state) fn create_cluster_network(&mut self, host: usize, request: &Value) -> Result<String, Refusal> {
+        let is_29 = self.hosts[host].is_29();
         let networks = match self.managed(host) {
             Ok(cluster) => cluster.networks.len(),
+            Err(refusal) if is_29 => return Err(Refusal::forbidden(refusal.message)),
             Err(refusal) => return Err(Refusal::failed(refusal.message)),
         };
         let ipam = request.get("IPAM").cloned().unwrap_or_default();

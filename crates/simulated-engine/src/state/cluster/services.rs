@@ -73,6 +73,9 @@ impl State {
         };
         self.cluster_mut()?.services.insert(id.clone(), service.into());
         self.reconcile();
+        if self.hosts[host].is_29() {
+            return Ok(SimulatedResponse::Json(201, json!({"ID": id, "Warnings": null})));
+        }
         SimulatedResponse::created(&id)
     }
 

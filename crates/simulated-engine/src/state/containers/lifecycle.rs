@@ -227,6 +227,14 @@ impl State {
                 RunState::Restarting => ("restarting", "Stop"),
                 _ => ("running", "Stop"),
             };
+            if self.hosts[host].is_29() {
+                let reason = match container.state {
+                    RunState::Paused => "paused and must be unpaused first".to_owned(),
+                    _ => format!("{state}: stop the container before removing or force remove"),
+                };
+                let message = format!("cannot remove container \"{wanted}\": container is {reason}");
+                return Err(Refusal::conflict(message));
+            }
             return Err(Refusal::conflict(format!(
                 "You cannot remove a {state} container {id}. {first} the container before attempting removal or force \
                  remove"

@@ -116,8 +116,10 @@ fn duration(seconds: i64) -> String {
 impl State {
     pub(in crate::state) fn inspect_container(&self, host: usize, wanted: &str) -> ApiResult {
         let container = &self.hosts[host].containers[&self.container_id(host, wanted)?];
-        let api = self.hosts[host].api;
-        let report = container.report(api, || form("ContainerInspect", details(container), api));
+        let (own, api) = (&self.hosts[host], self.hosts[host].api);
+        let report = container.report(api, || {
+            form("ContainerInspect", own.container_report(details(container)), api)
+        });
         report.map(SimulatedResponse::Report)
     }
 
@@ -162,7 +164,8 @@ impl State {
         let image = if is_current { name } else { &container.image_id };
         let (api, status) = (self.hosts[host].api, container.status(self.clock(host)));
         container.report((api, image, &status), || {
-            form("ContainerSummary", summary(container, image, &status), api)
+            let report = self.hosts[host].container_report(summary(container, image, &status));
+            form("ContainerSummary", report, api)
         })
     }
 }

@@ -160,6 +160,7 @@ impl State {
         let gateway = match found.report.text("Scope") {
             // Containers leave a cluster network through the network `docker_gwbridge`.
             "swarm" => None,
+            _ if version >= ApiVersion::V1_52 && found.report.flag("Internal") => None,
             _ => address.map(|(_, gateway, _)| gateway),
         };
         let container = &self.hosts[host].containers[id];
