@@ -17,7 +17,7 @@ use crate::ui::ProgressMode;
 use crate::ui::output::Output;
 use hoist_deploy::commands::jobs::ScheduledJob;
 use hoist_deploy::commands::one_off;
-use hoist_deploy::commands::run::create;
+use hoist_deploy::commands::run::{EarlierJobs, create};
 use hoist_plan::{OneOff, UpOptions};
 
 /// Run a job, or a command in a new container of a service.
@@ -25,6 +25,8 @@ use hoist_plan::{OneOff, UpOptions};
 /// Starts the dependencies of the service first. On a pool, the container runs on a host that meets
 /// the service's placement rules and has its volumes. Exits with the exit code of the command.
 /// Options must come before the service.
+///
+/// The jobs that a job depends on run first, each to its end. A job with `manual: false` is refused.
 ///
 /// A job with a schedule runs as it is deployed, after any run in progress. With a command or with
 /// options that change its container, it needs `hoist stop JOB` first.
@@ -45,7 +47,7 @@ pub struct RunArguments {
     /// Run the container on this host; repeat the option to allow several hosts
     #[arg(long = "host", value_name = "HOST")]
     hosts: Vec<String>,
-    /// Do not start or change dependencies
+    /// Do not start, change or run dependencies
     #[arg(long)]
     no_deps: bool,
     /// Use the service's name and network aliases for the container
@@ -67,15 +69,23 @@ pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) 
     let (service, command) = arguments.words.split_at(1);
     let mut project = project::load_to_deploy_with(service, settings, output)?;
     let is_job = project.services.get(&service[0]).is_some_and(|own| own.job.is_some());
+    let mut settings = settings.clone();
+    if arguments.quiet {
+        settings.progress = ProgressMode::Quiet;
+    }
+    let (settings, as_written) = (&settings, Arc::clone(&project));
+    let earlier = EarlierJobs::of(&as_written, &service[0], arguments.no_deps)?;
     if is_job
         && arguments.changes_nothing()
         && let Some(job) = ScheduledJob::find(&project, &service[0], &settings.read_only_operator(output)).await?
     {
+        run_earlier(&earlier, &arguments, settings, output).await?;
         return run_scheduled(&job, &arguments, settings, output).await;
     }
     arguments
         .overrides
         .apply(Arc::make_mut(&mut project), &service[0], command, settings, output)?;
+    run_earlier(&earlier, &arguments, settings, output).await?;
     let one_off = OneOff {
         service: service[0].clone(),
         slug: one_off::slug(),
@@ -99,10 +109,6 @@ pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) 
         output.data(&format!("would run a new container of `{}`", service[0]));
         return Ok(());
     }
-    let mut settings = settings.clone();
-    if arguments.quiet {
-        settings.progress = ProgressMode::Quiet;
-    }
     let created = settings.with_progress(output, None, async |operator| {
         create(&project, operator, &options).await
     });
@@ -125,6 +131,29 @@ impl RunArguments {
             && !images.build
             && !images.pull
     }
+}
+
+async fn run_earlier(
+    earlier: &EarlierJobs<'_>,
+    arguments: &RunArguments,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let names = earlier.names().join("`, then `");
+    if names.is_empty() {
+        return Ok(());
+    }
+    if settings.dry_run {
+        output.data(&format!("would first run `{names}`"));
+        return Ok(());
+    }
+    if !arguments.quiet {
+        output.remark(&format!("Hoist first runs `{names}`."));
+    }
+    let ran = settings.with_progress(output, None, async |operator| {
+        earlier.run(arguments.images.options(), arguments.rm, operator).await
+    });
+    Ok(ran.await?)
 }
 
 async fn run_scheduled(

@@ -61,6 +61,11 @@ fn service(service: &mut Node, written: bool, findings: &mut Findings) {
             "devices" => items(node, |item| device(item, written, findings)),
             "gpus" => gpus(node),
             "ulimits" if written => limits(node, "without interpolation, a limit in `ulimits`", findings),
+            "triggers" => {
+                if let Some(schedule) = node.get_mut("schedule") {
+                    items(schedule, cron);
+                }
+            }
             "develop" => {
                 if let Some(watch) = node.get_mut("watch") {
                     items(watch, patterns);
@@ -124,6 +129,13 @@ fn env_file(node: &mut Node) {
     if let Some(mapping) = node.as_map_mut() {
         mapping.put_default("required", Node::boolean(true, &place));
     }
+}
+
+/// Converts an entry of a job's `schedule`; its short form is the cron expression.
+fn cron(node: &mut Node) {
+    long(node, |expression, place| {
+        Node::map(place, [("cron", Node::text(expression, place))])
+    });
 }
 
 /// Converts `gpus: all` to a request for all GPUs.

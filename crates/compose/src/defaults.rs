@@ -188,7 +188,7 @@ fn service(service: &mut Mapping, place: &Place) {
 
 /// Returns the services that a service depends on because it shares a resource with them. The flag
 /// is set if it restarts with them.
-fn implied_dependencies(service: &Mapping) -> Vec<(Node, bool)> {
+pub(crate) fn implied_dependencies(service: &Mapping) -> Vec<(Node, bool)> {
     let mut names = Vec::new();
     let list = |key: &str| {
         let list = service.get(key).and_then(|entry| entry.value.as_list());

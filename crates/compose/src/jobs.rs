@@ -1,15 +1,17 @@
-//! Reads the top-level `jobs` (compose-spec, pull request 642).
+//! Reads the top-level `jobs` (Docker Compose 5.8).
 //!
 //! All stages treat a job as a service with the key `triggers`, and the result has no replicas. So it
 //! is merged, built and placed like a service. Output moves it back.
 
+mod triggers;
+
 use serde_json::{Value as Json, json};
 
+use crate::defaults::implied_dependencies;
 use crate::findings::Findings;
-use crate::model::{Deploy, Job, Service};
-use crate::schedule::{self, Schedule};
+use crate::model::{DependencyCondition, Deploy, Service};
 use crate::tree::{Entry, Node, Put};
-use crate::typed::read::{duration, entries, text};
+use crate::typed::read::entries;
 
 /// The job that `x-backup` adds to a project with hosts.
 pub const BACKUP: &str = "hoist-backup";
@@ -85,20 +87,7 @@ pub(crate) fn mark(document: &mut Node, kinds: &[(String, bool)], earlier: Optio
 
 /// Makes a typed service a job if it has `triggers`.
 pub(crate) fn read(service: &mut Service, node: &Node, tree: &Node, findings: &mut Findings) {
-    for (name, entry) in entries(node, "depends_on") {
-        if tree
-            .get("services")
-            .and_then(|all| all.get(name)?.get(TRIGGERS))
-            .is_some()
-        {
-            let hint = "use `pre_start` for work that comes before a service".to_owned();
-            findings.error_hint(
-                format!("nothing can depend on the job `{name}`"),
-                &entry.key,
-                Some(hint),
-            );
-        }
-    }
+    read_dependencies(service, node, tree, findings);
     let Some(triggers) = node.get(TRIGGERS) else { return };
     for path in WITHOUT_EFFECT.split(' ') {
         let found = path.split('.').try_fold(node, Node::get);
@@ -109,7 +98,7 @@ pub(crate) fn read(service: &mut Service, node: &Node, tree: &Node, findings: &m
     }
     let own = std::mem::take(service);
     *service = Service {
-        job: Some(read_triggers(triggers, findings)),
+        job: Some(triggers::read(triggers, findings)),
         container_name: None,
         healthcheck: None,
         ports: Vec::new(),
@@ -128,40 +117,43 @@ pub(crate) fn read(service: &mut Service, node: &Node, tree: &Node, findings: &m
     };
 }
 
-fn read_triggers(node: &Node, findings: &mut Findings) -> Job {
-    let job = Job {
-        // An unset variable turns the schedule off.
-        schedule: text(node, "schedule").filter(|own| !own.is_empty()),
-        timezone: text(node, "x-timezone").unwrap_or_else(|| "UTC".to_owned()),
-        timeout: duration(node, "x-timeout").filter(|own| !own.is_zero()),
-        catch_up: text(node, "x-catch-up").as_deref() == Some("true"),
+/// Checks the dependencies on jobs. `hoist run` runs such a job to its end, whatever the condition
+/// is. It has no replicas to wait for or to restart with, so plans take only the order from it.
+fn read_dependencies(service: &mut Service, node: &Node, tree: &Node, findings: &mut Findings) {
+    let is_job = |name: &str| {
+        tree.get("services")
+            .and_then(|all| all.get(name)?.get(TRIGGERS))
+            .is_some()
     };
-    let place = |key| &node.get(key).unwrap_or(node).place;
-    if !schedule::is_zone(&job.timezone) {
-        let hint = "write a name such as `Europe/Berlin` or `UTC`".to_owned();
-        findings.error_hint(
-            format!("`{}` is no time zone", job.timezone),
-            place("x-timezone"),
-            Some(hint),
-        );
+    let implied = node.as_map().map(implied_dependencies).unwrap_or_default();
+    for (name, entry) in entries(node, "depends_on").filter(|(name, _)| is_job(name)) {
+        let mut refuse = |message, hint: &str| findings.error_hint(message, &entry.key, Some(hint.to_owned()));
+        if node.get(TRIGGERS).is_none() {
+            refuse(
+                format!("a service cannot depend on the job `{name}`"),
+                "use `pre_start` for work that comes before a service",
+            );
+        } else if name == BACKUP {
+            refuse(
+                "a job cannot depend on the backup".to_owned(),
+                "run `hoist backup now` before it",
+            );
+        } else if implied.iter().any(|(other, _)| other.as_text() == Some(name)) {
+            refuse(
+                format!("the job `{name}` has no lasting container to share or link to"),
+                "name a service here; jobs can share a named volume",
+            );
+        } else if let Some(dependency) = service.depends_on.get_mut(name) {
+            if dependency.condition == DependencyCondition::Healthy {
+                let message = format!("the job `{name}` has no health: it runs to its end before this one");
+                findings.warning_hint(message, &entry.key, "use `service_completed_successfully`");
+            }
+            if dependency.restart {
+                findings.warning("`restart` has no effect on the dependency on a job", &entry.key);
+            }
+            (dependency.condition, dependency.restart) = (DependencyCondition::Started, false);
+        }
     }
-    if let Some(Err(reason)) = job.schedule.as_ref().map(|own| Schedule::parse(own, "UTC")) {
-        let hint = "write minute, hour, day, month and weekday, such as `0 3 * * *`".to_owned();
-        findings.error_hint(
-            format!("`schedule` is no cron expression: {reason}"),
-            place("schedule"),
-            Some(hint),
-        );
-    }
-    for (key, entry) in node
-        .as_map()
-        .into_iter()
-        .flatten()
-        .filter(|_| node.get("schedule").is_none())
-    {
-        findings.warning(format!("`{key}` has no effect without `schedule`"), &entry.key);
-    }
-    job
 }
 
 /// Moves the jobs and the backup of a canonical project among its services, for code that treats

@@ -88,6 +88,7 @@ impl Job<'_> {
             job: self.label(labels::SERVICE).to_owned(),
             ..JobState::default()
         });
+        state.format = jobs::WITH_CONCURRENCY;
         if let Some(backup) = self
             .definition
             .backup
@@ -118,7 +119,7 @@ impl Job<'_> {
 
     async fn obstacle(&self, state: &JobState) -> Result<Option<Obstacle>, EngineError> {
         if state.current.is_some() {
-            return Ok(Some(Obstacle::Passing("the run before had not ended".to_owned())));
+            return Ok(Some(Obstacle::Passing(timetable::OVERLAP.to_owned())));
         }
         if let Some(hosts) = self.service.labels.get(labels::PINNED_TO) {
             let nodes = self.engine.nodes().await?;

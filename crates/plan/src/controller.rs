@@ -12,7 +12,7 @@ use crate::problem::{Problem, Severity};
 use crate::resources::kept_images;
 use crate::{Readiness, ServicePlan, digest};
 use hoist_engine::acme::{self, Wanted};
-use hoist_engine::jobs::Definition;
+use hoist_engine::jobs::{Definition, WITH_CONCURRENCY};
 use hoist_engine::observation::{
     Observation, ObservedIngress, ObservedNode, ObservedObject, ObservedService, TaskState,
 };
@@ -31,17 +31,32 @@ pub struct Duties {
     pub jobs: BTreeMap<String, Option<String>>,
     /// The same for the secrets with receivers of alerts.
     pub receivers: BTreeMap<String, Option<String>>,
+    /// Those of `jobs` that have `concurrency`, which a controller of storage format 3 ignores.
+    pub with_concurrency: BTreeSet<String>,
 }
 
 impl Duties {
     pub fn of<'a>(services: impl IntoIterator<Item = &'a ObservedService>, secrets: &[ObservedObject]) -> Duties {
-        let job = |found: &ObservedService| Some((found.name.clone(), Definition::of(found)?.controller_image));
         let receivers = secrets.iter().filter(|found| found.labels.contains_key(labels::NOTIFY));
-        Duties {
-            jobs: services.into_iter().filter_map(job).collect(),
+        let mut duties = Duties {
             receivers: receivers
                 .map(|found| (found.name.clone(), found.labels.get(labels::CONTROLLER_IMAGE).cloned()))
                 .collect(),
+            ..Duties::default()
+        };
+        for found in services {
+            duties.set_job(&found.name, Definition::of(found));
+        }
+        duties
+    }
+
+    /// Replaces what a Swarm service asks of the controller.
+    fn set_job(&mut self, name: &str, definition: Option<Definition>) {
+        self.jobs.remove(name);
+        self.with_concurrency.remove(name);
+        if let Some(own) = definition {
+            self.jobs.insert(name.to_owned(), own.controller_image);
+            self.with_concurrency.extend(own.concurrency.map(|_| name.to_owned()));
         }
     }
 
@@ -84,6 +99,11 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
         .chain(duties.receivers.values())
         .find_map(Option::as_deref));
     let mut spec = spec(&wanted, duties);
+    if !duties.with_concurrency.is_empty() {
+        // This changes the hash, so a controller that knows only format 3 is replaced.
+        let own = spec.labels.get_or_insert_default();
+        own.insert(labels::FORMAT.to_owned(), WITH_CONCURRENCY.to_string());
+    }
     // A new host needs the image, and a new version of Hoist brings a new program.
     let ids = BTreeSet::from_iter(nodes.iter().map(|node| &node.id));
     let hash = digest::of(&(&spec, image, ids, duties.is_empty(), env!("CARGO_PKG_VERSION")));

@@ -58,6 +58,12 @@ pub enum PlanError {
     /// `hoist run` with a command or options, whose container the controller cannot see.
     #[error("a scheduled run of job `{service}` could overlap this one")]
     JobScheduled { service: String },
+    /// `hoist run` names a job with `manual: false`, or its `dependent`.
+    #[error(
+        "job `{service}` has `manual: false`, so it runs only on its schedule{}",
+        dependent.as_ref().map(|name| format!(", and not before `{name}`")).unwrap_or_default()
+    )]
+    JobOnlyScheduled { service: String, dependent: Option<String> },
     /// `run` describes the run in progress.
     #[error("job `{service}` is running already: {run}")]
     JobRunning { service: String, run: String },
@@ -177,6 +183,7 @@ impl PlanError {
             PlanError::JobWithReplicas { service }
             | PlanError::JobBeyondSwarm { service, .. }
             | PlanError::JobScheduled { service }
+            | PlanError::JobOnlyScheduled { service, .. }
             | PlanError::JobRunning { service, .. } => (service, "triggers"),
             PlanError::TooFewHostsForPort { service, .. } => (service, "ports"),
             PlanError::VolumesApart { service, .. }
@@ -215,6 +222,10 @@ impl PlanError {
             PlanError::JobBeyondSwarm { attribute, .. } => format!("remove `{attribute}` or `triggers`"),
             PlanError::JobScheduled { service } => {
                 format!("run `hoist stop {service}` before it, and `hoist start {service}` after it")
+            }
+            PlanError::JobOnlyScheduled { dependent: None, .. } => "remove `manual` from its `triggers`".into(),
+            PlanError::JobOnlyScheduled { dependent: Some(name), .. } => {
+                format!("remove `manual` from its `triggers`, or run `hoist run --no-deps {name}`")
             }
             PlanError::JobRunning { service, .. } => format!("wait for its end: `hoist logs --follow {service}`"),
             PlanError::JobScaled { service } => {

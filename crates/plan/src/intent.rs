@@ -130,9 +130,11 @@ impl Intent {
         self.up()?.one_off.as_deref()
     }
 
-    /// Returns whether the replicas of a service are selected, by name or as a dependency.
+    /// Returns whether the replicas of a service are selected, by name or as a dependency. `run`
+    /// selects no job, because deploying one would start its schedule.
     pub fn selects(&self, project: &Project, service: &Service) -> bool {
-        self.involves(project, service) && self.one_off().is_none_or(|one_off| one_off.service != service.name)
+        let is_dependency = |one_off: &OneOff| one_off.service != service.name && service.job.is_none();
+        self.involves(project, service) && self.one_off().is_none_or(is_dependency)
     }
 
     /// Returns whether a service is selected or gets a one-off container.

@@ -1,4 +1,5 @@
-//! Plans what distinguishes a job from a service without replicas: the label that the controller reads.
+//! Plans what distinguishes a job from a service without replicas: the label that the controller
+//! reads, and the conditions of `hoist run`.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,7 @@ use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
 use crate::swarm::runtime::{self, Runtime};
 use crate::swarm::stopped;
-use crate::{PlanError, backups};
+use crate::{PlanError, backups, order};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::jobs::{self, BACKUP, Definition};
 use hoist_engine::observation::ObservedContainer;
@@ -20,6 +21,7 @@ pub(crate) fn label(project: &Project, service: &Service) -> Option<String> {
         timezone: job.timezone.clone(),
         timeout: job.timeout.map(|limit| limit.as_secs()),
         catch_up: job.catch_up,
+        concurrency: job.concurrency,
         controller_image: project.pool.ingress.controller_image.clone(),
         backup: backups::definition(project).filter(|_| service.name == BACKUP),
     };
@@ -50,6 +52,33 @@ pub(crate) fn check(builder: &PlanBuilder<'_>, job: &Service) -> Option<PlanErro
     };
     let attribute = because.unwrap_or_else(|| "x-runtime".to_owned());
     (is_scheduled(job) && builder.target().is_cluster()).then_some(PlanError::JobBeyondSwarm { service, attribute })
+}
+
+/// Returns the jobs that `hoist run` runs before the service or job `name`, each after its own.
+///
+/// # Errors
+///
+/// [`PlanError::JobOnlyScheduled`] if it or one of them has `manual: false`.
+pub fn before_run<'a>(project: &'a Project, name: &str, no_deps: bool) -> Result<Vec<&'a Service>, PlanError> {
+    let mut jobs = order::reachable(project, &[name], &|service| {
+        let mut names = if no_deps {
+            Vec::new()
+        } else {
+            order::dependencies(service)
+        };
+        // The last name is visited first. Printing sorts `depends_on`, so its order cannot count.
+        names.sort_unstable_by(|one, other| other.cmp(one));
+        names
+    });
+    let is_refused = |service: &&&Service| service.job.as_ref().is_some_and(|job| job.is_only_scheduled);
+    if let Some(refused) = jobs.iter().rfind(is_refused) {
+        return Err(PlanError::JobOnlyScheduled {
+            service: refused.name.clone(),
+            dependent: (refused.name != name).then(|| name.to_owned()),
+        });
+    }
+    jobs.retain(|service| service.job.is_some() && service.name != name);
+    Ok(jobs)
 }
 
 /// Returns an error if a container of `hoist run` runs this job. restic has its own locks.

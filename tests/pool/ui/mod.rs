@@ -198,7 +198,7 @@ fn crash(shop: &Shop) {
 }
 
 fn jobs(shop: &Shop) {
-    let job = "jobs: {clean: {image: busybox, command: 'true', triggers: {schedule: '0 3 * * *'}}}";
+    let job = "jobs: {clean: {image: busybox, command: 'true', triggers: {schedule: ['0 3 * * *']}}}";
     let backup = "x-backup: {repository: 's3:store.test/shop', password: key}\nsecrets: {key: {file: ca.pem}}";
     let file = std::fs::read_to_string(shop.project.path("compose.yaml")).unwrap();
     shop.project.compose(&format!("{file}\n{job}\n{backup}"));

@@ -14,12 +14,21 @@ jobs:
     command: [sh, -ec, 'test -s /run/secrets/password; echo one >>/data/notes; sleep 2; wget -qO- web/notes']
     volumes: ['data:/data']
     secrets: [password]
-    triggers: {schedule: '0 3 29 2 *', x-timezone: Asia/Tokyo}
-  broken: {image: busybox, command: [sh, -c, 'echo \"<!channel>\" >&2; exit 3'], triggers: {schedule: '0 3 29 2 *'}}
-  slow: {image: busybox, command: sleep 600, init: true, triggers: {schedule: '0 3 29 2 *', x-timeout: 15s}}
-  needs-0: {image: busybox, command: 'true', volumes: ['/srv/0:/srv:ro'], triggers: {schedule: '0 3 29 2 *'}}
+    triggers: {schedule: [{cron: '0 3 29 2 *', timezone: Asia/Tokyo}]}
+  broken: {image: busybox, command: [sh, -c, 'echo \"<!channel>\" >&2; exit 3'], triggers: {schedule: ['0 3 29 2 *']}}
+  slow: {image: busybox, command: sleep 600, init: true, triggers: {schedule: ['0 3 29 2 *'], x-timeout: 15s}}
+  needs-0: {image: busybox, command: 'true', volumes: ['/srv/0:/srv:ro'], triggers: {schedule: ['0 3 29 2 *']}}
   needs-1: {image: busybox, command: 'true', volumes: ['/srv/1:/srv:ro'], triggers: {schedule: '0 3 29 2 *'}}
-  manual: {image: busybox, command: echo by hand}
+  manual: {image: busybox, command: echo by hand, triggers: {manual: true}}
+  unasked: {image: busybox, command: 'true', triggers: {manual: false, schedule: ['0 3 29 2 *']}}
+  write: {image: busybox, command: [sh, -c, 'echo two >>/data/notes'], volumes: ['data:/data'], triggers: {manual: true}}
+  sum:
+    image: busybox
+    command: cat /data/notes
+    volumes: ['data:/data']
+    depends_on: {note: {condition: service_completed_successfully}, write: {condition: service_started}}
+    triggers: {manual: true}
+  too-late: {image: busybox, command: echo too late, depends_on: [broken], triggers: {manual: true}}
 volumes: {data: {}}";
 
 #[test]
@@ -49,6 +58,11 @@ fn jobs_run_by_hand_on_one_engine() {
     project.hoist(&["scale", "web=2"]);
     assert_has(&project.hoist(&["status"]), &["is healthy", "the file equals"]);
     assert_eq!(project.hoist(&["run", "--rm", "note"]), "one\none\n");
+    assert_eq!(project.hoist(&["run", "--rm", "sum"]), "one\none\none\ntwo\n");
+    project
+        .run(&["run", "too-late"])
+        .fails(1, &["job `broken` has failed: exited with code 3"]);
+    project.run(&["run", "unasked"]).fails(1, &["manual: false"]);
     project.hoist(&["down", "--volumes"]);
     assert!(project.ps(&["--all"]).is_empty());
     project.compose(&format!("jobs: {{pinned: {{image: 'tools@sha256:{:064}'}}}}", 0));
@@ -80,6 +94,9 @@ fn controller_runs_jobs_where_their_data_is() {
     let other = hosts.iter().find(|host| host.running("web").is_empty()).unwrap();
     lab.hoist(&format!("volumes move data {}", other.name));
     assert_eq!(lab.run("run note").succeeds().stdout, "one\none\n");
+    // The controller runs `note`, and then `write` runs in a container of the command.
+    assert_eq!(lab.run("run --rm sum").succeeds().stdout, "one\none\none\ntwo\n");
+    lab.run("run unasked").fails(1, &["manual: false"]);
 
     // One of these runs starts on the host that rejects it.
     for (number, host) in hosts.iter().enumerate() {
@@ -91,6 +108,8 @@ fn controller_runs_jobs_where_their_data_is() {
         &lab.hooks.expect("job-failed", "problem"),
         &["exited with code 3", r#""log":["<!channel>"]"#],
     );
+    lab.run("run too-late")
+        .fails(1, &["job `broken` has failed: exited with code 3"]);
     lab.run("run slow").fails(1, &["time limit of 15 s"]);
     assert_has(&lab.hooks.bodies("slack").concat(), &["| &lt;!channel&gt;"]);
     let schema = json(include_str!("../../../docs/reference/schemas/status.json"));

@@ -19,7 +19,7 @@ jobs:
   tick:
     image: busybox
     command: [sh, -c, 'wget -qO- --post-data $$(date +%s) {}/tick']
-    triggers: {{schedule: '* * * * *'}}",
+    triggers: {{schedule: [{{cron: '* * * * *', concurrency: queue}}]}}",
         hooks.url
     ));
     lab.hoist("up");

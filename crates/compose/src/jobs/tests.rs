@@ -1,6 +1,7 @@
 //! Tests how jobs, backups and the receivers of alerts load.
 
 use super::{BACKUP, as_services, as_written};
+use crate::model::{Concurrency, DependencyCondition, Job};
 use crate::testing::{errors, line, load_texts, load_with_files, loaded, warnings};
 
 const FILE: &str = "\
@@ -89,7 +90,7 @@ fn mistakes_are_errors() {
         (
             "image: db",
             "image: db\n    depends_on: [migrate]",
-            "nothing can depend on the job",
+            "a service cannot depend on the job",
         ),
         ("s3:store.test", "", "names no server"),
         (
@@ -145,4 +146,148 @@ fn backup_of_an_included_file_is_a_warning() {
             .iter()
             .any(|one| one.message == "`x-backup` has no effect in an included file")
     );
+}
+
+fn with_triggers(triggers: &str) -> String {
+    format!("jobs: {{a: {{image: a, triggers: {{{triggers}}}}}}}")
+}
+
+#[test]
+fn jobs_load_as_docker_compose_describes_them() {
+    let found = loaded(
+        "x-hosts: {h: {local: {}}}
+services:
+  db: {image: 'busybox:latest', init: true, command: [sleep, 1d]}
+jobs:
+  seed: {image: 'busybox:latest', command: [echo, seeded], triggers: {manual: true}}
+  report:
+    image: busybox:latest
+    command: [date]
+    triggers:
+      schedule:
+        - {cron: '15 6 * * 1', timezone: Europe/Berlin}",
+    );
+    assert!(found.warnings.is_empty() && found.refused.is_empty());
+    let times = ["seed", "report"].map(|name| {
+        let job = found.project.services[name].job.as_ref().unwrap();
+        (job.schedule.as_deref(), &*job.timezone)
+    });
+    assert_eq!(times, [(None, "UTC"), (Some("15 6 * * 1"), "Europe/Berlin")]);
+}
+
+#[test]
+fn triggers_have_their_defaults_and_survive_printing() {
+    let (forbid, queue) = (Some(Concurrency::Forbid), Some(Concurrency::Queue));
+    for (triggers, concurrency, catch_up, is_only_scheduled) in [
+        ("schedule: ['0 3 * * *']", forbid, true, false),
+        (
+            "schedule: [{cron: '0 3 * * *', timezone: ''}], manual: 'false'",
+            forbid,
+            true,
+            true,
+        ),
+        (
+            "schedule: [{cron: '0 3 * * *', concurrency: queue, missed_fires: skip}]",
+            queue,
+            false,
+            false,
+        ),
+        ("schedule: '0 3 * * *'", None, false, false),
+        ("schedule: '0 3 * * *', x-catch-up: 'true'", None, true, false),
+    ] {
+        let expected = Job {
+            schedule: Some("0 3 * * *".to_owned()),
+            timezone: "UTC".to_owned(),
+            timeout: None,
+            catch_up,
+            concurrency,
+            is_only_scheduled,
+        };
+        let text = with_triggers(triggers);
+        let printed = loaded(&text).canonical;
+        for text in [text, printed.yaml(), printed.json(), printed.loadable_yaml()] {
+            let found = loaded(&text);
+            assert_eq!(found.project.services["a"].job.as_ref(), Some(&expected), "{text}");
+            assert!(found.warnings.is_empty() && found.refused.is_empty(), "{text}");
+        }
+    }
+}
+
+#[test]
+fn mistakes_in_triggers_are_named() {
+    for (triggers, expected) in [
+        ("schedule: ['0 3 * *']", "1:44 `cron` is no cron expression"),
+        ("schedule: ['']", "`cron` is no cron expression"),
+        ("schedule: [{timezone: UTC}]", "needs `cron`"),
+        ("schedule: {cron: '@daily'}", "must be a list"),
+        (
+            "schedule: [{cron: '@daily', timezone: Berlin}]",
+            "1:71 `Berlin` is no time zone",
+        ),
+        ("schedule: [{cron: '@daily', concurrency: allow}]", "cannot be `allow`"),
+        ("schedule: [{cron: '@daily', missed_fires: all}]", "cannot be `all`"),
+        (
+            "schedule: [{cron: '@daily', x-timeout: 1m}]",
+            "belongs next to `schedule`",
+        ),
+        ("schedule: ['@daily', '@weekly']", "1:54 a second entry"),
+        (
+            "schedule: ['@daily'], manual: true",
+            "`manual: true` is not supported with",
+        ),
+        ("schedule: ['@daily'], x-timezone: UTC", "set `timezone` in the entry"),
+        (
+            "schedule: ['@daily'], x-catch-up: false",
+            "set `missed_fires` in the entry",
+        ),
+        ("manual: never", "`manual` must be"),
+    ] {
+        let found = errors(&with_triggers(triggers));
+        assert!(found.len() == 1 && found[0].contains(expected), "{triggers}: {found:?}");
+    }
+    let found = warnings(&with_triggers("manual: false, schedule: [], x-timeout: 1m"));
+    assert!(
+        found.len() == 2 && found[0].contains("never runs") && found[1].contains("`x-timeout` has no effect"),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn override_file_adds_to_a_schedule_unless_it_replaces_it() {
+    for (first, second, expected) in [
+        ("['@daily']", "['@weekly']", Err(1)),
+        ("['@daily']", "['@daily']", Ok(Some("@daily"))),
+        ("['@daily']", "!override ['@weekly']", Ok(Some("@weekly"))),
+        ("['@daily']", "!reset []", Ok(None)),
+        ("'@daily'", "['@weekly']", Ok(Some("@weekly"))),
+    ] {
+        let [first, second] = [first, second].map(|own| with_triggers(&format!("schedule: {own}")));
+        let found = load_texts(&[&first, &second]).unwrap();
+        let outcome = match found.refused.len() {
+            0 => Ok(found.project.services["a"].job.as_ref().unwrap().schedule.as_deref()),
+            count => Err(count),
+        };
+        assert_eq!(outcome, expected, "{second}");
+    }
+}
+
+#[test]
+fn job_depends_on_the_end_of_another_job() {
+    let file = |more: &str| FILE.replace("migrate: {image: shop", &format!("migrate: {{image: shop, {more}"));
+    let found = loaded(&file(
+        "depends_on: {clean: {condition: service_healthy, restart: true}}",
+    ));
+    let dependency = found.project.services["migrate"].depends_on["clean"];
+    assert_eq!(
+        (dependency.condition, dependency.restart, found.warnings.len()),
+        (DependencyCondition::Started, false, 2)
+    );
+    for (more, expected) in [
+        ("volumes_from: [clean]", "no lasting container"),
+        ("depends_on: [hoist-backup]", "cannot depend on the backup"),
+        ("depends_on: [migrate]", "depends on itself"),
+    ] {
+        let found = errors(&file(more));
+        assert!(found.iter().any(|one| one.contains(expected)), "{more}: {found:?}");
+    }
 }

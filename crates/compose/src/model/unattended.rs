@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::FileSource;
 
 /// The `triggers` of an entry of `jobs`.
@@ -10,12 +12,26 @@ use super::FileSource;
 pub struct Job {
     /// A cron expression. `None`: only `hoist run` starts the job.
     pub schedule: Option<String>,
-    /// `x-timezone`, or `UTC`.
+    /// The zone of the expression; by default `UTC`.
     pub timezone: String,
     /// `x-timeout`: the time after which a run is stopped.
     pub timeout: Option<Duration>,
-    /// `x-catch-up`: whether one run makes up for the missed ones.
+    /// `missed_fires: one`, or `x-catch-up`: whether one run makes up for the missed ones.
     pub catch_up: bool,
+    /// `None` for a `schedule` that is a string: a run then waits a few minutes for the one before.
+    pub concurrency: Option<Concurrency>,
+    /// `manual: false`: whether `hoist run` must not start the job.
+    pub is_only_scheduled: bool,
+}
+
+/// What happens to a run that becomes due while the one before is in progress.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Concurrency {
+    /// It is skipped.
+    Forbid,
+    /// It starts when that one has ended.
+    Queue,
 }
 
 /// The settings of `x-backup` that are no attributes of the job [`BACKUP`](crate::jobs::BACKUP).

@@ -1,15 +1,25 @@
 //! The schema of the `triggers` of jobs, of `x-backup`, and of the receivers of alerts.
 
-use super::attribute::Syntax::{List, Map, Object as In};
-use super::attribute::{Object, Syntax, closed, key};
+use super::attribute::Syntax::{Either, List, Map, Object as In};
+use super::attribute::{Object, Printed, Syntax, Type, closed, key};
 use super::syntax::{BOOLEAN, DURATION, INTEGER, NOT_EMPTY, TEXT, choice};
 
 pub const TRIGGERS: Syntax = In(&closed(&[
-    key("schedule", TEXT),
+    key("manual", BOOLEAN).printed(Printed::Stated),
+    // A string has other defaults than a list with that string, so it must stay one.
+    key("schedule", Either(&[List(&Either(&[TEXT, In(&SCHEDULE)])), TEXT])).loaded_as(Type::Written),
     key("x-timezone", TEXT),
     key("x-timeout", DURATION),
     key("x-catch-up", BOOLEAN),
 ]));
+
+const SCHEDULE: Object = closed(&[
+    key("cron", TEXT),
+    key("timezone", TEXT),
+    key("concurrency", choice(&["forbid", "queue"])),
+    key("missed_fires", choice(&["one", "skip"])),
+])
+.requires(&["cron"]);
 
 pub const BACKUP: Syntax = In(&closed(&[
     key("repository", TEXT),

@@ -37,8 +37,7 @@ pub fn page() -> String {
     for row in &mut rows {
         row.path = row.path.replace("services.*.triggers", "jobs.*.triggers");
     }
-    let own =
-        |row: &&SupportRow| row.path.starts_with("x-") || row.path.contains(".x-") || row.path.starts_with("jobs.");
+    let own = |row: &&SupportRow| row.path.starts_with("x-") || row.path.contains(".x-");
     let (hoists, specification): (Vec<&SupportRow>, Vec<&SupportRow>) = rows.iter().partition(own);
     let count = |words: fn(Support) -> bool| specification.iter().filter(|row| words(row.support)).count();
     let honoured = count(|support| {

@@ -1,9 +1,10 @@
 //! Decides when a run starts, and which ones are missed.
 
-use hoist_engine::jobs::{Definition, JobState, Missed};
+use hoist_engine::jobs::{Concurrency, Definition, JobState, Missed};
 
 /// The seconds by which a run may be late. A new controller or a deployment needs fewer.
 const GRACE: i64 = 300;
+pub(super) const OVERLAP: &str = "the run before had not ended";
 
 /// Why no run can start.
 pub(super) enum Obstacle {
@@ -33,6 +34,13 @@ pub(super) fn has_work(state: &mut JobState, definition: &Definition, now: i64) 
     state.due.is_some() || state.requested || next.is_some_and(|next| next <= now)
 }
 
+/// Returns the end of the run that was in progress at this time; `now` if it still is.
+fn end_of_overlap(state: &JobState, time: i64, now: i64) -> Option<i64> {
+    let mut runs = state.current.iter().chain(&state.last);
+    let run = runs.find(|run| run.started < time && run.ended.is_none_or(|ended| ended > time))?;
+    Some(run.ended.unwrap_or(now))
+}
+
 /// Accounts for all times up to `now`. Returns whether a run starts.
 pub(super) fn advance(
     state: &mut JobState,
@@ -45,7 +53,7 @@ pub(super) fn advance(
         definition.times(),
         obstacle.map_or("the controller did not run", Obstacle::reason),
     );
-    let mut miss = |due| {
+    let miss = |state: &mut JobState, due, reason: &str| {
         if !is_stopped && state.missed.as_ref().is_none_or(|known| known.due < due) {
             let count = state.missed.as_ref().map_or(0, |known| known.count) + 1;
             state.missed = Some(Missed {
@@ -61,11 +69,22 @@ pub(super) fn advance(
         .filter(|time| *time <= now)
     {
         state.handled = time;
-        state.due.replace(time).into_iter().for_each(&mut miss);
+        if let Some(due) = state.due.replace(time) {
+            miss(state, due, reason);
+        }
     }
-    let late = state.due.filter(|due| now - due > GRACE);
-    late.into_iter().for_each(miss);
-    if is_stopped || (late.is_some() && !definition.catch_up) {
+    if let Some(due) = state.due {
+        let overlap = definition.concurrency.zip(end_of_overlap(state, due, now));
+        if let Some((Concurrency::Forbid, _)) = overlap {
+            // Without the report, a run that hangs would end the schedule unnoticed.
+            miss(state, due, OVERLAP);
+            state.due = None;
+        } else if now - overlap.map_or(due, |(_, end)| end) > GRACE {
+            miss(state, due, reason);
+            state.due.take_if(|_| !definition.catch_up);
+        }
+    }
+    if is_stopped {
         state.due = None;
     }
     match obstacle {

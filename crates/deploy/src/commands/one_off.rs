@@ -8,6 +8,7 @@ use crate::event::Event;
 use crate::step_context::StepContext;
 use crate::steps::{container_files, hooks, networks};
 use hoist_bootstrap::Tunnel;
+use hoist_engine::containers::ExitCondition;
 use hoist_engine::{Engine, models};
 use hoist_plan::digest;
 
@@ -52,12 +53,35 @@ impl OneOffContainer {
     /// Deletes the secrets of a container that is removed automatically at its exit, because no
     /// later command would find them. A running container keeps the files that it has mounted.
     pub async fn release_secrets(&self) {
+        if is_removed_at_exit(&self.details) {
+            self.delete_secrets().await;
+        }
+    }
+
+    /// Runs the container without its output, and returns its exit code. Ctrl-C stops it.
+    pub(super) async fn run_to_end(&self) -> Result<i64, DeployError> {
+        let ran = async {
+            self.start().await?;
+            let exit = self.engine.wait_exit(self.id(), ExitCondition::NotRunning);
+            Ok(self.context.unless_interrupted(exit).await??)
+        };
+        self.undo_if_failed(ran.await).await
+    }
+
+    /// Removes the container with its anonymous volumes and its secrets.
+    pub(super) async fn remove(&self) -> Result<(), DeployError> {
+        self.engine.remove_container(self.id(), true, true).await?;
+        self.delete_secrets().await;
+        Ok(())
+    }
+
+    async fn delete_secrets(&self) {
         let mounts = self
             .details
             .host_config
             .as_ref()
             .and_then(|host| host.mounts.as_deref());
-        if let Some(mounts) = mounts.filter(|_| is_removed_at_exit(&self.details))
+        if let Some(mounts) = mounts
             && let Err(error) = container_files::delete_unused_secrets(&self.engine, mounts, Some(self.id())).await
         {
             self.context.events.emit(Event::Warning {

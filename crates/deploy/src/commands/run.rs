@@ -1,7 +1,10 @@
 //! Prepares `run`: deploys what a service depends on, and creates one more container of it.
 
+mod earlier_jobs;
+
 use std::sync::Arc;
 
+pub use self::earlier_jobs::EarlierJobs;
 use super::one_off::OneOffContainer;
 use super::up;
 use crate::commands::selection::Selection;

@@ -1,5 +1,5 @@
-//! Defines what a cluster stores for jobs and backups, in storage format 3. All times are seconds
-//! since 1970.
+//! Defines what a cluster stores for jobs and backups, in storage format 3. Format 4 adds
+//! [`Definition::concurrency`]. All times are seconds since 1970.
 //!
 //! | object | label | written by |
 //! |---|---|---|
@@ -18,11 +18,15 @@ use crate::api::objects::VersionedConfig;
 use crate::error::{EngineError, unless_missing};
 use crate::transport::connection::Engine;
 pub use hoist_compose::jobs::BACKUP;
+pub use hoist_compose::model::Concurrency;
 pub use hoist_compose::model::cinder::label as cinder_label;
 pub use hoist_compose::schedule::Schedule;
 
 /// The only command whose lock holds back backups, but no other jobs.
 pub const VERIFY: &str = "backup verify";
+
+/// The storage format of a pool in which a job has [`Definition::concurrency`].
+pub const WITH_CONCURRENCY: u32 = 4;
 
 /// When and how a job runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -36,6 +40,10 @@ pub struct Definition {
     pub timeout: Option<u64>,
     /// Whether one run makes up for the missed ones.
     pub catch_up: bool,
+    /// `None`: a run waits for the one before as for any other obstacle. The label then is that of
+    /// format 3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<Concurrency>,
     /// `x-pool.controller.image`
     pub controller_image: Option<String>,
     /// Only for the job [`BACKUP`].
@@ -100,6 +108,8 @@ pub struct JobState {
     pub repository: String,
     /// The start of the last complete backup of each volume, by key.
     pub saved: BTreeMap<String, i64>,
+    /// The newest storage format that the controller knows. 0 for one that knows only 3.
+    pub format: u32,
 }
 
 /// Runs that have not started in time.

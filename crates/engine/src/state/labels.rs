@@ -229,6 +229,7 @@ pub const AUDIT: &str = "dev.hoist.audit";
 /// On the config that names the last audit record: its number and hash, as JSON.
 pub const AUDIT_LAST: &str = "dev.hoist.audit.last";
 /// On any config: the oldest storage format that a version of Hoist must know to change the pool.
+/// On the controller's service: the one that its program must know.
 pub const FORMAT: &str = "dev.hoist.format";
 /// On a config: its MAC. On a service: the MACs of Hoist's labels, separated by commas.
 pub const MAC: &str = "dev.hoist.mac";

@@ -8,6 +8,7 @@ const RULES: &[FieldRule] = &[
     value("timezone", "timezone"),
     value("timeout", "timeout"),
     value("catch_up", "catch-up"),
+    value("concurrency", "concurrency"),
     value("controller_image", "controller_image"),
     // The environment has it too.
     ignored("backup.repository"),

@@ -95,10 +95,9 @@ fn action<'a>(
                 let name = service.spec.name.clone().unwrap_or_default();
                 let definition =
                     Definition::scheduled(service.spec.labels.as_ref().and_then(|own| own.get(labels::JOB)));
-                duties.jobs.remove(&name);
-                duties.jobs.extend(definition.map(|own| (name, own.controller_image)));
+                duties.set_job(&name, definition);
             }
-            Action::RemoveService { name, .. } => drop(duties.jobs.remove(name)),
+            Action::RemoveService { name, .. } => duties.set_job(name, None),
             Action::CreateObject { object } if object.key == RECEIVERS => {
                 duties.receivers.insert(
                     object.name.clone(),

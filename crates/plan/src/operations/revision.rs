@@ -340,9 +340,12 @@ impl MergedProject {
     }
 
     fn finished(mut self, services: BTreeMap<String, AppliedService>) -> Applied {
+        // On one engine, `services` lacks the jobs.
+        let jobs = self.services.iter().filter(|(_, own)| own.get("triggers").is_some());
+        let jobs = Vec::from_iter(jobs.map(|(name, _)| name.clone()));
         for service in self.services.values_mut() {
             if let Some(dependencies) = service.get_mut("depends_on").and_then(Value::as_object_mut) {
-                dependencies.retain(|name, _| services.contains_key(name));
+                dependencies.retain(|name, _| services.contains_key(name) || jobs.contains(name));
             }
         }
         self.document

@@ -67,6 +67,10 @@ pub fn plans() -> Vec<Sample> {
             service: "cleanup".into(),
             attribute: "privileged".into()
         },
+        JobOnlyScheduled {
+            service: "cleanup".into(),
+            dependent: Some("report".into())
+        },
         JobRunning {
             service: "cleanup".into(),
             run: "container `shop-cleanup-run-1a2b`".into()

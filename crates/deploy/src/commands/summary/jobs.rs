@@ -153,16 +153,19 @@ impl JobSummary {
         }
     }
 
-    fn problem(&self) -> Option<Problem> {
+    fn problem(&self, project: &Project) -> Option<Problem> {
         let error = self
             .last
             .as_ref()
             .and_then(|last| last.error.as_ref())
             .filter(|_| self.schedule.is_some());
+        let job = project.services.get(&self.name).and_then(|own| own.job.as_ref());
+        let is_only_scheduled = job.is_some_and(|job| job.is_only_scheduled);
         let (cause, command) = match (self.state, error, &self.missed) {
             ("not deployed", ..) => ("has no schedule in the pool".to_owned(), "up"),
             ("stopped", ..) => ("is stopped".to_owned(), "start"),
             (_, Some(error), _) => (format!("has failed: {error}"), "logs --tail 20"),
+            (_, _, Some(missed)) if is_only_scheduled => (missed.to_string(), "logs --tail 20"),
             (_, _, missed) => (missed.as_ref()?.to_string(), "run"),
         };
         let (cause, command) = (
@@ -238,6 +241,15 @@ pub(super) fn problems(project: &Project, jobs: &[JobSummary], observed: &Observ
             .map(|error| format!("{name} gets no alerts: {error}"));
         all.extend(cause.map(|cause| Problem::new(Severity::Warning, "pool", cause, "hoist notify test")));
     }
-    all.extend(jobs.iter().filter_map(JobSummary::problem));
+    // Hoist cannot see the version of the program in an image that a file names.
+    let is_misread = |found: &ObservedService| {
+        Definition::of(found).is_some_and(|own| own.concurrency.is_some())
+            && (own.states.iter()).any(|state| state.is_of(found) && state.format < jobs::WITH_CONCURRENCY)
+    };
+    if observed.services.iter().any(is_misread) {
+        let cause = "the controller is too old for the `concurrency` of jobs; update any `x-pool.controller.image`";
+        all.push(Problem::new(Severity::Warning, "pool", cause, "hoist up"));
+    }
+    all.extend(jobs.iter().filter_map(|job| job.problem(project)));
     all
 }

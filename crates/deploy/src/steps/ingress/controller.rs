@@ -65,8 +65,10 @@ pub(super) async fn prepare(
             manager,
             if duties.is_empty() {
                 format::WITH_CERTIFICATES
-            } else {
+            } else if duties.with_concurrency.is_empty() {
                 format::WITH_JOBS
+            } else {
+                format::WITH_CONCURRENCY
             },
         )
         .await?;
@@ -120,10 +122,12 @@ async fn start(
             let id = context.unless_interrupted(import(context, &program, nodes)).await??;
             of_system::pinned(context, &planned.image, NAME, Some(id)).await?
         }
-        // An operator without the program keeps the one that runs.
+        // An operator without the program keeps the one that runs, if it knows the jobs' format.
         (None, Err(error)) => {
             *placement = running.and_then(|own| own.spec.task_template.as_ref()?.placement.clone());
-            let current = running.and_then(image_of).ok_or(error)?;
+            let needed = planned.spec.labels.as_ref().and_then(|own| own.get(labels::FORMAT));
+            let fitting = running.filter(|own| needed.is_none() || own.labels.get(labels::FORMAT) == needed);
+            let current = fitting.and_then(image_of).ok_or(error)?;
             of_system::pinned(context, &planned.image, NAME, Some(current)).await?
         }
     };

@@ -1,6 +1,7 @@
 //! Runs the controller's schedules and alerts in virtual time, on what `up` has deployed.
 
 mod alerts;
+mod dependencies;
 mod plans;
 mod schedules;
 

@@ -1,8 +1,10 @@
 //! Tests what commands store for jobs, backups and alerts, and that they leave nothing behind.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hoist::deploy::commands::down::{DownOptions, down};
+use hoist::deploy::commands::summary;
 use hoist::plan::UpOptions;
 use hoist_engine::{alerts, jobs, labels};
 
@@ -15,7 +17,32 @@ const BACKUP: &str = "x-backup: {repository: 's3:store.test/shop', password: key
 secrets: {key: {file: /etc/passwd}}
 jobs: {tick: {image: tools, command: ['true'], triggers: {schedule: '* * * * *'}}}";
 
+const FORMAT_3: &str = include_str!("format-3.json");
+const FORMAT_4: &str = include_str!("format-4.json");
+
 impl Lab {
+    /// Returns the label of the job `tick`, those of the controller, and the storage format.
+    async fn stored(&self) -> (String, BTreeMap<String, String>, String) {
+        let read = self.connected(async |engine| {
+            let labels_of = async |name| engine.service(name).await.unwrap().unwrap().labels;
+            let markers = engine.configs(&[labels::FORMAT]).await.unwrap();
+            let format = markers.iter().map(|own| own.labels[labels::FORMAT].clone()).max();
+            let job = labels_of("shop_tick").await[labels::JOB].clone();
+            (job, labels_of("hoist-controller").await, format.unwrap())
+        });
+        read.await.unwrap()
+    }
+
+    async fn problems(&mut self) -> String {
+        let mut text = String::new();
+        let status = self.session.command("status", async |operator| {
+            text = format!("{:?}", summary::summary(&self.project, operator).await?.problems);
+            Ok(())
+        });
+        assert_eq!(status.await, Ending::Succeeded);
+        text
+    }
+
     /// Returns the services, and the numbers of runs, states and secrets with receivers.
     async fn objects(&self) -> String {
         let list = self.connected(async |engine| {
@@ -106,16 +133,49 @@ fn saved_pool_gets_its_jobs_and_backups_back() {
 }
 
 #[test]
-fn recorded_storage_format_3_opens_whole() {
-    fn assert_whole<T: serde::Serialize + serde::de::DeserializeOwned>(key: &str) {
-        let recorded: serde_json::Value = serde_json::from_str(include_str!("format-3.json")).unwrap();
+fn recorded_storage_formats_open_whole() {
+    fn assert_whole<T: serde::Serialize + serde::de::DeserializeOwned>(sample: &str, key: &str) {
+        let recorded: serde_json::Value = serde_json::from_str(sample).unwrap();
         let read = serde_json::json!(T::deserialize(&recorded[key]).unwrap());
         assert!(hoist_engine::services::covers(&read, &recorded[key]), "{read}");
     }
-    assert_whole::<jobs::Definition>(labels::JOB);
-    assert_whole::<jobs::JobState>(labels::JOB_STATE);
-    assert_whole::<alerts::Alerts>(labels::ALERTS);
-    assert_whole::<alerts::Receivers>("receivers");
+    for sample in [FORMAT_3, FORMAT_4] {
+        assert_whole::<jobs::Definition>(sample, labels::JOB);
+        assert_whole::<jobs::JobState>(sample, labels::JOB_STATE);
+    }
+    assert_whole::<alerts::Alerts>(FORMAT_3, labels::ALERTS);
+    assert_whole::<alerts::Receivers>(FORMAT_3, "receivers");
+}
+
+#[test]
+fn only_a_list_of_schedules_needs_format_4() {
+    let file = |schedule| format!("jobs: {{tick: {{image: tools, triggers: {{schedule: {schedule}}}}}}}");
+    deployed(1, "", &file("'0 3 * * *'"), async |lab| {
+        let (job, former, format) = lab.stored().await;
+        // The digest of the service covers this text.
+        let of_format_3 = r#"{"schedule":"0 3 * * *","timezone":"UTC","timeout":null,"catch_up":false,"controller_image":"own","backup":null}"#;
+        assert_eq!((&*job, former.get(labels::FORMAT), &*format), (of_format_3, None, "3"));
+
+        lab.write("", &file("['0 3 * * *']"));
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        let (job, controller, format) = lab.stored().await;
+        let recorded: serde_json::Value = serde_json::from_str(FORMAT_4).unwrap();
+        assert_eq!((job, &*format), (recorded[labels::JOB].to_string(), "4"));
+        assert_ne!(controller[labels::CONFIG_HASH], former[labels::CONFIG_HASH]);
+        let changes = lab.world.pool.changes();
+        lab.up(UpOptions::default()).await;
+        assert_eq!(lab.world.pool.changes(), changes);
+
+        lab.control(5).await;
+        assert!(!lab.problems().await.contains("too old"));
+        // An older controller drops the field that it does not know.
+        lab.connected(async |engine| {
+            let changed = engine.change_job_state("shop", "tick", |state| state.format = 0);
+            changed.await.unwrap()
+        })
+        .await;
+        assert!(lab.problems().await.contains("too old"));
+    });
 }
 
 #[test]

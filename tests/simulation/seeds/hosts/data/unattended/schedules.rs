@@ -73,27 +73,27 @@ fn two_controllers_with_faults_start_each_run_once() {
 
 #[test]
 fn missed_runs_are_reported_and_made_up_once_if_asked() {
-    for catch_up in [false, true] {
-        deployed(
-            1,
-            "",
-            &job("true", &format!("schedule: '@hourly', x-catch-up: {catch_up}")),
-            async |lab| {
-                lab.wait_until(1800, 3600).await;
-                lab.control(5).await;
-                pass(3 * 3600).await;
-                lab.control(60).await;
-                assert_eq!(lab.runs(), usize::from(catch_up));
-                // A run may be five minutes late.
-                lab.wait_until(240, 3600).await;
-                lab.control(30).await;
-                assert_eq!(lab.runs(), usize::from(catch_up) + 1);
-                lab.assert_sent(&[
-                    "job-missed: problem: job `tick` of project `shop` has missed 3 runs",
-                    "job-missed: resolved",
-                ]);
-            },
-        );
+    for (triggers, catch_up) in [
+        ("schedule: '@hourly'", false),
+        ("schedule: '@hourly', x-catch-up: true", true),
+        ("schedule: [{cron: '0 * * * *', missed_fires: skip}]", false),
+        ("schedule: ['0 * * * *']", true),
+    ] {
+        deployed(1, "", &job("true", triggers), async |lab| {
+            lab.wait_until(1800, 3600).await;
+            lab.control(5).await;
+            pass(3 * 3600).await;
+            lab.control(60).await;
+            assert_eq!(lab.runs(), usize::from(catch_up));
+            // A run may be five minutes late.
+            lab.wait_until(240, 3600).await;
+            lab.control(30).await;
+            assert_eq!(lab.runs(), usize::from(catch_up) + 1);
+            lab.assert_sent(&[
+                "job-missed: problem: job `tick` of project `shop` has missed 3 runs",
+                "job-missed: resolved",
+            ]);
+        });
     }
 }
 
@@ -116,6 +116,46 @@ fn long_run_holds_back_the_next_until_its_time_limit() {
                 "job-missed: problem",
                 "job-failed: problem: job `tick` of project `shop` has failed: stopped at its time limit",
             ]);
+        },
+    );
+}
+
+#[test]
+fn concurrency_skips_or_queues_a_run_that_would_overlap() {
+    for (settings, runs, missed) in [("", 1, Some(1)), ("concurrency: queue, missed_fires: skip", 2, None)] {
+        let triggers = format!("schedule: [{{cron: '0,1 * * * *', {settings}}}]");
+        deployed(1, "", &job("sleep 500; true", &triggers), async |lab| {
+            lab.wait_until(3590, 3600).await;
+            lab.control(80).await;
+            // The second run has been due for more than five minutes.
+            pass(360).await;
+            lab.control(10).await;
+            assert_eq!(lab.runs(), 1);
+            pass(90).await;
+            lab.control(20).await;
+            assert_eq!(
+                (lab.runs(), lab.state().await.missed.map(|own| own.count)),
+                (runs, missed)
+            );
+        });
+    }
+}
+
+#[test]
+fn overlap_is_forbidden_also_if_no_controller_saw_it() {
+    deployed(
+        1,
+        "",
+        &job("sleep 90; true", "schedule: ['0,1 * * * *']"),
+        async |lab| {
+            lab.wait_until(3590, 3600).await;
+            lab.control(30).await;
+            pass(120).await;
+            lab.control(20).await;
+            assert_eq!(
+                (lab.runs(), &*lab.state().await.missed.unwrap().reason),
+                (1, "the run before had not ended")
+            );
         },
     );
 }
