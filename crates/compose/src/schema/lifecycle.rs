@@ -47,15 +47,31 @@ pub const HOOK: Object = object(&[
 ])
 .requires(&["command"]);
 
-/// An entry of `pre_start`.
-pub const PRE_START: Object = object(&[
+/// Returns the keys, followed by a refused one for each name after the semicolon.
+macro_rules! and_refused {
+    ($($own:expr),+; $($name:ident)+) => {
+        [$($own,)+ $(key(stringify!($name), Syntax::Any).printed(Stated).refused(OF_THE_SERVICE)),+]
+    };
+}
+
+const OF_THE_SERVICE: &str = "a `pre_start` hook cannot have its own; set it on the service";
+
+/// An entry of `pre_start`. Since 5.6, docker compose accepts every attribute of a container here.
+pub const PRE_START: Object = object(&and_refused![
     command("command"),
     key("image", TEXT),
     key("user", TEXT),
     key("privileged", BOOLEAN).by(Implementer::Placed),
     key("working_dir", TEXT),
     key("environment", DISTINCT_OR_MAP).loaded_as(Type::Environment),
-    key("per_replica", BOOLEAN).by(Implementer::Loader),
+    key("per_replica", BOOLEAN).by(Implementer::Loader);
+    annotations blkio_config cap_add cap_drop cgroup cgroup_parent configs cpu_count cpu_percent cpu_period
+    cpu_quota cpu_rt_period cpu_rt_runtime cpu_shares cpus cpuset credential_spec device_cgroup_rules devices dns
+    dns_opt dns_search domainname entrypoint env_file extra_hosts gpus group_add hostname init ipc isolation
+    label_file labels logging mac_address mem_limit mem_reservation mem_swappiness memswap_limit models network_mode
+    networks oom_kill_disable oom_score_adj pid pids_limit platform pull_policy pull_refresh_after read_only runtime
+    secrets security_opt shm_size stop_grace_period stop_signal storage_opt sysctls tmpfs ulimits use_api_socket
+    userns_mode uts volumes volumes_from
 ]);
 
 pub const DEVELOP: Object = object(&[key("watch", List(&In(&WATCH)))]);

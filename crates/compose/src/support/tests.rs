@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::page::page;
-use super::table::table;
+use super::table::{SupportRow, table};
 use super::{Implementer, Support};
 use crate::testing::{line, load_texts, loaded};
 
@@ -57,8 +57,15 @@ fn table_has_exactly_the_paths_of_the_specification() {
     // The Compose schema only defines this as a mapping.
     specified.insert("services.*.storage_opt.*".to_owned());
     let is_own = |path: &String| path.split('.').any(|part| part.starts_with("x-") || part == "triggers");
+    // The schema is that of 5.5. Later ones give a hook the attributes of its service.
+    let is_of_service = |row: &SupportRow| {
+        let key = row.path.strip_prefix("services.*.pre_start[].");
+        matches!(row.support, Support::Refused(_))
+            && key.is_some_and(|key| specified.contains(&format!("services.*.{key}")))
+    };
     let listed: BTreeSet<String> = table()
         .into_iter()
+        .filter(|row| !is_of_service(row))
         .map(|row| row.path)
         .filter(|path| !is_own(path))
         .collect();
@@ -98,6 +105,20 @@ fn refused(text: &str) -> Vec<String> {
 
 fn warnings(text: &str) -> Vec<String> {
     loaded(text).warnings.iter().map(line).collect()
+}
+
+#[test]
+fn container_attributes_of_a_hook_are_refused_by_name() {
+    let text = "services: {a: {image: x, pre_start: [{command: a, volumes: ['./a:/a'], init: false}]}}";
+    for text in [text, &loaded(text).canonical.yaml()] {
+        let found = refused(text).join("\n");
+        for key in ["volumes", "init"] {
+            assert!(
+                found.contains(&format!("`{key}` is not supported: a `pre_start` hook")),
+                "{found}"
+            );
+        }
+    }
 }
 
 #[test]
