@@ -122,14 +122,14 @@ fn loader(file: &File) -> io::Result<Option<String>> {
 /// which some systems find libraries. So each is also in the folder of libc, which a loader searches.
 fn places(libraries: BTreeSet<PathBuf>) -> BTreeMap<PathBuf, PathBuf> {
     let libc = libraries.iter().find(|path| path.ends_with("libc.so.6"));
-    let beside_libc = |library: &PathBuf| {
+    let next_to_libc = |library: &PathBuf| {
         let name = library
             .file_name()
             .filter(|name| name.to_string_lossy().starts_with("lib"))?;
         Some((libc?.with_file_name(name), library.clone()))
     };
     let own = libraries.iter().map(|library| (library.clone(), library.clone()));
-    libraries.iter().filter_map(beside_libc).chain(own).collect()
+    libraries.iter().filter_map(next_to_libc).chain(own).collect()
 }
 
 #[cfg(test)]
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn libraries_of_other_folders_are_also_beside_libc() {
+    fn libraries_of_other_folders_are_also_next_to_libc() {
         let of_gentoo = [
             "/lib64/ld-linux-x86-64.so.2",
             "/usr/lib64/libc.so.6",

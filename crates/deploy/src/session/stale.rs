@@ -126,6 +126,9 @@ impl Session {
         // A list of images by their tags has no digests.
         let is_pulled = named.repo_digests.is_some_and(|digests| !digests.is_empty());
         let time = |created: Option<String>| created?.parse::<jiff::Timestamp>().ok();
-        is_pulled && time(named.created) > time(running.created)
+        // The containerd image store has a digest for a copied image too.
+        is_pulled
+            && time(named.created) > time(running.created)
+            && !matches!(engine.has_pulled(image).await, Ok(Some(false)))
     }
 }

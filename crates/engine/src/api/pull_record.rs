@@ -38,12 +38,13 @@ impl Engine {
     }
 
     /// Returns whether the containerd image store has pulled an image from the repository of this
-    /// name. Engines before API 1.53 do not tell.
-    pub async fn has_pulled(&self, name: &ImageName) -> Result<bool, EngineError> {
-        let identity = self.inspect_image(name.as_str()).await?.identity;
-        let pulls = identity.and_then(|identity| identity.pull).unwrap_or_default();
+    /// name. `None` on the classic store, where a digest shows that, and before API 1.53.
+    pub async fn has_pulled(&self, name: &ImageName) -> Result<Option<bool>, EngineError> {
+        let (found, version) = tokio::try_join!(self.inspect_image(name.as_str()), self.version())?;
+        let pulls = found.identity.and_then(|identity| identity.pull).unwrap_or_default();
         let mut sources = pulls.into_iter().filter_map(|pull| pull.repository);
-        Ok(sources.any(|source| ImageName::parse(&source).repository() == name.repository()))
+        let has_pulled = sources.any(|source| ImageName::parse(&source).repository() == name.repository());
+        Ok((found.descriptor.is_some() && version.supports_api(1, 53)).then_some(has_pulled))
     }
 
     /// Sets the time of an image's record to now. The classic image store does that when it tags an

@@ -38,9 +38,8 @@ pub(crate) async fn is_local(
     image: &ImageName,
     found: &ObservedImage,
 ) -> bool {
-    let Some(digest) = &found.digest else { return true };
-    if !digest.ends_with(&found.id) || image.is_id() || image.has_digest() {
-        return false;
+    if image.is_id() || !has_own_digest(image, found) {
+        return found.digest.is_none();
     }
     let never_pulls =
         |service: &Service| service.pull_policy == Some(PullPolicy::Never) && images::name(project, service) == *image;
@@ -48,7 +47,7 @@ pub(crate) async fn is_local(
         if let Some(in_registry) = ask_registry(&operator.state, &operator.credentials, builder, image, found).await {
             return !in_registry;
         }
-        if builder.has_pulled(image).await.unwrap_or(true) {
+        if !matches!(builder.has_pulled(image).await, Ok(None | Some(false))) {
             return false;
         }
     }
@@ -69,7 +68,40 @@ async fn runs_by_digest(project: &Project, engines: &Engines, image: &ImageName)
     Ok(references.any(|reference| reference.has_digest()))
 }
 
-/// Removes the digests of the operator's images that no registry has.
+/// Removes the digests that the containerd store has made up for the images of containers. A revision
+/// would name such a digest, and a rollback would try to pull it.
+async fn observe_containers(project: &Project, engines: &Engines, observed: &mut Observation) {
+    let containers = &observed.containers;
+    let all = observed.images.iter_mut().flat_map(|(host, images)| {
+        let is_used = move |found: &ObservedImage| {
+            containers
+                .iter()
+                .any(|own| own.host == *host && own.image_id == found.id)
+        };
+        let unclear = images
+            .iter_mut()
+            .filter(move |(image, found)| has_own_digest(image, found) && is_used(found));
+        unclear.map(move |(image, found)| (host, image, found))
+    });
+    join_all(all.map(|(host, image, found)| async move {
+        let builds = |service: &Service| service.build.is_some() && images::name(project, service) == *image;
+        let has_pulled = match engines.hosts.get(host) {
+            Some(engine) => engine.has_pulled(image).await.ok().flatten(),
+            None => None,
+        };
+        if !has_pulled.unwrap_or(!project.services.values().any(builds)) {
+            found.digest = None;
+        }
+    }))
+    .await;
+}
+
+/// Returns whether the digest of an image is its id, which says nothing about a registry.
+fn has_own_digest(image: &ImageName, found: &ObservedImage) -> bool {
+    !image.has_digest() && found.digest.as_ref().is_some_and(|digest| digest.ends_with(&found.id))
+}
+
+/// Removes the digests of images that no registry has.
 pub(crate) async fn observe(
     operator: &Operator,
     project: &Project,
@@ -77,6 +109,7 @@ pub(crate) async fn observe(
     builder: Option<&Engine>,
     observed: &mut Observation,
 ) {
+    observe_containers(project, engines, observed).await;
     let Some(builder) = builder.filter(|_| !project.hosts.is_empty()) else {
         return;
     };

@@ -24,7 +24,7 @@ use crate::seeds::hosts::scenarios::BARE;
 
 const DESK: &str = HOSTS[2];
 const WEB: &str = "services: {web: {image: app, command: [serve], deploy: {mode: global}}}";
-const JOB: &str = "jobs: {tick: {image: app, command: ['true'], triggers: {schedule: '* * * * *'}}}";
+const JOB: &str = "jobs: {tick: {image: app, command: ['true'], triggers: {schedule: ['* * * * *']}}}";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Docker {
@@ -237,6 +237,22 @@ fn host_with_the_other_store_joins_in_one_up() {
             [HOSTS[0], HOSTS[1]].map(|host| lab.layers_of_web(host)),
             [first.clone(), first]
         );
+    });
+}
+
+#[test]
+fn containers_return_to_an_image_that_no_registry_has() {
+    with_engines([Docker::Containerd; 3], async |lab| {
+        lab.session.machines.pool.with(State::reach_rate_limit);
+        lab.write(1, &WEB.replace("app,", "app, x-runtime: container,"));
+        let first = lab.layers(DESK, "app");
+        lab.up().await;
+        lab.build("app");
+        lab.up().await;
+        assert_ne!(lab.layers_of_web(HOSTS[0]), first);
+        lab.run(async |project, operator| history::roll_back_to(project, operator, 1).await)
+            .await;
+        assert_eq!(lab.layers_of_web(HOSTS[0]), first);
     });
 }
 
