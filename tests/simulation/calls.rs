@@ -49,6 +49,8 @@ async fn calls_of_an_observation_do_not_grow_with_services() {
         assert!(plan(&simulation, &global(count)).await.is_empty());
         let calls = simulation.take_calls();
         let of_host = [
+            // Those of the project, and the keepers of images.
+            "GET /containers/json",
             "GET /containers/json",
             "GET /images/ID/json",
             "GET /images/json",

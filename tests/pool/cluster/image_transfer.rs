@@ -53,9 +53,18 @@ impl Pool {
 
     /// Adds a layer with random data to the image.
     fn grow(&self, megabytes: u64) {
+        self.build_on(&self.project.name, megabytes);
+    }
+
+    /// Replaces the layers above busybox, for hosts that may get all layers.
+    fn renew(&self, megabytes: u64) {
+        self.build_on("busybox", megabytes);
+    }
+
+    fn build_on(&self, base: &str, megabytes: u64) {
         let image = &self.project.name;
         let step = format!("RUN head -c {} /dev/urandom >/noise", megabytes * MEGABYTE);
-        build_image(image, &format!("FROM {image}\n{step}"));
+        build_image(image, &format!("FROM {base}\n{step}"));
         self.cleanup
             .image(&docker(&["image", "inspect", "--format", "{{.Id}}", image]));
     }
@@ -113,7 +122,7 @@ fn image_of_three_services_is_sent_once() {
 fn hosts_pass_an_image_on_to_each_other() {
     let pool = Pool::start(
         "relay",
-        "x-hosts: {old: {count: 2, local: {image: hoist-test-host}}, new: {local: {image: 'hoist-test-host:13'}}}",
+        "x-hosts: {old: {count: 2, local: {image: 'hoist-test-host:12'}}, new: {local: {image: 'hoist-test-host:13'}}}",
         false,
     );
     pool.grow(1);
@@ -142,14 +151,14 @@ fn relay_is_removed_and_replaced_after_faults() {
         false,
     );
     pool.limit_link("16mbit");
-    pool.grow(8);
+    pool.renew(8);
     pool.project.signal_when("sending to", "-INT", &["up"]).exits(130);
     pool.assert_no_relay();
     let sent = pool.up(&["--no-relay"]);
     assert!((24..30).contains(&sent), "{sent} MB");
 
     // A relay ends in the middle of the archive.
-    pool.grow(8);
+    pool.renew(8);
     let result = pool.project.act_when("sending to", &["-v", "up"], |_| {
         let host = &pool.hosts[1];
         host.docker(&[
@@ -163,7 +172,7 @@ fn relay_is_removed_and_replaced_after_faults() {
 
     // A relay cannot start.
     inside(&pool.hosts[2].id, "rm \"$(command -v openssl)\"");
-    pool.grow(8);
+    pool.renew(8);
     let sent = pool.up(&[]);
     assert!((24..30).contains(&sent), "{sent} MB");
 }

@@ -143,8 +143,12 @@ fn rate_limit_is_named(project: &Project, registry: &Registry, host: &LocalHost)
     registry.requests();
     project.run(&["pull", "app"]).fails(1, &expected);
     let requests = registry.requests();
-    let manifests = requests.iter().filter(|line| line.starts_with("GET /v2/app/manifests"));
-    assert_eq!(manifests.count(), 1, "{requests:?}");
+    let count = |method: &str| {
+        let start = format!("{method} /v2/app/manifests");
+        requests.iter().filter(|line| line.starts_with(&start)).count()
+    };
+    // Hoist pulls once. For that, the containerd image store asks five times, and only with `HEAD`.
+    assert!(matches!((count("GET"), count("HEAD")), (1, _) | (0, 5)), "{requests:?}");
     make_pull_due(project, registry);
     project.run(&["up"]).fails(30, &expected);
     // The manager asks for the digest of a new service's image.

@@ -14,7 +14,7 @@ jobs:
   tick:
     build: {dockerfile_inline: \"FROM busybox\\nVOLUME /scratch\"}
     command: [echo, tick]
-    triggers: {schedule: '0 0 1 1 *'}";
+    triggers: {schedule: ['0 0 1 1 *']}";
 
 #[test]
 fn copied_images_outlive_pruning_and_come_back() {

@@ -323,7 +323,14 @@ impl State {
 
     /// Waits for the end of a container (Engine API: *ContainerWait*).
     pub(in crate::state) fn wait_for_container(&mut self, host: usize, wanted: &str, call: &ApiCall) -> ApiResult {
-        let ended = |code: i64| SimulatedResponse::ok(json!({"StatusCode": code, "Error": null}));
+        let is_29 = self.hosts[host].is_29();
+        let ended = |code: i64| {
+            let mut answer = json!({ "StatusCode": code });
+            if !is_29 {
+                answer["Error"] = Value::Null;
+            }
+            SimulatedResponse::ok(answer)
+        };
         let condition = call.parameter("condition");
         let found = self.container(host, wanted);
         let removed = self.hosts[host].removed.iter();
