@@ -31,6 +31,23 @@ jobs:
       - run: rustup toolchain install stable --profile minimal
       - run: sudo --preserve-env=PATH,HOME make ${{ github.event_name == 'push' && 'test-full' || 'test' }}
 
+  # The engine that `install: auto` gives a new server, on the hosts and on the operator's side.
+  newest-engine:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install stable --profile minimal
+      - name: Download Docker's newest release
+        run: |
+          archives=https://download.docker.com/linux/static/stable/x86_64
+          newest=$(curl -fsSL "$archives/" | grep -oE 'docker-[0-9.]+\.tgz' | sort -uV | tail -n 1)
+          curl -fsSL "$archives/$newest" | tar --extract --gzip --directory "$RUNNER_TEMP"
+      - run: sudo systemctl stop docker.socket docker.service containerd.service
+      - run: >-
+          sudo --preserve-env=PATH,HOME make test
+          HOSTS_DOCKER="$RUNNER_TEMP/docker" OPERATOR_DOCKER="$RUNNER_TEMP/docker"
+
   install:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
