@@ -14,6 +14,7 @@ use super::{blocked, swarm_update};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
+use hoist_engine::ImageName;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_plan::swarm::replicas::{Replicas, replica_of};
 use hoist_plan::{Readiness, ServicePlan};
@@ -172,11 +173,16 @@ async fn until_up(
             .since(Instant::now().checked_sub(INTERVAL / 2).unwrap_or(started))
             .await?;
         // Swarm assigns replicas to a host as soon as it joins, before Hoist has sent the image.
-        // The host may report their rejection only now. Their successors will start.
+        // The host may report their rejection only now. Their successors will start. A host with
+        // another image store never gets the id that they name, but its alias.
+        let is_former_id = |image: &str| {
+            let exact = planned.exact_image.as_ref();
+            ImageName::parse(image).is_id() && exact.is_some_and(|exact| !exact.is_id())
+        };
         for task in tasks.iter().filter(|task| task.service_id == id) {
             if let Some(image) = blocked::missing_image(task)
                 && examined.insert(task.id.clone())
-                && host_has_image(context, task, image).await
+                && (is_former_id(image) || host_has_image(context, task, image).await)
             {
                 ended_before.insert(task.id.clone());
             }
