@@ -270,7 +270,7 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
             "controller",
             hoist_plan::controller::NAME,
         ),
-        Action::KeepImages => resource(Effect::Change, "keep_images", "keepers", "hoist-keeper"),
+        Action::KeepImages => resource(Effect::Change, "keep_images", "keeper", "hoist-keeper"),
         Action::SettleIngress { ingress } => PlanLine {
             about: Some(ingress_routes(ingress)),
             ..of(

@@ -62,7 +62,9 @@ fn jobs_run_by_hand_on_one_engine() {
     project
         .run(&["run", "too-late"])
         .fails(1, &["job `broken` has failed: exited with code 3"]);
-    project.run(&["run", "unasked"]).fails(1, &["manual: false"]);
+    project
+        .run(&["run", "unasked"])
+        .fails(1, &["runs only on its schedule"]);
     project.hoist(&["down", "--volumes"]);
     assert!(project.ps(&["--all"]).is_empty());
     project.compose(&format!("jobs: {{pinned: {{image: 'tools@sha256:{:064}'}}}}", 0));
@@ -96,7 +98,7 @@ fn controller_runs_jobs_where_their_data_is() {
     assert_eq!(lab.run("run note").succeeds().stdout, "one\none\n");
     // The controller runs `note`, and then `write` runs in a container of the command.
     assert_eq!(lab.run("run --rm sum").succeeds().stdout, "one\none\none\ntwo\n");
-    lab.run("run unasked").fails(1, &["manual: false"]);
+    lab.run("run unasked").fails(1, &["runs only on its schedule"]);
 
     // One of these runs starts on the host that rejects it.
     for (number, host) in hosts.iter().enumerate() {

@@ -159,7 +159,8 @@ fn only_a_list_of_schedules_needs_format_4() {
         lab.write("", &file("['0 3 * * *']"));
         assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
         let (job, controller, format) = lab.stored().await;
-        let recorded: serde_json::Value = serde_json::from_str(FORMAT_4).unwrap();
+        let mut recorded: serde_json::Value = serde_json::from_str(FORMAT_4).unwrap();
+        recorded[labels::JOB]["controller_image"] = "own".into();
         assert_eq!((job, &*format), (recorded[labels::JOB].to_string(), "4"));
         assert_ne!(controller[labels::CONFIG_HASH], former[labels::CONFIG_HASH]);
         let changes = lab.world.pool.changes();
