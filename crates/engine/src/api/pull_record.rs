@@ -38,13 +38,14 @@ impl Engine {
     }
 
     /// Returns whether the containerd image store has pulled an image from the repository of this
-    /// name. `None` on the classic store, where a digest shows that, and before API 1.53.
+    /// name. `None` on the classic store, where a digest shows that, before API 1.53, and if the store
+    /// cannot name the registry.
     pub async fn has_pulled(&self, name: &ImageName) -> Result<Option<bool>, EngineError> {
         let (found, version) = tokio::try_join!(self.inspect_image(name.as_str()), self.version())?;
         let pulls = found.identity.and_then(|identity| identity.pull).unwrap_or_default();
         let mut sources = pulls.into_iter().filter_map(|pull| pull.repository);
-        let has_pulled = sources.any(|source| ImageName::parse(&source).repository() == name.repository());
-        Ok((found.descriptor.is_some() && version.supports_api(1, 53)).then_some(has_pulled))
+        let own = recorded_source(name).filter(|_| found.descriptor.is_some() && version.supports_api(1, 53));
+        Ok(own.map(|own| sources.any(|source| ImageName::parse(&source).repository().as_ref() == Some(&own))))
     }
 
     /// Sets the time of an image's record to now. The classic image store does that when it tags an
@@ -53,6 +54,32 @@ impl Engine {
         match name.has_digest() {
             true => Ok(()),
             false => self.tag(name.as_str(), name).await,
+        }
+    }
+}
+
+/// Returns the repository that containerd records for a pull of this name. It drops the port of the
+/// registry, and the engine then cannot read an IPv6 address.
+fn recorded_source(name: &ImageName) -> Option<String> {
+    let registry = name.registry().filter(|registry| !registry.starts_with('['))?;
+    let host = registry.split_once(':').map_or(registry, |(host, _)| host);
+    ImageName::parse(&format!("{host}/{}", name.path()?)).repository()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn source_of_a_pull_has_no_port() {
+        for (name, expected) in [
+            ("nginx:1", Some("nginx")),
+            ("example.com/a/b", Some("example.com/a/b")),
+            ("192.0.2.1:5000/app:1", Some("192.0.2.1/app")),
+            ("registry:5000/app", Some("registry/app")),
+            ("[::1]:5000/app", None),
+        ] {
+            assert_eq!(recorded_source(&ImageName::parse(name)).as_deref(), expected, "{name}");
         }
     }
 }

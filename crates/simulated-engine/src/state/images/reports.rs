@@ -73,7 +73,14 @@ impl State {
             }]);
         }
         if descriptor.is_some() && api >= ApiVersion::V1_53 && !image.digests.is_empty() {
-            let source = |digest: &String| json!({"Repository": ImageReference::parse(digest).repository});
+            let source = |digest: &String| {
+                let mut repository = ImageReference::parse(digest).repository.to_owned();
+                // containerd records the registry without its port.
+                if let (Some(port), Some(path)) = (repository.find(':'), repository.find('/')) {
+                    repository.replace_range(port..path, "");
+                }
+                json!({"Repository": repository})
+            };
             report["Identity"] = json!({"Pull": Vec::from_iter(image.digests.iter().map(source))});
         }
         SimulatedResponse::ok(form("ImageInspect", report, api)?)
