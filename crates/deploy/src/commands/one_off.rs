@@ -10,7 +10,7 @@ use crate::steps::{container_files, hooks, networks};
 use hoist_bootstrap::Tunnel;
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::{Engine, models};
-use hoist_plan::digest;
+use hoist_plan::{OneOff, digest};
 
 /// A created container that is not a replica.
 pub struct OneOffContainer {
@@ -27,6 +27,19 @@ pub struct OneOffContainer {
 /// Returns hexadecimal digits that no other one-off container has.
 pub fn slug() -> String {
     digest::of(&(std::process::id(), jiff::Timestamp::now().to_string()))
+}
+
+/// Returns a one-off container for Hoist's own use. It stays when it ends, so that its log can be read.
+pub(super) fn unattended(service: &str) -> OneOff {
+    OneOff {
+        service: service.to_owned(),
+        slug: slug(),
+        name: None,
+        hosts: Vec::new(),
+        use_aliases: false,
+        remove: false,
+        attached: false,
+    }
 }
 
 impl OneOffContainer {

@@ -15,7 +15,7 @@ use hoist_engine::jobs::BACKUP;
 use hoist_engine::{Engine, EngineError, labels, models};
 use hoist_plan::backups::isolation;
 use hoist_plan::operations::up::only_one_off;
-use hoist_plan::{Intent, OneOff, UpOptions, data, digest};
+use hoist_plan::{Intent, UpOptions, data, digest};
 
 /// The most bytes of output that an error shows.
 const TAIL: usize = 1500;
@@ -159,15 +159,7 @@ impl<'a> Scratch<'a> {
         network: &str,
     ) -> Result<String, DeployError> {
         let mut project = isolation::alone(&self.session.project, service, &self.engine.name);
-        let one_off = OneOff {
-            service: service.name.clone(),
-            slug: one_off::slug(),
-            name: None,
-            hosts: Vec::new(),
-            use_aliases: false,
-            remove: false,
-            attached: false,
-        };
+        let one_off = one_off::unattended(&service.name);
         one_off.adapt(&mut project);
         // Files of the project that the host has stay as they are.
         let intent = Intent::Apply(UpOptions {

@@ -12,7 +12,7 @@ use crate::operator::Operator;
 use hoist_compose::{Project, Service};
 use hoist_engine::jobs::exit_text;
 use hoist_plan::resources::images::ImageOptions;
-use hoist_plan::{OneOff, UpOptions, order};
+use hoist_plan::{UpOptions, order};
 
 /// The jobs that run before a service or job. Their output goes only to their logs.
 pub struct EarlierJobs<'a> {
@@ -96,16 +96,7 @@ impl<'a> EarlierJobs<'a> {
             let started = job.start(format!("run {name}"), operator).await?;
             return Ok(job.follow(started, operator, drop).await?.error());
         }
-        let one_off = OneOff {
-            service: name.to_owned(),
-            slug: one_off::slug(),
-            name: None,
-            hosts: Vec::new(),
-            use_aliases: false,
-            // The log of a failure must stay.
-            remove: false,
-            attached: false,
-        };
+        let one_off = one_off::unattended(name);
         let mut project = Project::clone(self.project);
         one_off.adapt(&mut project);
         let options = UpOptions {
