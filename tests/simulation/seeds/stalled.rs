@@ -78,8 +78,16 @@ fn up_does_not_wait_for_a_late_restart_on_a_taken_port() {
 #[test]
 fn up_names_the_rate_limit_that_keeps_hosts_from_pulling() {
     let services = "services: {web: {image: nginx}}";
-    without_shop(async move |pool, state| {
-        let error = error_of_up(pool, state, services, "POST /services/create", State::reach_rate_limit).await;
-        assert!(error.contains("the rate limit of Docker Hub is reached"), "{error}");
-    });
+    let on_engine_29 = |state: &mut State| {
+        for host in HOSTS {
+            state.set_api_version(host, "1.55").unwrap();
+        }
+        state.reach_rate_limit();
+    };
+    for interfere in [State::reach_rate_limit, on_engine_29] {
+        without_shop(async move |pool, state| {
+            let error = error_of_up(pool, state, services, "POST /services/create", interfere).await;
+            assert!(error.contains("the rate limit of Docker Hub is reached"), "{error}");
+        });
+    }
 }

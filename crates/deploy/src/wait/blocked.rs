@@ -16,8 +16,22 @@ const ALLOCATION: Duration = Duration::from_secs(10);
 /// Swarm's default `restart_policy.delay` of 5 s.
 const NEXT_ATTEMPT: Duration = Duration::from_secs(7);
 
-/// Parts of messages about an image that is missing or is for another platform.
-const UNUSABLE_IMAGE: [&str; 3] = ["no such image", "pull access denied", "no matching manifest"];
+/// Parts of messages about an image that is missing, is for another platform, or cannot be pulled.
+const UNUSABLE_IMAGE: [&str; 8] = [
+    "no such image",
+    "pull access denied",
+    "no matching manifest",
+    // The containerd image store.
+    "failed to resolve reference",
+    "error from registry",
+    "httpreadseeker",
+    // The classic store.
+    "manifest unknown",
+    "error pulling image",
+];
+/// Starts of the classic store's messages about a request to a registry. Further on in a message,
+/// they are about a plugin or a log driver.
+const FAILED_REQUEST: [&str; 2] = ["get \"http", "head \"http"];
 /// Parts of messages about a full subnet.
 const NO_ADDRESS: [&str; 2] = ["addresses may be exhausted", "could not find an available ip"];
 /// The kernel's error for a program of another platform. It is only in the container's log.
@@ -25,13 +39,18 @@ pub(super) const WRONG_PLATFORM: &str = "exec format error";
 
 /// Returns whether an engine's message reports that it cannot pull the image.
 pub(super) fn lacks_image(message: &str) -> bool {
-    UNUSABLE_IMAGE.iter().any(|part| message.to_lowercase().contains(part)) || rate_limit::is_reported(message)
+    let message = message.to_lowercase();
+    UNUSABLE_IMAGE.iter().any(|part| message.contains(part))
+        || FAILED_REQUEST.iter().any(|start| message.starts_with(start))
+        || rate_limit::is_reported(&message)
 }
 
-/// Returns the image that a host did not have when it rejected a task.
+/// Returns the image that a host did not have when it rejected a task. Engine 29.7 reports the error
+/// of the pull, and older ones `No such image`.
 pub(super) fn missing_image(task: &ObservedTask) -> Option<&str> {
     let message = task.error.as_deref().filter(|_| task.state == TaskState::Rejected)?;
-    message.strip_prefix("No such image: ")
+    let named = message.strip_prefix("No such image: ");
+    named.or_else(|| lacks_image(message).then_some(&task.image))
 }
 
 /// Returns whether an engine's message reports that a subnet is full.
@@ -138,12 +157,29 @@ mod tests {
     fn only_rejected_tasks_name_a_missing_image() {
         for (state, error, image) in [
             (TaskState::Rejected, "No such image: sha256:15", Some("sha256:15")),
-            (TaskState::Rejected, "no matching manifest for linux/arm64", None),
+            (TaskState::Rejected, r#"create data: Get "http://plugin/": EOF"#, None),
             (TaskState::Failed, "No such image: sha256:15", None),
         ] {
             let mut ended = task("first", state, TaskState::Shutdown);
             ended.error = Some(error.to_owned());
             assert_eq!(missing_image(&ended), image, "{error}");
+        }
+    }
+
+    #[test]
+    fn failed_pulls_of_engine_29_name_the_image_of_the_task() {
+        for error in [
+            r#"failed to resolve reference "r.example/web:1": r.example/web:1: not found"#,
+            r#"Get "https://r.example/v2/": dial tcp: lookup r.example: no such host"#,
+            r#"Head "https://r.example/v2/web/manifests/1": no basic auth credentials"#,
+            "manifest for r.example/web:1 not found: manifest unknown: manifest unknown",
+            "no matching manifest for linux/arm64 in the manifest list entries",
+            "toomanyrequests: You have reached your pull rate limit.",
+        ] {
+            let mut ended = task("first", TaskState::Rejected, TaskState::Shutdown);
+            (ended.image, ended.error) = ("r.example/web:1".to_owned(), Some(error.to_owned()));
+            assert_eq!(missing_image(&ended), Some("r.example/web:1"), "{error}");
+            assert!(is_permanent(error), "{error}");
         }
     }
 

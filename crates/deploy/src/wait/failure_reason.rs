@@ -55,8 +55,8 @@ pub(crate) async fn why_replica_failed(context: &StepContext, task: &ObservedTas
 
 /// Returns the registry's refusal if its rate limit keeps a task's host from pulling the image.
 ///
-/// Swarm only logs a failed pull on the host, and rejects the task with `No such image`. So the
-/// host asks the registry once more.
+/// Older engines only log a failed pull on the host, and reject the task with `No such image`. So
+/// the host asks the registry once more.
 async fn reached_rate_limit(context: &StepContext, task: &ObservedTask) -> Option<String> {
     let image = Some(ImageName::parse(blocked::missing_image(task)?)).filter(|image| !image.is_id())?;
     let engine = context.engine(&failure_log::host_of(context, task).await?).ok()?;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::SimulatedHost;
+use super::{SimulatedHost, State};
 use crate::call::Refusal;
 use crate::fields::Fields;
 use crate::version::ApiVersion;
@@ -31,6 +31,18 @@ impl SimulatedHost {
             refusal.message = reworded(&refusal.message);
         }
         refusal
+    }
+
+    /// Returns the error of a task whose image cannot be pulled. Older engines only log the refusal,
+    /// and then fail to create the container. No engine pulls an id.
+    pub(super) fn failed_pull_of_task(&self, image: &str, refusal: &Refusal) -> Refusal {
+        if !self.is_29() || image.starts_with("sha256:") {
+            return State::no_image(image);
+        }
+        Refusal::failed(match self.has_containerd_store {
+            true => format!("failed to resolve reference \"{image}\": {}", refusal.message),
+            false => format!("Get \"https://registry.invalid/v2/\": {}", refusal.message),
+        })
     }
 
     /// Converts the details or the summary of a container.

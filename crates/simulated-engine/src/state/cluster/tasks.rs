@@ -243,8 +243,8 @@ impl State {
         let image = request.text("Image").to_owned();
         if self.image(host, &image).is_none() {
             self.check_space(host, "write /var/lib/docker/tmp")?;
-            // Swarm only logs a failed pull, and then fails to create the container.
-            self.pull(host, &image).map_err(|_| State::no_image(&image))?;
+            let pulled = self.pull(host, &image);
+            pulled.map_err(|refusal| self.hosts[host].failed_pull_of_task(&image, &refusal))?;
         }
         for mount in volumes
             .iter()
