@@ -1,5 +1,7 @@
 //! Takes one server from an empty cloud to a page and back. `make test` runs this.
 
+use hoist_test_support::assert_chosen_engine;
+
 use crate::example::page;
 use crate::lab::Lab;
 
@@ -22,6 +24,7 @@ fn one_server_goes_from_an_empty_cloud_to_a_page_and_back() {
     assert_eq!(servers.as_array().unwrap().len(), 1, "{servers}");
     let address = addresses[0]["Floating IP Address"].as_str().unwrap();
     assert_eq!(page(address), "from the cloud\n");
+    assert_chosen_engine(&lab.hoist(&["hosts", "ls"]).succeeds().stdout);
 
     lab.remove_all();
 }

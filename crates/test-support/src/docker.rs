@@ -44,6 +44,19 @@ pub fn try_inside(container: &str, script: &str) -> CommandResult {
     try_docker(&["exec", container, "sh", "-c", script])
 }
 
+/// Checks that each host in the output of `hoist hosts ls` has the engine that `HOSTS_DOCKER` names.
+/// Without the variable, any engine is right.
+#[track_caller]
+pub fn assert_chosen_engine(hosts: &str) {
+    let rows = Vec::from_iter(hosts.lines().skip(1));
+    assert!(!rows.is_empty(), "{hosts}");
+    if let Some(folder) = std::env::var_os("HOSTS_DOCKER").filter(|folder| !folder.is_empty()) {
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../setup/docker-version");
+        let version = printed(&run(Command::new(script).arg(folder)));
+        assert!(rows.iter().all(|row| row.contains(&version)), "{version}: {hosts}");
+    }
+}
+
 /// Parses JSON. The test fails with the text if it is invalid.
 #[track_caller]
 pub fn json(text: &str) -> Value {

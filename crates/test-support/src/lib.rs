@@ -25,7 +25,9 @@ mod wait;
 pub use case_file::sections;
 pub use cleanup::{Cleanup, pool_resources};
 pub use command::{CommandResult, run};
-pub use docker::{ENGINE_SOCKET, build_image, docker, docker_command, inside, json, try_docker, try_inside};
+pub use docker::{
+    ENGINE_SOCKET, assert_chosen_engine, build_image, docker, docker_command, inside, json, try_docker, try_inside,
+};
 pub use environment::{isolate, isolated, user_folder};
 pub use local_host::{LocalHost, engine_start, remove_package_mirror, restore_package_mirror};
 pub use parts::{Part, run_parts};

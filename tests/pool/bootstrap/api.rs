@@ -90,6 +90,17 @@ async fn existing_daemon_json_settings_are_kept() {
     let error = pool.bootstrap(host, &settings).await.unwrap_err();
     assert!(error.to_string().contains("`hosts`"), "{error}");
 
+    for excludes_swarm in [
+        r#"echo '{"firewall-backend": "nftables"}' >/etc/docker/daemon.json"#,
+        "rm /etc/docker/daemon.json; echo DOCKER_OPTS=--firewall-backend=nftables >/etc/default/docker",
+    ] {
+        inside(&host.id, excludes_swarm);
+        let error = pool.bootstrap(host, &settings).await.unwrap_err();
+        assert!(error.to_string().contains("backend `nftables`"), "{error}");
+        try_inside(&host.id, "command -v dockerd || test -e /etc/hoist").exits(1);
+    }
+    inside(&host.id, "rm /etc/default/docker");
+
     let existing = "{\"labels\": [\"rack=7\"], \"live-restore\": true, \"max-concurrent-downloads\": 2}";
     inside(
         &host.id,

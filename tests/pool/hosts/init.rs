@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use hoist::hosts::Host;
-use hoist_test_support::{ENGINE_SOCKET, Project, get, run, try_inside};
+use hoist_test_support::{CommandResult, ENGINE_SOCKET, Project, assert_chosen_engine, get, run, try_inside};
 
 use crate::bare_hosts;
 
@@ -60,7 +60,7 @@ fn init_and_up_serve_a_page_from_bare_machines() {
     chown.arg("-R").arg(NOBODY.to_string()).arg(installation.path());
     run(chown.arg(project.folder().parent().unwrap())).succeeds();
     let deploy = |up: &str, port: u16, page: &str| {
-        let messages = as_user(&project, &init);
+        let messages = as_user(&project, &init).stderr;
         assert!(messages.ends_with(&format!("`hoist {up}`\n")), "{messages}");
         as_user(&project, up);
         for machine in &machines {
@@ -69,16 +69,21 @@ fn init_and_up_serve_a_page_from_bare_machines() {
     };
 
     deploy("up --accept-new-host-keys", 80, "built\n");
+    assert_chosen_engine(&as_user(&project, "hosts ls").stdout);
+    let again = as_user(&project, "up").stderr;
+    assert!(again.contains("nothing to change"), "{again}");
 
     as_user(&project, "down");
     project.compose(COMPOSE);
     deploy("up", 8080, "mounted\n");
 }
 
-/// Runs `hoist` as a member of the engine's group, and returns stderr.
+/// Runs `hoist` as a member of the engine's group. The test fails if it fails.
 #[track_caller]
-fn as_user(project: &Project, words: &str) -> String {
+fn as_user(project: &Project, words: &str) -> CommandResult {
     let mut command = project.command(&Vec::from_iter(words.split(' ')));
     command.uid(NOBODY).gid(fs::metadata(ENGINE_SOCKET).unwrap().gid());
-    run(&mut command).succeeds().stderr.clone()
+    let result = run(&mut command);
+    result.succeeds();
+    result
 }
