@@ -5,6 +5,7 @@
 //! other cluster is foreign, and Hoist removes no host from a foreign cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -58,7 +59,8 @@ pub(super) struct Membership {
     /// The cluster's id; empty if it has no leader.
     pub id: String,
     pub nodes: Vec<ObservedNode>,
-    /// The managers' addresses for workers (`address:port`).
+    /// The managers' addresses for workers (`address:port`). The list has lost managers too, and a
+    /// joining engine tries only the first address, so that of `manager` comes first.
     pub managers: Vec<String>,
 }
 
@@ -373,11 +375,14 @@ async fn pool_cluster(
         let is_empty = nodes.len() == 1
             && !has_label(pool)
             && (manager.engine.services(&[]).await).is_ok_and(|services| services.is_empty());
+        let mut addresses = addresses.to_vec();
+        let is_own = |own: SocketAddr| manager.address.parse() == Ok(own.ip());
+        addresses.sort_by_key(|address| !address.parse().is_ok_and(is_own));
         let membership = Membership {
             manager: Some(manager.engine.clone()),
             id: id.to_owned(),
             nodes,
-            managers: addresses.to_vec(),
+            managers: addresses,
             ..Membership::default()
         };
         own.push((is_empty, manager.name, membership));

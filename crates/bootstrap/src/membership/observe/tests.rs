@@ -109,6 +109,18 @@ async fn next_manager_is_queried_if_the_first_one_fails() {
 }
 
 #[tokio::test]
+async fn hosts_join_through_a_manager_that_answers() {
+    let nodes = json!([
+        node(1, "lab", "down", false),
+        node(2, "lab", "ready", true),
+        node(3, "lab", "ready", false)
+    ]);
+    let created_again = (json!({ "LocalNodeState": "inactive" }), None);
+    let (_, membership) = step(vec![created_again, (manager(2, "c1", &[1, 2, 3]), Some(nodes))]).await;
+    assert_eq!(membership.managers[0], "10.1.0.2:2377");
+}
+
+#[tokio::test]
 async fn foreign_cluster_does_not_replace_a_leaderless_one() {
     let foreign = Some(json!([node(2, "", "ready", true)]));
     let answers = vec![(manager(1, "", &[1, 3]), None), (manager(2, "c2", &[2]), foreign)];

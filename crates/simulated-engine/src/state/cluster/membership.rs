@@ -61,10 +61,9 @@ impl State {
             return Err(Refusal::unavailable(MEMBER));
         }
         let request = call.json()?;
-        let is_named = |other: &usize| {
-            let mut addresses = request.texts("RemoteAddrs");
-            addresses.any(|address| address.split(':').next() == Some(&SimulatedHost::address(*other)))
-        };
+        // The engine tries only the first address (moby: `daemon/cluster/swarm.go`, `Join`).
+        let first = request.texts("RemoteAddrs").next().unwrap_or_default();
+        let is_named = |other: &usize| first.split(':').next() == Some(&SimulatedHost::address(*other));
         let mut named = (0..self.hosts.len()).filter(is_named);
         if !named.any(|other| self.reaches(host, other) && self.managed(other).is_ok()) {
             return Err(Refusal::unavailable(
