@@ -28,6 +28,7 @@ mod releases;
 mod round_trips;
 mod run;
 mod scenarios;
+mod slow_answers;
 mod stalled;
 mod streams;
 mod ui;

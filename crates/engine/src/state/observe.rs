@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::try_join;
+use futures_util::FutureExt;
+use futures_util::future::{join, try_join};
+use tokio::sync::Notify;
 
 use super::acme::Store;
 use super::alerts::Alerts;
@@ -112,23 +114,27 @@ async fn query_engines(
         WaitMode::Brief => ANSWER_LIMIT,
     };
     let with_keepers = wait == WaitMode::Thorough && engines.manager.is_some();
+    let cluster_is_read = &Notify::new();
     let asked = (engines.hosts.values()).map(|engine| {
-        within(
-            host_limit,
-            engine,
-            observe_host(engine, label, images, wait, with_keepers),
-        )
+        let answer = observe_host(engine, label, images, wait, with_keepers);
+        // The manager's host also serves all calls for the cluster. So `GRACE` starts only after
+        // these, however early another host has answered.
+        join(within(host_limit, engine, answer), cluster_is_read.notified()).map(|(answer, ())| answer)
     });
+    // `notify_waiters` wakes only the futures that exist.
+    let asked = Vec::from_iter(asked);
     let only = engines.hosts.first().filter(|_| engines.manager.is_none());
     let (cluster, version, hosts, built) = tokio::join!(
         async {
-            match &engines.manager {
+            let cluster = match &engines.manager {
                 // Its many calls make this future large, and each caller would copy it on its stack.
                 Some(manager) => within(manager_limit, manager, Box::pin(observe_cluster(manager, project)))
                     .await
                     .map(Some),
                 None => Ok(None),
-            }
+            };
+            cluster_is_read.notify_waiters();
+            cluster
         },
         async {
             match only {
