@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hoist_engine::labels::KEEPS_IMAGE;
 use hoist_test_support::{Project, build_image, docker, get, inside, run, run_parts, wait_for};
 
 use crate::cluster::load::Load;
@@ -233,8 +234,10 @@ fn down_restores_the_ingress_of_another_project(project: &Project) {
     let image = image.as_str().unwrap();
     hosts[0].docker(&["service", "rm", "hoist-ingress", "hoist-ingress-80"]);
     for host in &hosts {
-        let script =
-            format!("while docker ps --all | grep -q hoist-ingress; do sleep 1; done; docker rmi --force {image}");
+        let script = format!(
+            "docker ps --quiet --filter label={KEEPS_IMAGE} | xargs -r docker rm --force
+            while docker ps --all | grep -q hoist-ingress; do sleep 1; done; docker rmi --force {image}"
+        );
         inside(&host.id, &script);
     }
     of_blog("down").succeeds();

@@ -81,7 +81,7 @@ pub(crate) async fn observe(
     let Some(builder) = builder.filter(|_| engines.manager.is_some()) else {
         return Ok(());
     };
-    // Each alias with its image, and whether a service needs it.
+    // Each image with its alias, and whether a service needs it. `app` and `app:latest` share one.
     let mut candidates: BTreeMap<ImageName, (ImageName, bool)> = BTreeMap::new();
     for service in project.services.values() {
         let image = images::name(project, service);
@@ -107,14 +107,14 @@ pub(crate) async fn observe(
         };
         let mut on_hosts = observed.images.values().filter_map(|found| found.get(&image));
         if is_needed || on_hosts.any(|found| found.id != id) {
-            candidates.entry(alias).or_insert((image, false)).1 |= is_needed;
+            candidates.entry(image).or_insert((alias, false)).1 |= is_needed;
         }
     }
-    let aliases: Vec<ImageName> = candidates.keys().cloned().collect();
+    let aliases: Vec<ImageName> = candidates.values().map(|(alias, _)| alias.clone()).collect();
     let hosts = engines.hosts.values();
     let hosts: Vec<&Engine> = hosts.filter(|host| observed.images.contains_key(&host.name)).collect();
     let listed = try_join_all(hosts.iter().map(|host| host.images(&aliases))).await?;
-    for (alias, (image, is_needed)) in candidates {
+    for (image, (alias, is_needed)) in candidates {
         if is_needed || listed.iter().any(|found| found.contains_key(&alias)) {
             let properties = builder.image_properties(&image).await?;
             let exact = Some(alias);

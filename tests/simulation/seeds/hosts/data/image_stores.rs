@@ -217,6 +217,16 @@ fn local_image_runs_with_each_pair_of_stores() {
 }
 
 #[test]
+fn image_with_two_spellings_has_one_alias() {
+    with_engines([Docker::Containerd, Docker::Containerd, Docker::Old], async |lab| {
+        let services = "web: {image: app, command: [serve]}, worker: {image: 'app:latest', command: [work]}";
+        lab.write(2, &format!("services: {{{services}}}"));
+        lab.up().await;
+        assert_eq!(lab.image_of("shop_web"), lab.image_of("shop_worker"));
+    });
+}
+
+#[test]
 fn host_with_the_other_store_joins_in_one_up() {
     with_engines([Docker::Old, Docker::Containerd, Docker::Old], async |lab| {
         let file = format!("{WEB}\n{JOB}");
