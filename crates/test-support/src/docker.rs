@@ -41,7 +41,8 @@ pub fn inside(container: &str, script: &str) -> String {
 /// Runs a shell script as root in a container, for tests that check the exit code.
 #[track_caller]
 pub fn try_inside(container: &str, script: &str) -> CommandResult {
-    try_docker(&["exec", container, "sh", "-c", script])
+    // With engine 29, the mask can be 0, and sshd then ignores the keys that a script writes.
+    try_docker(&["exec", container, "sh", "-c", &format!("umask 022; {script}")])
 }
 
 /// Checks that each host in the output of `hoist hosts ls` has the engine that `HOSTS_DOCKER` names.
