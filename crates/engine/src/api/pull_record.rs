@@ -8,6 +8,7 @@ use jiff::Timestamp;
 
 use super::image_name::ImageName;
 use crate::error::EngineError;
+use crate::models::ImageInspect;
 use crate::transport::connection::Engine;
 
 /// What an engine knows about its last pull of an image.
@@ -42,10 +43,13 @@ impl Engine {
     /// cannot name the registry.
     pub async fn has_pulled(&self, name: &ImageName) -> Result<Option<bool>, EngineError> {
         let (found, version) = tokio::try_join!(self.inspect_image(name.as_str()), self.version())?;
+        let is_local = came_without_pull(&found);
         let pulls = found.identity.and_then(|identity| identity.pull).unwrap_or_default();
         let mut sources = pulls.into_iter().filter_map(|pull| pull.repository);
         let own = recorded_source(name).filter(|_| found.descriptor.is_some() && version.supports_api(1, 53));
-        Ok(own.map(|own| sources.any(|source| ImageName::parse(&source).repository().as_ref() == Some(&own))))
+        Ok(own.map(|own| {
+            !is_local && sources.any(|source| ImageName::parse(&source).repository().as_ref() == Some(&own))
+        }))
     }
 
     /// Sets the time of an image's record to now. The classic image store does that when it tags an
@@ -58,6 +62,19 @@ impl Engine {
     }
 }
 
+/// Returns whether the containerd store has built, loaded or imported an image. It records a pull for
+/// these too, once a build has used them as its base.
+fn came_without_pull(image: &ImageInspect) -> bool {
+    let builds = image.identity.as_ref().and_then(|identity| identity.build.as_ref());
+    let annotations = image.descriptor.as_ref().and_then(|own| own.annotations.as_ref());
+    builds.is_some_and(|builds| !builds.is_empty())
+        || annotations.is_some_and(|own| own.contains_key("io.containerd.image.name"))
+        || image
+            .comment
+            .as_ref()
+            .is_some_and(|own| own.starts_with("Imported from"))
+}
+
 /// Returns the repository that containerd records for a pull of this name. It drops the port of the
 /// registry, and the engine then cannot read an IPv6 address.
 fn recorded_source(name: &ImageName) -> Option<String> {
@@ -68,7 +85,24 @@ fn recorded_source(name: &ImageName) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn base_of_a_build_keeps_its_origin() {
+        let pull = json!([{"Repository": "docker.io/library/app"}]);
+        let loaded = json!({"annotations": {"io.containerd.image.name": "docker.io/library/app:latest"}});
+        for (report, expected) in [
+            (json!({"Identity": {"Pull": pull}, "Descriptor": {}}), false),
+            (json!({"Identity": {"Pull": pull, "Build": [{"Ref": "1"}]}}), true),
+            (json!({"Identity": {"Pull": pull}, "Descriptor": loaded}), true),
+            (json!({"Identity": {"Pull": pull}, "Comment": "Imported from -"}), true),
+        ] {
+            let image = serde_json::from_value(report.clone()).unwrap();
+            assert_eq!(came_without_pull(&image), expected, "{report}");
+        }
+    }
 
     #[test]
     fn source_of_a_pull_has_no_port() {

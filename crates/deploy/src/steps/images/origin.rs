@@ -14,7 +14,6 @@ use crate::operator::Operator;
 use crate::state::json_file;
 use hoist_compose::Project;
 use hoist_compose::model::{PullPolicy, Service};
-use hoist_engine::models::ImageInspect;
 use hoist_engine::observation::ObservedImage;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins, Observation, labels};
 use hoist_plan::resources::images;
@@ -48,26 +47,11 @@ pub(crate) async fn is_local(
         if let Some(in_registry) = ask_registry(&operator.state, &operator.credentials, builder, image, found).await {
             return !in_registry;
         }
-        if !matches!(builder.has_pulled(image).await, Ok(None | Some(false)))
-            && !(builder.inspect_image(image.as_str()).await).is_ok_and(|found| came_without_pull(&found))
-        {
+        if !matches!(builder.has_pulled(image).await, Ok(None | Some(false))) {
             return false;
         }
     }
     !runs_by_digest(project, engines, image).await.unwrap_or(true)
-}
-
-/// Returns whether the containerd store has built, loaded or imported an image. It records a pull for
-/// these too, once a build has used them as its base.
-fn came_without_pull(image: &ImageInspect) -> bool {
-    let builds = image.identity.as_ref().and_then(|identity| identity.build.as_ref());
-    let annotations = image.descriptor.as_ref().and_then(|own| own.annotations.as_ref());
-    builds.is_some_and(|builds| !builds.is_empty())
-        || annotations.is_some_and(|own| own.contains_key("io.containerd.image.name"))
-        || image
-            .comment
-            .as_ref()
-            .is_some_and(|own| own.starts_with("Imported from"))
 }
 
 /// Returns whether a Swarm service of the project has this image from its registry.
@@ -175,7 +159,6 @@ async fn ask_registry(
 #[cfg(test)]
 mod tests {
     use hoist_simulated_engine::{Refusal, Simulation};
-    use serde_json::json;
 
     use super::*;
 
@@ -198,21 +181,6 @@ mod tests {
             (in_registry, simulation.take_calls().len())
         };
         [command().await, command().await]
-    }
-
-    #[test]
-    fn base_of_a_build_keeps_its_origin() {
-        let pull = json!([{"Repository": "docker.io/library/app"}]);
-        let loaded = json!({"annotations": {"io.containerd.image.name": "docker.io/library/app:latest"}});
-        for (report, expected) in [
-            (json!({"Identity": {"Pull": pull}, "Descriptor": {}}), false),
-            (json!({"Identity": {"Pull": pull, "Build": [{"Ref": "1"}]}}), true),
-            (json!({"Identity": {"Pull": pull}, "Descriptor": loaded}), true),
-            (json!({"Identity": {"Pull": pull}, "Comment": "Imported from -"}), true),
-        ] {
-            let image = serde_json::from_value(report.clone()).unwrap();
-            assert_eq!(came_without_pull(&image), expected, "{report}");
-        }
     }
 
     #[tokio::test]
