@@ -21,12 +21,14 @@ const LIMIT: Duration = Duration::from_secs(30);
 const ANSWER: Duration = Duration::from_secs(5);
 /// How long a container waits for its host to remove an unused copy of a network.
 const UNUSED_COPY: Duration = Duration::from_secs(5);
-/// Retries for a container that starts while its host removes the copy of a network.
+/// Retries for a container that starts while its host removes the copy of a network. An attachment
+/// that times out costs 20 s and two attempts: the engine remembers it, and answers the next start
+/// with "network not found".
 const COPY_REMOVED: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(500),
     longest: Duration::from_secs(2),
-    attempts: 4,
-    limit: LIMIT,
+    attempts: 6,
+    limit: Duration::from_secs(90),
 };
 
 /// Creates a network and waits until containers can use it.
@@ -146,4 +148,23 @@ pub(crate) async fn disconnect(engine: &Engine, network: &str, container: &str) 
 
 fn message_contains(error: &EngineError, words: &str) -> bool {
     matches!(error, EngineError::Call { message, .. } if message.contains(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn start_outlasts_two_attachments_that_time_out() {
+        let (timeout, stale) = ((20, Err("attaching to network failed")), (1, Err("network not found")));
+        let mut answers = [timeout, stale, timeout, stale, (1, Ok(()))].into_iter();
+        let start = || {
+            let (seconds, answer) = answers.next().unwrap();
+            async move {
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+                answer
+            }
+        };
+        assert_eq!(retry(COPY_REMOVED, |_| true, start).await, Ok(()));
+    }
 }
