@@ -45,10 +45,10 @@ fn test_engine(tag: &str) {
         "services": {"db": {"image": "busybox:latest"}},
     });
     let pool = project(&format!("all-{tag}"), &with_hosts.to_string());
-    pool.cleanup.image(values::OTHER_IMAGE);
-    docker(&["tag", "busybox:latest", values::OTHER_IMAGE]);
     pool.hoist(&["hosts", "up"]);
     let host = &pool.hosts()[0];
+    pool.cleanup.image(&other_image(host));
+    docker(&["tag", "busybox:latest", &other_image(host)]);
     inside(&host.id, PREPARE_HOST);
     let mut wrong = test_runtime(&pool, host, &with_hosts, Runtime::Service);
     wrong.extend(test_runtime(&pool, host, &with_hosts, Runtime::Container));
@@ -60,6 +60,11 @@ fn test_engine(tag: &str) {
     single.set("DOCKER_CERT_PATH", pool.keys().to_str().unwrap());
     wrong.extend(test_runtime(&single, host, &json!({}), Runtime::OneEngine));
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// The tests run side by side, and each removes its image from this machine.
+fn other_image(host: &LocalHost) -> String {
+    format!("{}-{:.12}", values::OTHER_IMAGE, host.id)
 }
 
 /// Deploys the first values, then the second ones. Returns what is wrong.
@@ -74,7 +79,7 @@ fn test_runtime(project: &Project, host: &LocalHost, base: &Value, runtime: Runt
     let mut wrong = Vec::new();
     for side in [Side::Before, Side::After] {
         let mut report = |text: String| wrong.push(format!("{runtime:?}, {side:?}: {text}"));
-        project.compose(&files.compose(side));
+        project.compose(&files.compose(side).replace(values::OTHER_IMAGE, &other_image(host)));
         if side == Side::After {
             let (shown, expected) = (shown(project), files.shown());
             (&expected - &shown)

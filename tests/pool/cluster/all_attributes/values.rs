@@ -5,7 +5,7 @@
 
 use crate::cluster::attributes::{Case, Runtime};
 
-/// A second name of the image `busybox`.
+/// The start of a second name of the image `busybox`.
 pub const OTHER_IMAGE: &str = "hoist-test-attributes:2";
 
 const ALL: &[Runtime] = &[Runtime::Service, Runtime::Container, Runtime::OneEngine];
