@@ -4,6 +4,8 @@
 use std::fs::File;
 use std::io::Write;
 
+use tokio::signal::unix::{SignalKind, signal};
+
 use crate::Failure;
 use hoist_engine::{Engine, jobs, labels};
 
@@ -15,7 +17,11 @@ pub(crate) const FOLDER: &str = "/backup/dump";
 
 pub(crate) async fn write(engine: &Engine, project: &str, service: &str, command: &str) -> Result<(), Failure> {
     let path = format!("{FOLDER}/output");
-    let written = run(engine, project, service, command, File::create(&path)?).await;
+    let (file, mut stop) = (File::create(&path)?, signal(SignalKind::terminate())?);
+    let written = tokio::select! {
+        written = run(engine, project, service, command, file) => written,
+        _ = stop.recv() => Err(format!("the `dump` of `{service}` was stopped").into()),
+    };
     if written.is_err() {
         // It may have filled the disk of the database.
         std::fs::remove_file(path)?;
@@ -31,9 +37,11 @@ async fn run(engine: &Engine, project: &str, service: &str, command: &str, mut f
     let mut all = engine.containers(&[&project, &named]).await?.into_iter();
     let container = all.find(|found| found.is_running() && !found.is_one_off());
     let container = container.ok_or_else(|| format!("no replica of `{service}` runs on the host of its data"))?;
-    let (id, mut streams) = engine
-        .exec_attached(&container.id, jobs::shell_command(command), None)
-        .await?;
+    let mut process = jobs::shell_command(command);
+    let supervisor = ["sh", "-c", include_str!("dump.sh"), "sh"].map(str::to_owned);
+    process.cmd = Some([supervisor.to_vec(), process.cmd.unwrap_or_default()].concat());
+    process.attach_stdin = Some(true);
+    let (id, mut streams) = engine.exec_attached(&container.id, process, None).await?;
     while let Some(part) = streams.output.read().await? {
         let target: &mut dyn Write = if part.stderr { &mut std::io::stderr() } else { &mut file };
         target.write_all(&part.bytes)?;
