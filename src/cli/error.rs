@@ -379,6 +379,9 @@ fn of_unattended(error: &UnattendedError) -> u8 {
         UnattendedError::Restic { .. } => 9,
         UnattendedError::NotSetUp { .. }
         | UnattendedError::NoSnapshot { .. }
+        | UnattendedError::NoRepository { .. }
+        | UnattendedError::UnknownSnapshot { .. }
+        | UnattendedError::UnclearSnapshot { .. }
         | UnattendedError::AlsoMissing { .. }
         | UnattendedError::OtherHost { .. } => 12,
         UnattendedError::RunFailed { .. } => 32,

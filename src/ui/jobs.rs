@@ -52,7 +52,16 @@ pub fn backups(all: &[BackupSummary]) -> String {
 
 /// Renders `hoist backup ls`.
 pub fn snapshots(all: &[Snapshot]) -> String {
-    let mut table = Table::new(["VOLUME", "TIME", "HOST", "CONTENT", "SIZE", "SNAPSHOT"]);
+    let mut table = Table::new([
+        "VOLUME",
+        "TIME",
+        "HOST",
+        "CONTENT",
+        "SIZE",
+        "SNAPSHOT",
+        "POOL",
+        "GENERATION",
+    ]);
     for one in all {
         let (content, size) = (
             if one.has_dump { "dump, files" } else { "files" },
@@ -66,6 +75,12 @@ pub fn snapshots(all: &[Snapshot]) -> String {
                 content,
                 &size,
                 &format!("{:.8}", one.id),
+                &format!(
+                    "{}{}",
+                    one.pool.as_deref().unwrap_or("-"),
+                    if one.is_foreign() { " (another)" } else { "" }
+                ),
+                &one.generation.to_string(),
             ]
             .map(text::one_line),
         );
@@ -78,7 +93,8 @@ pub fn snapshots_json(all: &[Snapshot]) -> String {
     tables::array(all.iter().map(|one| {
         json!({
             "volume": one.volume, "time": one.time.to_string(), "host": one.host, "dump": one.has_dump,
-            "bytes": one.bytes, "snapshot": one.id,
+            "bytes": one.bytes, "snapshot": one.id, "pool": one.pool, "other_pool": one.is_foreign(),
+            "generation": one.generation,
         })
     }))
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 pub use hoist_base::age::of as age;
+pub use hoist_base::size::of as size;
 
 /// Formats a duration: `0.1 s`, `12.3 s`, `2 min 5 s`, `1 h 3 min`.
 pub fn duration(duration: Duration) -> String {
@@ -15,21 +16,6 @@ pub fn duration(duration: Duration) -> String {
         return format!("{} min {} s", seconds / 60, seconds % 60);
     }
     format!("{} h {} min", seconds / 3600, seconds % 3600 / 60)
-}
-
-/// Formats a size in decimal units, as Docker does: `512 B`, `1.5 kB`, `12.3 MB`.
-pub fn size(bytes: u64) -> String {
-    const UNITS: [&str; 5] = ["kB", "MB", "GB", "TB", "PB"];
-    if bytes < 1000 {
-        return format!("{bytes} B");
-    }
-    let mut tenths = bytes / 100;
-    let mut unit = 0;
-    while tenths >= 10_000 && unit + 1 < UNITS.len() {
-        tenths /= 1000;
-        unit += 1;
-    }
-    format!("{}.{} {}", tenths / 10, tenths % 10, UNITS[unit])
 }
 
 /// Formats how long ago a time is, which is given in seconds since the epoch.

@@ -5,4 +5,5 @@ pub mod age;
 pub mod difference;
 pub mod machine;
 pub mod private_file;
+pub mod size;
 pub mod visible;

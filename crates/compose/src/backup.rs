@@ -5,7 +5,7 @@ use crate::jobs::BACKUP;
 use crate::model::{Backup, Dump, Project};
 use crate::source::Diagnostic;
 use crate::tree::{Entry, Node, Put, Value};
-use crate::typed::read::{entries, flag, list, text, whole};
+use crate::typed::read::{entries, flag, list, text, text_map, whole};
 
 const KEY: &str = "x-backup";
 const IMAGE: &str = "restic/restic:0.18.1";
@@ -14,8 +14,15 @@ const BACKENDS: [&str; 7] = ["s3:", "swift:", "sftp:", "rest:", "b2:", "azure:",
 
 /// Returns the settings. Files also use the key for an anchor of their own, such as a service.
 pub fn settings(tree: &Node) -> Option<&Node> {
-    tree.get(KEY)
-        .filter(|own| own.get("repository").is_some() || own.get("password").and(own.get("schedule")).is_some())
+    // No attribute of a service has these names.
+    let is_meant = |own: &&Node| {
+        let names_server = entries(tree, KEY)
+            .filter_map(|(_, entry)| entry.value.as_text())
+            .any(|value| BACKENDS.iter().any(|start| value.starts_with(start)));
+        let has = |key| own.get(key).is_some();
+        has("repository") || has("password") && (has("schedule") || has("repo") || names_server)
+    };
+    tree.get(KEY).filter(is_meant)
 }
 
 /// Hides such an anchor from `check`.
@@ -66,6 +73,7 @@ pub fn add_job(tree: &mut Node, findings: &mut Findings) {
     let triggers = [
         ("schedule", or("schedule", "@daily")),
         ("x-timezone", or("timezone", "UTC")),
+        ("x-timeout", or("timeout", "6h")),
         ("x-catch-up", Node::boolean(true, &own.place)),
     ];
     let job = Node::map(
@@ -86,13 +94,18 @@ pub fn read(tree: &Node, findings: &mut Findings) -> Option<Backup> {
     let services = || entries(tree, "services").map(|(name, entry)| (name, &entry.value));
     let Some(own) = settings(tree) else {
         let dumps = services().filter_map(|(_, service)| service.get(KEY)?.get("dump"));
-        for found in dumps.chain(["schedule", "keep"].iter().find_map(|key| tree.get(KEY)?.get(key))) {
+        for found in dumps.chain(
+            ["schedule", "keep", "password", "repo"]
+                .iter()
+                .find_map(|key| tree.get(KEY)?.get(key)),
+        ) {
             findings.warning("nothing is backed up without `x-backup.repository`", &found.place);
         }
         return None;
     };
     let mut backup = Backup {
         repository: repository(own, findings),
+        options: text_map(own, "options").into_iter().collect(),
         ..Backup::default()
     };
     for (period, _) in entries(own, "keep") {
@@ -214,6 +227,11 @@ pub fn complete(project: &mut Project, backup: Option<Backup>) {
         job.init = Some(true);
         job.environment
             .insert("RESTIC_REPOSITORY".to_owned(), Some(backup.repository.clone()));
+        if !backup.options.is_empty() {
+            let lines = backup.options.iter().map(|(name, value)| format!("{name}={value}\n"));
+            job.environment
+                .insert("HOIST_OPTIONS".to_owned(), Some(lines.collect()));
+        }
         job.environment.extend(
             backup
                 .dumps

@@ -4,6 +4,7 @@
 //! of several controllers, one decides on a run, and any may continue it.
 
 mod backup;
+mod backup_task;
 mod steps;
 mod timetable;
 
@@ -12,7 +13,7 @@ use hoist_engine::error::cause_chain;
 use hoist_engine::jobs::{self, Definition, JobState, Run, Step};
 use hoist_engine::objects::VersionedConfig;
 use hoist_engine::observation::{ObservedNode, ObservedService};
-use hoist_engine::{Engine, EngineError, labels, models};
+use hoist_engine::{Engine, EngineError, backups, labels, models};
 
 /// A lock that was not renewed for these seconds is that of a killed command.
 const LEASE: i64 = 60;
@@ -88,19 +89,20 @@ impl Job<'_> {
             job: self.label(labels::SERVICE).to_owned(),
             ..JobState::default()
         });
-        state.format = jobs::WITH_CONCURRENCY;
+        state.format = backups::WITH_GENERATIONS;
         if let Some(backup) = self
             .definition
             .backup
             .as_ref()
             .filter(|own| own.repository != state.repository)
         {
+            state.had_repository = state.expects_repository();
             (state.repository, state.saved) = (backup.repository.clone(), [].into());
         }
         // A run that cannot be followed must still cause missed ones.
         let followed = self.follow(&mut state).await;
         if timetable::has_work(&mut state, &self.definition, self.now) {
-            let obstacle = self.obstacle(&state).await?;
+            let (obstacle, by_hand) = (self.obstacle(&state).await?, state.requested);
             if timetable::advance(
                 &mut state,
                 &self.definition,
@@ -108,7 +110,7 @@ impl Job<'_> {
                 obstacle.as_ref(),
                 self.now,
             ) {
-                state.current = Some(self.new_run(&state, obstacle).await?);
+                state.current = Some(self.new_run(&state, obstacle, by_hand).await?);
             }
         }
         if Some(&state) != former.as_ref() {
@@ -148,7 +150,7 @@ impl Job<'_> {
         Ok(is_moving.then(|| Obstacle::Lasting("`hoist volumes move` of its data has not finished".to_owned())))
     }
 
-    async fn new_run(&self, state: &JobState, obstacle: Option<Obstacle>) -> Result<Run, EngineError> {
+    async fn new_run(&self, state: &JobState, obstacle: Option<Obstacle>, by_hand: bool) -> Result<Run, EngineError> {
         let steps = match (obstacle, &self.definition.backup) {
             (Some(obstacle), _) => vec![steps::refused(None, obstacle.reason())],
             (None, Some(backup)) => self.backup_steps(backup).await?,
@@ -159,6 +161,7 @@ impl Job<'_> {
             started: self.now.max(state.last.as_ref().map_or(0, |last| last.started + 1)),
             ended: None,
             ignores_stop: self.is_stopped(),
+            by_hand,
             steps,
         })
     }

@@ -1,5 +1,6 @@
 //! Observes and protects the [data on hosts](hoist_plan::data), and keeps its records.
 
+pub(crate) mod backups;
 pub mod guard;
 pub mod on_host;
 pub mod paths;

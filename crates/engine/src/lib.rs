@@ -23,7 +23,7 @@ pub use api::{
 pub use bollard::models;
 pub use client_config::{context, context_store, credentials, logins};
 pub use copy::{host_path, local_files, transfer, volume_copy};
-pub use state::{acme, alerts, audit, jobs, labels, observation, observe, quorum, replicas};
+pub use state::{acme, alerts, audit, backups, jobs, labels, observation, observe, quorum, replicas};
 pub use transport::{in_memory, read_ahead, tls};
 
 pub use api::host_paths::HostFolder;

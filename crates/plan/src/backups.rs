@@ -1,14 +1,17 @@
 //! Decides which data `x-backup` copies, and warns of what it cannot protect.
 
+pub mod continuity;
 pub mod isolation;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use crate::data::{self, DataSource};
 use crate::plan_builder::PlanBuilder;
-use crate::resources::volumes;
+use crate::resources::{anonymous_volumes, volumes};
 use crate::swarm::service_changes::is_global;
 use hoist_compose::model::{Dump, Mount, MountKind, Project, Service};
+use hoist_engine::Observation;
 use hoist_engine::jobs::{self, BackupDefinition};
 
 /// The last parts of the names of images whose files are useless if they are copied while they change.
@@ -97,6 +100,7 @@ pub(crate) fn definition(project: &Project) -> Option<BackupDefinition> {
     });
     Some(BackupDefinition {
         repository: backup.repository.clone(),
+        pool: project.pool.name.clone(),
         keep: backup.keep.clone(),
         sources: sources(project)
             .into_iter()
@@ -140,8 +144,19 @@ fn risks_of_load(project: &Project, service: &Service, dump: &Dump) -> Vec<&'sta
             "has a `load` that ignores errors; add `-v ON_ERROR_STOP=1` to `psql`",
         ),
         (
-            (check.contains("pg_isready") || check.contains("mysqladmin")) && !check.contains("127.0.0.1"),
+            ["pg_isready", "mysqladmin", "mariadb-admin"]
+                .iter()
+                .any(|own| check.contains(own))
+                && !check.contains("127.0.0.1"),
             "may seem ready for `load` while its image still sets it up; add `-h 127.0.0.1` to its healthcheck",
+        ),
+        (
+            check.contains("healthcheck.sh")
+                && dump
+                    .command
+                    .split_whitespace()
+                    .any(|word| ["--all-databases", "-A"].contains(&word)),
+            "has a `load` that replaces the password of `healthcheck.sh`; dump only your own `--databases`",
         ),
         (
             others.any(|mount| {
@@ -157,8 +172,23 @@ fn risks_of_load(project: &Project, service: &Service, dump: &Dump) -> Vec<&'sta
         .collect()
 }
 
+/// Says which data a running service has in a `VOLUME` of its image, where the file mounts nothing.
+pub fn unsaved_of_image(service: &Service, observed: &Observation) -> Option<String> {
+    let mut paths = anonymous_volumes::of_service(observed, &service.name);
+    paths.retain(|path| {
+        service
+            .mounts
+            .iter()
+            .all(|mount| Path::new(&mount.target) != Path::new(path))
+    });
+    let paths = anonymous_volumes::list(&paths)?;
+    Some(format!(
+        "has no backup of {paths}: its image has a `VOLUME` there; mount a named volume at that path"
+    ))
+}
+
 pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
-    let project = builder.project();
+    let (project, observed) = (builder.project(), builder.observed());
     let Some(backup) = &project.backup else { return };
     let skipped = skipped(project);
     for service in chosen {
@@ -169,6 +199,14 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
                 Some(format!("services.{name}.{attribute}")),
             )
         };
+        if let Some(text) = unsaved_of_image(service, observed) {
+            note(&text, "image");
+        } else if is_database(service)
+            && service.command.is_none()
+            && service.mounts.iter().all(|mount| mount.read_only)
+        {
+            note("is a database without a volume, so it has no backup", "image");
+        }
         match backup.dumps.iter().find(|dump| dump.service == *name) {
             _ if own.is_empty() || !is_database(service) => {}
             None => note(

@@ -12,6 +12,7 @@ use crate::problem::{Problem, Severity};
 use crate::resources::kept_images;
 use crate::{Readiness, ServicePlan, digest};
 use hoist_engine::acme::{self, Wanted};
+use hoist_engine::backups::WITH_GENERATIONS;
 use hoist_engine::jobs::{Definition, WITH_CONCURRENCY};
 use hoist_engine::observation::{
     Observation, ObservedIngress, ObservedNode, ObservedObject, ObservedService, TaskState,
@@ -33,6 +34,8 @@ pub struct Duties {
     pub receivers: BTreeMap<String, Option<String>>,
     /// Those of `jobs` that have `concurrency`, which a controller of storage format 3 ignores.
     pub with_concurrency: BTreeSet<String>,
+    /// Those of `jobs` that are backups.
+    pub backups: BTreeSet<String>,
 }
 
 impl Duties {
@@ -54,7 +57,9 @@ impl Duties {
     fn set_job(&mut self, name: &str, definition: Option<Definition>) {
         self.jobs.remove(name);
         self.with_concurrency.remove(name);
+        self.backups.remove(name);
         if let Some(own) = definition {
+            self.backups.extend(own.backup.map(|_| name.to_owned()));
             self.jobs.insert(name.to_owned(), own.controller_image);
             self.with_concurrency.extend(own.concurrency.map(|_| name.to_owned()));
         }
@@ -65,6 +70,15 @@ impl Duties {
             observed.services.iter().chain(&observed.other_services),
             &observed.unattended.receivers,
         )
+    }
+
+    /// Returns the storage format that the controller must know, if 3 is not enough.
+    pub fn format(&self) -> Option<u32> {
+        if self.backups.is_empty() {
+            (!self.with_concurrency.is_empty()).then_some(WITH_CONCURRENCY)
+        } else {
+            Some(WITH_GENERATIONS)
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -99,10 +113,10 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
         .chain(duties.receivers.values())
         .find_map(Option::as_deref));
     let mut spec = spec(&wanted, duties);
-    if !duties.with_concurrency.is_empty() {
-        // This changes the hash, so a controller that knows only format 3 is replaced.
+    if let Some(format) = duties.format() {
+        // This changes the hash, so a controller that knows only an earlier format is replaced.
         let own = spec.labels.get_or_insert_default();
-        own.insert(labels::FORMAT.to_owned(), WITH_CONCURRENCY.to_string());
+        own.insert(labels::FORMAT.to_owned(), format.to_string());
     }
     // A new host needs the image, and a new version of Hoist brings a new program.
     let ids = BTreeSet::from_iter(nodes.iter().map(|node| &node.id));

@@ -65,6 +65,8 @@ pub struct Plan {
     pub host_paths: Vec<host_paths::HostPath>,
     /// Records of volumes and paths that must be stored before the first step runs.
     pub data_records: Vec<hoist_engine::data_records::DataRecord>,
+    /// The keys of volumes and paths that start empty. The pipeline gives their backups a new generation.
+    pub starting_empty: BTreeSet<String>,
     /// The changes of Cinder volumes, which the pipeline makes before the first step.
     pub cloud_volumes: Vec<operations::cloud_volumes::VolumeChange>,
     /// The data of services that wait for their host.

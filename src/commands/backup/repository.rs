@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 
-use super::restoring::restore_snapshots;
+use super::restoring::restore_chosen;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::scope::parse_time;
@@ -13,8 +13,9 @@ use crate::cli::settings::Settings;
 use crate::commands::jobs;
 use crate::ui::jobs as shown;
 use crate::ui::output::Output;
-use hoist_deploy::commands::backups;
+use hoist_deploy::commands::backups::{self, SnapshotChoice};
 use hoist_deploy::commands::jobs::ScheduledJob;
+use hoist_deploy::event::Event;
 use hoist_engine::jobs::BACKUP;
 
 /// List, start, restore and verify the backups of `x-backup`.
@@ -47,6 +48,9 @@ enum BackupCommand {
         /// Use the last backup up to a timestamp or a relative time, such as 24h
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         at: Option<Timestamp>,
+        /// Use this snapshot of `backup ls` for its volume, also one of another pool; can be repeated
+        #[arg(long, value_name = "ID")]
+        snapshot: Vec<String>,
         /// Restore onto this host [default: one that fits the services]
         #[arg(long, value_name = "HOST")]
         to: Option<String>,
@@ -79,7 +83,11 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
                 .await?
                 .ok_or_else(|| backups::not_set_up(&project))?;
             let started = job.start("backup now".to_owned(), &operator).await?;
-            if let Some(reason) = jobs::follow(&job, started, &operator, output).await?.error() {
+            let run = jobs::follow(&job, started, &operator, output).await?;
+            if let Some(message) = run.warning() {
+                operator.events.emit(Event::Warning { message, hint: None });
+            }
+            if let Some(reason) = run.error() {
                 return Err(job.failure(reason).into());
             }
             output.remark("The backup is complete.");
@@ -87,12 +95,14 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
         BackupCommand::Restore {
             volumes,
             at,
+            snapshot,
             to,
             waiting,
         } => {
             let progress = settings.progress(output);
             let operator = waiting.operator(settings, progress.events());
-            let outcome = restore_snapshots(&project, &operator, &volumes, at, to.as_deref()).await;
+            let choice = SnapshotChoice { at, ids: snapshot };
+            let outcome = restore_chosen(&project, &operator, &volumes, &choice, to.as_deref()).await;
             progress.finish();
             outcome?;
         }
@@ -101,7 +111,10 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
             let outcome = backups::verify(&project, &waiting.operator(settings, progress.events())).await;
             progress.finish();
             output.data(&shown::snapshots(&outcome?));
-            output.remark("These backups restore.");
+            output.remark(
+                "These backups restore: the repository is whole, and the services start on them. \
+                 Nothing was compared with the live data.",
+            );
         }
     }
     Ok(())

@@ -1,8 +1,8 @@
 //! Tests the warnings about backups, and the services that `backup verify` starts.
 
-use hoist_plan::backups::isolation;
+use hoist_plan::backups::{continuity, isolation};
 
-use super::{cluster, one_engine, project, up};
+use super::{carried_out, cluster, one_engine, project, up};
 
 const FILE: &str = "
 x-hosts: {lab: {count: 2, local: {}}}
@@ -21,6 +21,17 @@ fn plan_warns_of_backups_that_would_not_restore() {
         (", load: pg_restore", "", "has no `x-backup.load`"),
         ("pg_restore", "psql", "ON_ERROR_STOP"),
         (" -h 127.0.0.1", "", "may seem ready"),
+        ("pg_isready -h 127.0.0.1", "mariadb-admin ping", "may seem ready"),
+        (
+            "pg_isready -h 127.0.0.1}, x-backup: {dump: pg_dump",
+            "healthcheck.sh}, x-backup: {dump: mariadb-dump -A",
+            "replaces the password",
+        ),
+        (
+            "pg_restore}",
+            "pg_restore}}, other: {image: mariadb",
+            "is a database without a volume",
+        ),
         ("']", "', 'cache:/cache']", ""),
         ("']", "', /other]", "anonymous volume"),
         ("data:", "files:", "only restic itself"),
@@ -43,6 +54,20 @@ fn plan_warns_of_backups_that_would_not_restore() {
         assert!(
             notes.len() == usize::from(!expected.is_empty()) && notes.concat().contains(expected),
             "{wrong}: {notes:?}"
+        );
+    }
+}
+
+#[test]
+fn upgrade_keeps_the_dump_or_says_that_it_ends() {
+    let file = format!("{FILE}services: {{old: {{image: db, volumes: ['data:/data'], x-backup: {{dump: all}}}}}}");
+    let observed = carried_out(cluster(2), &up(&project(&file), &cluster(2)));
+    for (key, has_dump) in [("x-backup: {dump", true), ("x-other: {dump", false)] {
+        let new = project(&file.replace("old:", "new:").replace("x-backup: {dump", key));
+        assert_eq!(continuity::lacks_dump(&new, &observed, "new"), has_dump);
+        assert_eq!(
+            continuity::dump_left_behind(&new, &observed, "old", "new").is_none(),
+            has_dump
         );
     }
 }

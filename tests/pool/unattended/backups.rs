@@ -65,7 +65,7 @@ fn postgres_under_writes_returns_from_s3_on_three_hosts() {
     let before = query(&lab, "count(*)");
     lab.hoist("backup now");
     let kept = lab.list("backup");
-    assert!(kept.len() == 2 && kept.iter().all(|one| one["dump"] == true));
+    assert!(kept.len() >= 3 && kept.iter().all(|one| one["dump"] == true));
     assert_has(&lab.hoist("status"), &["LAST BACKUP", "ago"]);
     assert_has(&lab.run("hosts survive").stdout, &["_rows`: the last backup is"]);
     assert_has(&lab.hoist("backup verify"), &["has loaded its dump", "`db` is healthy"]);
@@ -109,7 +109,7 @@ fn postgres_under_writes_returns_from_s3_on_three_hosts() {
     lab.hoist("down --volumes db");
     lab.run("backup restore rows --at 24h")
         .fails(12, &["no backup of volume `rows`"]);
-    lab.hoist(&format!("backup restore rows --at {}", kept[0]["time"]));
+    lab.hoist(&format!("backup restore rows --at {}", kept[kept.len() - 2]["time"]));
     assert!((1..=before).contains(&query(&lab, "count(*)")));
     lab.hoist("backup now");
     lab.hooks.expect("backup-failed", "resolved");
@@ -122,13 +122,13 @@ fn postgres_under_writes_returns_from_s3_on_three_hosts() {
     );
     lab.run("backup verify").fails(34, &["its `load` exited"]);
     lab.hoist("up hoist-backup");
+    assert_eq!(lab.list("backup")[..kept.len()], kept);
     let kept = lab.list("backup");
     assert_has(
         &lab.run("backup now").exits(32).stderr,
         &["\"missing\" does not exist", "the dump of volume `rows`"],
     );
-    // The two of the lost host stay.
-    assert_eq!((lab.list("backup"), kept.len()), (kept, 3));
+    assert_eq!(lab.list("backup"), kept);
     let packs = lab.run("run --rm hoist-backup list packs").succeeds().stdout.clone();
     s3.damage(&format!("data/{packs:.2}/{packs:.64}"));
     lab.run("backup verify").fails(9, &["repository contains errors"]);
@@ -179,7 +179,7 @@ x-backup:
     lab.project.write("up,loads/a", "first");
     lab.project.write("state.txt", "first");
     lab.hoist("up");
-    lab.run("backup verify").fails(12, &["has no backup of volume"]);
+    lab.run("backup verify").fails(12, &["there is no repository"]);
     let paths = "/files/a /uploads/a /state /own/a";
     lab.hoist(&format!(
         "exec app sh -c 'echo second | tee {paths} /cache/a; chown 33 {paths} /files; chmod 640 {paths}'"
@@ -191,46 +191,27 @@ x-backup:
     };
     let before = state();
     lab.hoist("backup now");
-    // Three Sundays, and the days around the last one. Those of another project must stay.
-    let tags = format!(
-        "project={},volume=files,node={}",
-        lab.project.name,
-        lab.project.hosts()[0].docker(&["node", "ls", "-q"])
-    );
-    for (day, tags) in [
-        (5, &*tags),
-        (12, &tags),
-        (18, &tags),
-        (19, &tags),
-        (20, &tags),
-        (21, &tags),
-        (1, "volume=files"),
-    ] {
-        lab.hoist(&format!(
-            "run --rm hoist-backup backup -q --tag {tags} --time '2020-01-{day:02} 12:00:00' /etc/passwd"
-        ));
-    }
-    lab.hoist("backup now");
     let all = lab.list("backup");
-    let old = Vec::from_iter(
-        all.iter()
-            .filter_map(|one| one["time"].as_str()?.strip_prefix("2020-01-")?.get(..2)),
-    );
-    assert_eq!(old, ["19", "20", "21"]);
     assert!(all.iter().all(|one| one["volume"] != "cache"));
-    assert_has(&lab.hoist("run --rm hoist-backup snapshots"), &["2020-01-01"]);
     assert_has(&lab.hoist("backup verify"), &["`api` runs", "`app` is healthy"]);
     assert_eq!(lab.hooks.bodies("started").len(), 1, "the copy has reached the world");
 
     lab.hoist("down --volumes --hosts --force");
     lab.run("backup restore flies").fails(2, &["./state.txt"]);
     lab.run("backup restore files").fails(12, &["would start without it"]);
-    lab.hoist("backup restore files ./up,loads/ ./state.txt /srv/own");
+    assert_has(
+        &lab.hoist("backup restore files ./up,loads/ ./state.txt /srv/own"),
+        &["another pool", "no backups are scheduled"],
+    );
     lab.hoist("up");
     assert_eq!(state(), before);
     // The way for volumes that `backup restore` does not write.
-    lab.hoist("run --rm -v cache:/backup/data hoist-backup restore latest --tag volume=files --target /");
-    assert_eq!(lab.hoist("exec app cat /cache/a"), "second\n");
+    let id = &all.iter().find(|one| one["volume"] == "files").unwrap()["snapshot"];
+    lab.hoist("exec app cp /etc/passwd /cache/newer");
+    lab.hoist(&format!(
+        "run --rm -v cache:/backup/data hoist-backup restore {id}:/backup/data --target /backup/data --delete"
+    ));
+    assert_eq!(lab.hoist("exec app sh -c 'cat /cache/*'"), "second\n");
 
     lab.hoist("exec app sh -c 'echo broken | tee /state /files/a'");
     lab.hoist("backup now");
@@ -239,7 +220,10 @@ x-backup:
     // The ended containers of that backup still have the volumes.
     lab.hoist("down --volumes app");
     let time = &all.last().unwrap()["time"];
-    lab.hoist(&format!("backup restore files --at {time}"));
+    // This pool now has backups of its own.
+    lab.run(&format!("backup restore files --at {time}"))
+        .fails(12, &["has no backup"]);
+    lab.hoist(&format!("backup restore files --snapshot {id}"));
     assert_eq!(lab.hoist("exec app cat /files/a"), "second\n");
     lab.project.write("password", "another");
     lab.run("backup ls").fails(9, &["wrong password"]);

@@ -2,6 +2,7 @@
 
 #![expect(clippy::print_stdout, reason = "the tests show what they measure")]
 
+mod backup_losses;
 mod backups;
 mod jobs;
 mod outage;

@@ -130,6 +130,34 @@ fn attributes_without_effect_are_named() {
 }
 
 #[test]
+fn misspelled_repository_is_an_error_without_a_schedule() {
+    for key in ["repo", "url"] {
+        let found = errors(&FILE.replace("repository", key).replace("schedule: '0 2 * * *', ", ""));
+        assert!(found.iter().any(|one| one.contains(&format!("`{key}`"))), "{found:?}");
+    }
+}
+
+#[test]
+fn backup_has_a_time_limit_and_options() {
+    let job = |more| {
+        loaded(&FILE.replace("keep:", &format!("{more} keep:")))
+            .project
+            .services[BACKUP]
+            .clone()
+    };
+    let limit = |more| job(more).job.unwrap().timeout.map(|own| own.as_secs());
+    assert_eq!(
+        ["", "timeout: 5m,", "timeout: 0s,"].map(limit),
+        [Some(21600), Some(300), None]
+    );
+    let job = job("options: {s3.connections: 2, s3.bucket-lookup: dns},");
+    assert_eq!(
+        job.environment["HOIST_OPTIONS"].as_deref(),
+        Some("s3.bucket-lookup=dns\ns3.connections=2\n")
+    );
+}
+
+#[test]
 fn own_uses_of_x_backup_stay_valid() {
     let own = loaded("x-backup: &own {image: a, x-backup: daily}\nservices: {a: *own}");
     assert!(own.project.backup.is_none() && own.warnings.is_empty());

@@ -42,6 +42,8 @@ pub struct Backup {
     pub repository: String,
     /// The numbers of backups to keep, by period. Empty: all stay.
     pub keep: BTreeMap<String, u64>,
+    /// The extended options of restic, as in its `--option`.
+    pub options: BTreeMap<String, String>,
     /// The data with `x-backup: false`.
     pub skipped: Vec<String>,
     /// Sorted by service.

@@ -2,7 +2,7 @@
 
 use super::attribute::Syntax::{Either, List, Map, Object as In};
 use super::attribute::{Object, Printed, Syntax, Type, closed, key};
-use super::syntax::{BOOLEAN, DURATION, INTEGER, NOT_EMPTY, TEXT, choice};
+use super::syntax::{BOOLEAN, DURATION, INTEGER, NOT_EMPTY, SCALAR, TEXT, choice};
 
 pub const TRIGGERS: Syntax = In(&closed(&[
     key("manual", BOOLEAN).printed(Printed::Stated),
@@ -28,6 +28,8 @@ pub const BACKUP: Syntax = In(&closed(&[
     key("files", Map(&NOT_EMPTY, &TEXT)),
     key("schedule", TEXT),
     key("timezone", TEXT),
+    key("timeout", DURATION),
+    key("options", Map(&NOT_EMPTY, &SCALAR)),
     key("keep", In(&KEEP)),
 ])
 .requires(&["repository", "password"]));

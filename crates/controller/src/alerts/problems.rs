@@ -10,13 +10,14 @@ use hoist_engine::replicas::{self, Replicas};
 use hoist_engine::{Engine, EngineError, labels};
 
 /// Causes come before their effects.
-pub(super) const EVENTS: [&str; 7] = [
+pub(super) const EVENTS: [&str; 8] = [
     "host",
     "service",
     "job-missed",
     "job-failed",
     "backup-missed",
     "backup-failed",
+    "backup-small",
     "certificate",
 ];
 /// The seconds between two lists of all tasks, which are long.
@@ -126,7 +127,10 @@ impl View {
             .filter_map(|host| ObservedNode::of_host(&self.nodes, host));
         let mut all = Vec::from_iter(nodes.map(|node| self.of_host(node, now)));
         all.extend(self.services.iter().map(|service| self.of_service(service, now)));
-        all.extend(self.states.iter().flat_map(of_job));
+        // The state of a backup outlives its schedule.
+        let states = || self.states.iter().filter(|state| !state.schedule.is_empty());
+        all.extend(states().flat_map(of_job));
+        all.extend(states().filter(|state| state.job == jobs::BACKUP).map(of_snapshots));
         for Wanted { issuer, names } in wanted {
             all.extend(names.iter().map(|name| {
                 let problem = self
@@ -256,6 +260,25 @@ impl View {
         }
         finding
     }
+}
+
+fn of_snapshots(state: &JobState) -> Finding {
+    let (subject, last) = (format!("{}/{}", state.project, state.job), state.last.as_ref());
+    let title = format!("the backup of project `{}`", state.project);
+    let problem = last
+        .and_then(jobs::Run::warning)
+        .map(|text| format!("may lack data: {text}"));
+    let mut finding = Finding::of(
+        "backup-small",
+        &subject,
+        &title,
+        problem,
+        "is neither empty nor much smaller than the one before",
+    );
+    if finding.health == Health::Good && last.and_then(jobs::Run::error).is_some() {
+        finding.health = Health::Unknown;
+    }
+    finding
 }
 
 fn of_job(state: &JobState) -> [Finding; 2] {

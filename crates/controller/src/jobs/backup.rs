@@ -2,16 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::steps::{only_on, refused};
-use super::{Job, container_of, mount_of};
-use crate::dump;
+use super::steps::refused;
+use super::{Job, mount_of};
 use hoist_engine::data_records::DataRecord;
 use hoist_engine::jobs::{self, BackupDefinition, DataCopy, Step};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
-use hoist_engine::{EngineError, labels, models};
-
-/// The name of the controller's service, and of its program.
-const CONTROLLER: &str = "hoist-controller";
+use hoist_engine::{EngineError, labels};
 
 /// What the cluster knows about the places of a project's data.
 struct Places {
@@ -117,31 +113,8 @@ impl Places {
     }
 }
 
-fn mount(source: &str, target: &str, own: &[(&str, &str)]) -> models::Mount {
-    let labels = Some(
-        own.iter()
-            .map(|&(label, value)| (label.to_owned(), value.to_owned()))
-            .collect(),
-    );
-    let is_path = source.starts_with('/');
-    models::Mount {
-        typ: Some(if is_path {
-            models::MountType::BIND
-        } else {
-            models::MountType::VOLUME
-        }),
-        source: Some(source.to_owned()),
-        target: Some(target.to_owned()),
-        volume_options: (!is_path).then(|| models::MountVolumeOptions {
-            labels,
-            ..Default::default()
-        }),
-        ..Default::default()
-    }
-}
-
 impl Job<'_> {
-    fn project_filter(&self) -> String {
+    pub(super) fn project_filter(&self) -> String {
         format!("{}={}", labels::PROJECT, self.label(labels::PROJECT))
     }
 
@@ -166,88 +139,11 @@ impl Job<'_> {
                 .into_iter()
                 .flat_map(|(name, key)| places.steps(backup, name, key)),
         );
+        // A dump that hangs must not delay the volumes that need none.
+        steps.sort_by_key(|step| step.copy.as_ref().is_some_and(|copy| copy.dump.is_some()));
         if steps.is_empty() {
             steps.push(refused(None, "the project has no volume to back up"));
         }
         Ok(steps)
-    }
-
-    /// Turns the task of the job into that of a step.
-    pub(super) async fn adapt_to(
-        &self,
-        copy: &DataCopy,
-        dumps: bool,
-        task: &mut models::TaskSpec,
-    ) -> Result<(), EngineError> {
-        task.placement = only_on(format!("node.id == {}", copy.node));
-        let (project, container) = (self.label(labels::PROJECT), task.container_spec.get_or_insert_default());
-        let scratch = mount(
-            &format!("hoist-dump-{project}"),
-            dump::FOLDER,
-            &[(labels::SCRATCH, "dump")],
-        );
-        let mounts = container
-            .mounts
-            .insert(Vec::from_iter(copy.dump.as_ref().map(|_| scratch)));
-        if let Some(dump) = copy.dump.as_ref().filter(|_| dumps) {
-            mounts.push(mount(dump::SOCKET, dump::SOCKET, &[]));
-            container.image = self
-                .engine
-                .service(CONTROLLER)
-                .await?
-                .and_then(|own| container_of(&own)?.image.clone());
-            container.command = Some(
-                [CONTROLLER, dump::COMMAND, project, &dump.service, &dump.variable]
-                    .map(str::to_owned)
-                    .into(),
-            );
-            (container.secrets, container.user) = (None, Some("0:0".to_owned()));
-            return Ok(());
-        }
-        let mut data = mount(
-            &copy.name,
-            "/backup/data",
-            &[(labels::PROJECT, project), (labels::VOLUME, &copy.key)],
-        );
-        // If this step is the first to mount the volume, it must create it as its services would.
-        let services = self.engine.services(&[&self.project_filter()]).await?;
-        if let Some(options) = services
-            .iter()
-            .find_map(|service| mount_of(service, &copy.name)?.volume_options.clone())
-        {
-            data.volume_options = Some(models::MountVolumeOptions {
-                subpath: None,
-                ..options
-            });
-        }
-        mounts.push(models::Mount {
-            read_only: Some(true),
-            ..data
-        });
-        let mut tags = vec![jobs::tag("project", project), jobs::tag("volume", &copy.key)];
-        tags.extend(copy.is_one_of_several.then(|| jobs::tag("copy", &copy.host)));
-        // Retention works on snapshots with equal tags. A volume that starts empty on another machine must
-        // not push out the backups of the lost one.
-        let is_local = self
-            .definition
-            .backup
-            .iter()
-            .all(|backup| !backup.remote.contains(&copy.name));
-        tags.extend(is_local.then(|| jobs::tag("node", &copy.node)));
-        let kind = if copy.dump.as_ref().is_some_and(|dump| dump.is_loaded) {
-            "loaded"
-        } else {
-            "files"
-        };
-        let keep = self.definition.backup.iter().flat_map(|backup| &backup.keep);
-        let keep = keep.map(|(period, number)| format!("--keep-{period}={number}"));
-        container.args = Some(
-            ["hoist-save", &copy.host, &tags.join(","), kind]
-                .map(str::to_owned)
-                .into_iter()
-                .chain(keep)
-                .collect(),
-        );
-        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Runs each step of a run as a Swarm service with one replica that is never restarted. Swarm's own
 //! mode for jobs would repeat a failed one.
 
-use super::Job;
+use super::{Job, backup_task};
 use hoist_engine::jobs::{DataCopy, JobState, Run, Step, exit_text};
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Credentials, EngineError, labels, models};
@@ -69,20 +69,21 @@ impl Job<'_> {
         };
         let mut end = None;
         while let Some(index) = run.steps.iter().position(|step| !step.has_ended) {
-            let (name, why_stop) = (state.service_of(&run, index), self.why_stop(&run));
+            let (name, why_stop) = (state.service_of(&run, index), self.why_stop(&run, index));
             let step = &mut run.steps[index];
             let rejections = step.rejected_by.len();
             match step.created {
                 None if why_stop.is_some() && self.engine.service(&name).await?.is_none() => {
                     (step.error, step.has_ended) = (why_stop, true)
                 }
-                None => self.create(&name, step).await?,
+                None => self.create(&name, step, state).await?,
                 Some(created) => end = self.check(&name, step, created, why_stop).await?,
             }
             if !step.has_ended {
                 state.current = Some(run);
                 return Ok(());
             }
+            backup_task::explain(step, state);
             // Without its dump, a snapshot would take the place of a good one.
             if step.dumps && step.error.is_some() {
                 run.steps[index + 1].has_ended = true;
@@ -119,21 +120,26 @@ impl Job<'_> {
         Ok(())
     }
 
-    fn why_stop(&self, run: &Run) -> Option<String> {
+    fn why_stop(&self, run: &Run, index: usize) -> Option<String> {
+        // One volume that takes too long must not cost the others their backups.
+        let started = match self.definition.backup {
+            Some(_) => run.steps[index].created.unwrap_or(self.now),
+            None => run.started,
+        };
         let limit = self
             .definition
             .timeout
-            .filter(|limit| self.now > run.started.saturating_add_unsigned(*limit));
+            .filter(|limit| self.now > started.saturating_add_unsigned(*limit));
         let stopped = (self.is_stopped() && !run.ignores_stop).then(|| "stopped by `hoist stop`".to_owned());
         limit
             .map(|limit| format!("stopped at its time limit of {limit} s"))
             .or(stopped)
     }
 
-    async fn create(&self, name: &str, step: &mut Step) -> Result<(), EngineError> {
+    async fn create(&self, name: &str, step: &mut Step, state: &JobState) -> Result<(), EngineError> {
         let mut task = self.service.spec.task_template.clone().unwrap_or_default();
         if let Some(copy) = &step.copy {
-            self.adapt_to(copy, step.dumps, &mut task).await?;
+            self.adapt_to(copy, step.dumps, state, &mut task).await?;
         }
         let constraints = task
             .placement

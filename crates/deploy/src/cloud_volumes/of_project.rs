@@ -10,6 +10,7 @@ use crate::pipeline::Planned;
 use crate::session::Session;
 use hoist_compose::model::{Project, Volume, cinder};
 use hoist_engine::Observation;
+use hoist_plan::backups::continuity;
 use hoist_plan::operations::cloud_volumes::{VolumeChange, VolumePlanner, constraints, named_in, of_node};
 use hoist_plan::{Intent, Note};
 
@@ -146,6 +147,15 @@ impl VolumeChanges {
                         change.name
                     ));
                 }
+            }
+        }
+        for (key, volume) in &session.project.volumes {
+            if self
+                .changes
+                .iter()
+                .any(|own| own.name == volume.name && own.existing.is_none())
+            {
+                continuity::start_empty(&mut planned.plan, &session.project, observed, key);
             }
         }
         planned.plan.notes.extend(self.notes.drain(..).map(Note::of));

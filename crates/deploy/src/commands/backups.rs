@@ -4,86 +4,30 @@
 mod isolated;
 mod restoring;
 mod scratch;
+mod snapshots;
 mod verifying;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use serde_json::Value;
 
 pub use self::restoring::write;
 use self::scratch::Scratch;
+pub use self::snapshots::{Snapshot, SnapshotChoice, newest};
 pub use self::verifying::verify;
 use crate::error::{DeployError, UnattendedError};
-use crate::hosts::pool::{Pool, PoolSurvey};
+use crate::event::Event;
+use crate::hosts::pool::{self, Pool, PoolSurvey};
 use crate::operator::Operator;
 use crate::pipeline::{Command, Locking, Planned, Planner};
 use crate::session::Session;
-use crate::state::lock::{self, Lock};
+use crate::state::contents::Contents;
+use crate::state::lock::Lock;
 use hoist_compose::Project;
-use hoist_engine::jobs::{self, BACKUP};
+use hoist_engine::backups::NO_REPOSITORY;
+use hoist_engine::jobs::{self, BACKUP, JobState};
 use hoist_engine::observation::{Observation, ObservedNode};
 use hoist_plan::Plan;
-
-/// The backup of one volume or path on one host.
-#[derive(Debug, Clone)]
-pub struct Snapshot {
-    /// restic's id, in hexadecimal.
-    pub id: String,
-    pub time: Timestamp,
-    /// The key in the file.
-    pub volume: String,
-    pub host: String,
-    pub bytes: Option<u64>,
-    pub has_dump: bool,
-    is_file: bool,
-    is_one_of_several: bool,
-}
-
-impl Snapshot {
-    fn read(listed: &Value) -> Option<Snapshot> {
-        let tags: Vec<String> = serde_json::from_value(listed["tags"].clone()).ok()?;
-        if tags.iter().any(|tag| tag == "partial") {
-            return None;
-        }
-        Some(Snapshot {
-            id: listed["id"].as_str()?.to_owned(),
-            // `--at` must find a snapshot by the time that is shown.
-            time: Timestamp::from_second(listed["time"].as_str()?.parse::<Timestamp>().ok()?.as_second()).ok()?,
-            volume: jobs::tag_value(&tags, "volume")?,
-            host: listed["hostname"].as_str()?.to_owned(),
-            bytes: listed["summary"]["total_bytes_processed"].as_u64(),
-            has_dump: listed["paths"].as_array()?.contains(&"/backup/dump/output".into()),
-            is_file: tags.iter().any(|tag| tag == "file"),
-            is_one_of_several: jobs::tag_value(&tags, "copy").is_some(),
-        })
-    }
-}
-
-/// Returns the last snapshot of a volume up to a time. If hosts have their own copies, those of the
-/// others follow. `all`: the oldest first.
-///
-/// # Errors
-///
-/// There is none.
-pub fn newest<'a>(
-    all: &'a [Snapshot],
-    volume: &str,
-    at: Option<Timestamp>,
-) -> Result<Vec<&'a Snapshot>, UnattendedError> {
-    let mut own = all
-        .iter()
-        .rev()
-        .filter(|one| one.volume == volume && at.is_none_or(|at| one.time <= at));
-    let last = own.next().ok_or_else(|| UnattendedError::NoSnapshot {
-        volume: volume.to_owned(),
-        at: at.map(|at| format!("{at:.0}")),
-    })?;
-    let mut hosts = BTreeSet::from([&last.host]);
-    let others = own.filter(|one| last.is_one_of_several && one.is_one_of_several && hosts.insert(&one.host));
-    Ok([last].into_iter().chain(others).collect())
-}
 
 /// Returns the error of a project without backups.
 pub fn not_set_up(project: &Project) -> DeployError {
@@ -139,45 +83,66 @@ impl Planner for Access {
     }
 }
 
-/// Lists the snapshots of the project, the oldest first.
+/// Lists the snapshots of the project, the oldest first. Takes no lock, and leaves no record.
 ///
 /// # Errors
 ///
-/// No host can open the repository.
+/// No host can open the repository. Before the first backup, a missing one is only a warning.
 pub async fn list(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
     check_file(project)?;
-    let words = "backup ls";
-    let work = async |lock: &Lock, operator: &Operator| {
-        list_in(
-            Command {
-                project,
-                operator,
-                name: None,
-                words,
-            },
-            lock,
-        )
-        .await
-    };
-    Box::pin(lock::while_holding(&project.name, operator, words, work)).await
+    let (survey, builder) = tokio::join!(pool::survey(project, operator), operator.builder());
+    let pool = usable_hosts(project, &survey?)?;
+    let session = Session::new(project, operator, pool, builder, Contents::read(project)?)?;
+    match Box::pin(list_on_spare_host(&session)).await {
+        Err(DeployError::Unattended(error @ UnattendedError::NoRepository { is_expected: false, .. })) => {
+            operator.events.emit(Event::Warning {
+                message: error.to_string(),
+                hint: Some(error.hint()),
+            });
+            Ok(Vec::new())
+        }
+        listed => listed,
+    }
 }
 
-/// Does the same as [`list`] as a part of another command.
+/// Lists the snapshots as a part of another command, which needs the repository.
 pub async fn list_in(command: Command<'_>, lock: &Lock) -> Result<Vec<Snapshot>, DeployError> {
-    let session = command.change_with(&Access(Locking::Never), lock).await?.session;
-    let scratch = Scratch::on(&session, &verifying::spare_host(&session).await?)?;
-    snapshots(&scratch.without_lock()).await
+    list_on_spare_host(&command.change_with(&Access(Locking::Never), lock).await?.session).await
 }
 
-async fn snapshots(scratch: &Scratch<'_>) -> Result<Vec<Snapshot>, DeployError> {
-    let (action, tag) = ("list the backups", jobs::tag("project", &scratch.context.project.name));
-    let listed = scratch.restic(action, &["hoist-list", &tag], Vec::new()).await?;
+async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployError> {
+    let observed = session.observe().await?;
+    let scratch = Scratch::on(session, &verifying::spare_host(&session.project, &observed)?)?;
+    snapshots(&scratch.without_lock(), &observed).await
+}
+
+async fn snapshots(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {
+    let project = &scratch.context.project;
+    let (action, tag) = ("list the backups", jobs::tag("project", &project.name));
+    let ended = scratch.run_script(&["hoist-list", &tag], Vec::new()).await?;
+    if let (NO_REPOSITORY, Some(backup)) = (ended.code, &project.backup) {
+        let state = JobState::of_backups(&observed.unattended.states, &project.name);
+        let (repository, is_expected) = (
+            backup.repository.clone(),
+            state.is_some_and(JobState::expects_repository),
+        );
+        return Err(UnattendedError::NoRepository {
+            repository,
+            is_expected,
+        }
+        .into());
+    }
+    let listed = ended.output(action)?;
     let unreadable = |error: serde_json::Error| UnattendedError::Restic {
         action: action.to_owned(),
         output: error.to_string(),
     };
     let listed: Vec<Value> = serde_json::from_slice(&listed).map_err(unreadable)?;
-    let mut all = Vec::from_iter(listed.iter().filter_map(Snapshot::read));
+    let mut all = Vec::from_iter(
+        listed
+            .iter()
+            .filter_map(|one| Snapshot::read(one, observed.cluster.as_ref()?)),
+    );
     all.sort_by_key(|one| one.time);
     Ok(all)
 }

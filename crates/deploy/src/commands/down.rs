@@ -102,6 +102,7 @@ async fn remove(
                 None,
                 Arc::new(Contents::default()),
             );
+            Box::pin(data::backups::before(&removal.plan, &context, &removal.observed)).await?;
             let steps = execute::execute(&removal.plan, &context);
             let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
             replicas.retain(|replica| options.what.is_chosen(replica.service()));

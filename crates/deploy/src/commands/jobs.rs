@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 
-use crate::error::{DeployError, LocatedError, StepError, UnattendedError};
+use crate::error::{DeployError, LocatedError, UnattendedError};
 use crate::event::Event;
 use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
 use crate::state::audit;
-use crate::step_context::StepContext;
 use hoist_compose::Project;
 use hoist_engine::jobs::{self, Definition, JobState, Run};
-use hoist_engine::{Engine, LogLine, LogOptions, Progress, labels, observe};
+use hoist_engine::{Engine, LogLine, LogOptions, labels, observe};
 use hoist_plan::swarm::service_spec;
 
 /// Time limit for a start that no other run delays. It allows for a new controller.
@@ -183,19 +182,4 @@ impl ScheduledJob {
         }
         .into()
     }
-}
-
-/// Changes the run in progress, and waits until the controller reports its end.
-pub(super) async fn until_idle(context: &StepContext, job: &str, change: fn(&mut Run)) -> Result<(), StepError> {
-    let check = || async {
-        let change = |state: &mut JobState| state.current.iter_mut().for_each(change);
-        let state = context
-            .manager()?
-            .change_job_state(&context.project.name, job, change)
-            .await?;
-        Ok(state.current.map_or(Progress::Ready(()), |_| {
-            Progress::Pending("the controller has not ended its run".to_owned())
-        }))
-    };
-    context.wait_for(job, check).await
 }

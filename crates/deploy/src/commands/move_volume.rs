@@ -103,6 +103,9 @@ impl Planner for Moving<'_> {
 
     async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
         let mut observed = session.observe().await?;
+        if !session.is_dry_run && crate::data::backups::await_run(&session.step_context(), &observed).await? {
+            observed = session.observe().await?;
+        }
         // The new host may have data of its own at a path.
         let ties = Ties::current(&session.project, &observed);
         paths::examine(ties.all_sources(), &session.pool.engines, &mut observed).await?;

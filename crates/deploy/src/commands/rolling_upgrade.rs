@@ -23,7 +23,9 @@ use crate::steps::{ingress, scale_running};
 use crate::wait::polling::interruptible;
 use crate::wait::routes;
 use hoist_compose::Project;
+use hoist_engine::jobs::BACKUP;
 use hoist_engine::{Observation, labels};
+use hoist_plan::backups::continuity;
 use hoist_plan::operations::rolling::{self, Rolling, Scales, UpgradeRequest};
 use hoist_plan::replacement::Replacement;
 use hoist_plan::{self as plan, Intent, Note, Plan, UpOptions, order};
@@ -185,13 +187,35 @@ impl Planner for UpgradePlanner<'_> {
         }
         planned.covered.insert(new.clone());
         planned.taken.insert(new.clone());
+        planned
+            .plan
+            .notes
+            .extend(continuity::dump_left_behind(&session.project, observed, old, new));
+        if continuity::lacks_dump(&session.project, observed, new) {
+            planned.covered.insert(BACKUP.to_owned());
+            planned.taken.insert(BACKUP.to_owned());
+        }
         planned.revision = Some(self.words.clone());
         Ok(planned)
     }
 
-    async fn carry_out(&self, session: &Session, _: &Observation, begun: &Rolling) -> Result<usize, DeployError> {
+    async fn carry_out(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        begun: &Rolling,
+    ) -> Result<usize, DeployError> {
         let request = self.request;
-        Upgrade { session, request }.run(begun).await
+        let mut changes = Upgrade { session, request }.run(begun).await?;
+        if continuity::lacks_dump(&session.project, observed, &request.upgrade.new) {
+            let job = Intent::Apply(UpOptions {
+                services: vec![BACKUP.to_owned()],
+                ignore_orphans: true,
+                ..UpOptions::default()
+            });
+            changes += session.apply(&job).await?;
+        }
+        Ok(changes)
     }
 }
 

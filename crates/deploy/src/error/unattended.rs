@@ -20,6 +20,14 @@ pub enum UnattendedError {
         at.as_ref().map(|at| format!(" from {at} or before")).unwrap_or_default()
     )]
     NoSnapshot { volume: String, at: Option<String> },
+    /// `is_expected`: the pool has made backups.
+    #[error("there is no repository at {repository}")]
+    NoRepository { repository: String, is_expected: bool },
+    #[error("`{id}` is not the id of one snapshot of these volumes")]
+    UnknownSnapshot { id: String },
+    /// `choices`: the descriptions of snapshots.
+    #[error("it is unclear which backup of volume `{volume}` you want:\n{}", choices.join("\n"))]
+    UnclearSnapshot { volume: String, choices: Vec<String> },
     #[error("`{volume}` is no local volume or writable path of an active service")]
     NotLocal { volume: String, known: Vec<String> },
     /// `all`: the arguments of a command that restores it too.
@@ -55,9 +63,18 @@ impl UnattendedError {
                 "check `x-backup` and its server; `hoist run --rm hoist-backup COMMAND` runs any command of restic"
                     .to_owned()
             }
+            Self::NoSnapshot { at: Some(_), .. } => {
+                "`hoist backup ls` lists the backups; those of another pool need `--snapshot ID`".to_owned()
+            }
             Self::NoSnapshot { .. } => {
                 "`hoist backup ls` lists the backups, and `hoist backup now` makes one".to_owned()
             }
+            Self::NoRepository { is_expected: true, .. } => hoist_engine::backups::REPOSITORY_HINT.to_owned(),
+            Self::NoRepository { .. } => {
+                "check `x-backup.repository`; the first backup, such as `hoist backup now`, creates it".to_owned()
+            }
+            Self::UnknownSnapshot { .. } => "`hoist backup ls` shows the ids".to_owned(),
+            Self::UnclearSnapshot { .. } => "choose one with `--snapshot ID` of `hoist backup restore`".to_owned(),
             Self::NotLocal { known, .. } if known.is_empty() => {
                 "the manual on backups says how to restore other volumes".to_owned()
             }

@@ -2,6 +2,7 @@
 
 use super::{Planned, Planner, Run};
 use crate::cloud_volumes::of_project;
+use crate::data::backups;
 use crate::error::DeployError;
 use crate::hosts::paths;
 use crate::session::Session;
@@ -21,6 +22,7 @@ impl Run<'_> {
         let (operator, plan) = (&self.operator, &planned.plan);
         Box::pin(paths::before_new_networks(operator, &session.pool, plan)).await?;
         operator.announce_outages(&planned.outages).await?;
+        Box::pin(backups::before(plan, &session.step_context(), &observed)).await?;
         self.has_begun = true;
         self.waits = super::verify::waits(planner.intent(), &observed);
         let work = async {

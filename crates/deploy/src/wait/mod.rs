@@ -7,6 +7,7 @@ pub(crate) mod container_watch;
 pub(crate) mod converge;
 pub(crate) mod failure_log;
 pub(crate) mod failure_reason;
+pub(crate) mod jobs;
 pub mod polling;
 pub mod published;
 pub(crate) mod routes;

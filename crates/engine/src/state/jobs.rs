@@ -1,5 +1,6 @@
 //! Defines what a cluster stores for jobs and backups, in storage format 3. Format 4 adds
-//! [`Definition::concurrency`]. All times are seconds since 1970.
+//! [`Definition::concurrency`], and format 5 [`JobState::generations`]. All times
+//! are seconds since 1970.
 //!
 //! | object | label | written by |
 //! |---|---|---|
@@ -12,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::acme::digest;
+use super::backups::Generation;
 use super::observation::ObservedService;
 use super::{labels, shared};
 use crate::api::objects::VersionedConfig;
@@ -36,7 +38,7 @@ pub struct Definition {
     pub schedule: Option<String>,
     /// The zone of the expression.
     pub timezone: String,
-    /// The seconds after which a run is stopped.
+    /// The seconds after which a run is stopped; in a backup, each of its steps.
     pub timeout: Option<u64>,
     /// Whether one run makes up for the missed ones.
     pub catch_up: bool,
@@ -56,6 +58,8 @@ pub struct Definition {
 pub struct BackupDefinition {
     /// As restic names it.
     pub repository: String,
+    /// The name of the pool.
+    pub pool: String,
     /// The numbers of snapshots to keep, by period.
     pub keep: BTreeMap<String, u64>,
     /// The keys of the file's data, by name. Other data of the project is copied while it exists.
@@ -108,6 +112,10 @@ pub struct JobState {
     pub repository: String,
     /// The start of the last complete backup of each volume, by key.
     pub saved: BTreeMap<String, i64>,
+    /// Whether a backup has succeeded that [`Self::saved`] may no longer list.
+    pub had_repository: bool,
+    /// Those of the volumes that have started empty, by key.
+    pub generations: BTreeMap<String, Generation>,
     /// The newest storage format that the controller knows. 0 for one that knows only 3.
     pub format: u32,
 }
@@ -134,6 +142,8 @@ pub struct Run {
     pub ended: Option<i64>,
     /// Whether an operator has asked for it while the job was stopped.
     pub ignores_stop: bool,
+    /// Whether an operator has asked for it. Such a backup forgets no snapshot.
+    pub by_hand: bool,
     /// They run one after another.
     pub steps: Vec<Step>,
 }
@@ -302,9 +312,7 @@ impl JobState {
 
     /// Returns the start of the oldest of the last backups of these volumes, if each has one.
     pub fn last_backup<'a>(all: &[JobState], project: &str, keys: impl IntoIterator<Item = &'a String>) -> Option<i64> {
-        let own = all
-            .iter()
-            .find(|state| state.project == project && state.job == BACKUP)?;
+        let own = JobState::of_backups(all, project)?;
         keys.into_iter().map(|key| own.saved.get(key).copied()).min()?
     }
 }
@@ -340,6 +348,7 @@ impl Engine {
     }
 
     /// Removes old runs, and the runs and states of jobs that are gone or have no schedule any more.
+    /// Keeps [`JobState::without_job`].
     pub async fn remove_old_runs(&self) -> Result<(), EngineError> {
         // They are written in the other order, so nothing new can seem to be left over.
         let (runs, states) = (self.services(&[labels::RUN]).await?, self.job_states().await?);
@@ -349,7 +358,14 @@ impl Engine {
         let (jobs, mut kept) = (self.services(&[labels::JOB]).await?, BTreeSet::new());
         for (state, config) in states {
             if !jobs.iter().any(|job| state.is_of(job) && Definition::of(job).is_some()) {
-                unless_missing(self.remove_config(&config.id).await)?;
+                match state.without_job() {
+                    Some(rest) if rest == state => {}
+                    Some(_) => {
+                        let reduce = |own: &mut JobState| *own = own.without_job().unwrap_or_default();
+                        self.change_job_state(&state.project, &state.job, reduce).await?;
+                    }
+                    None => unless_missing(self.remove_config(&config.id).await)?,
+                }
                 continue;
             }
             for run in state.current.iter().chain(&state.last) {

@@ -3,6 +3,7 @@
 pub mod acme;
 pub mod alerts;
 pub mod audit;
+pub mod backups;
 mod bind_source;
 pub mod jobs;
 pub mod labels;

@@ -115,7 +115,8 @@ fn action<'a>(
         super::service(claims, &duties, observed.nodes()),
         &observed.ingress.controller,
     );
-    let is_left_over = wanted.is_none() && !observed.unattended.states.is_empty();
+    let mut states = observed.unattended.states.iter();
+    let is_left_over = wanted.is_none() && states.any(|own| own.without_job().as_ref() != Some(own));
     let reason = match (leaving.is_empty(), duties.receivers.is_empty()) {
         (false, true) => "the file has no `x-pool.notify`, so alerts end",
         (false, false) => "the receivers of alerts change",

@@ -441,6 +441,11 @@ impl Pins {
         }
     }
 
+    /// Returns whether the lost data of a source is given up.
+    pub(crate) fn gives_up(&self, source: &DataSource) -> bool {
+        self.given_up.contains_key(source)
+    }
+
     /// Returns the record of a source after the choices so far.
     pub fn record_of(&self, source: &DataSource) -> Option<&DataRecord> {
         self.records.get(source)

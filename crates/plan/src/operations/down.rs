@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::left_running::LeftRunning;
+use crate::backups::continuity;
 use crate::containers::container_changes;
 use crate::dependencies::Dependencies;
 use crate::resources::{anonymous_volumes, objects, volumes};
 use crate::running_service::is_orphan;
 use crate::{Action, Note, ObjectKind, Plan, Step};
 use hoist_compose::model::{Project, Service};
-use hoist_engine::{Observation, labels};
+use hoist_engine::{Observation, backups, jobs, labels};
 
 /// Options of `down`.
 #[derive(Debug, Clone, Default)]
@@ -104,6 +105,7 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
         ..Plan::default()
     };
     services(&mut plan, project, observed, options);
+    continuity::note_end(&mut plan, observed);
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
     if options.keep_resources {
         settle_ingress(&mut plan, observed, &workloads);
@@ -136,8 +138,11 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
     remove_objects(&mut plan, observed, &left, &after);
     if options.volumes {
         let named = options.volumes(project, observed);
+        let dumps = (!left.names().contains(jobs::BACKUP)).then(|| backups::dump_volume(&project.name));
         for volume in &observed.volumes {
-            if !options.takes_resource(project, &volume.name, &volume.labels, &named) {
+            if !options.takes_resource(project, &volume.name, &volume.labels, &named)
+                && dumps.as_ref() != Some(&volume.name)
+            {
                 continue;
             }
             let action = Action::RemoveVolume {

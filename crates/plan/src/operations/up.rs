@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use super::handover::{self, Handovers};
 use super::{former_runtime, orphans, rolling};
+use crate::backups::continuity;
 use crate::containers::container_changes::{self, provide_volume};
 use crate::containers::shared_host;
 use crate::data;
@@ -54,6 +55,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     }
     data::notes::add(&mut builder, &planned);
     crate::jobs::add_notes(&mut builder, &chosen);
+    continuity::add(&mut builder, &chosen);
     if let Some(mirror) = mirror {
         registry_mirror::pull_after(&mut builder, mirror);
     }
@@ -65,7 +67,9 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         crate::resources::kept_images::settle(&mut builder);
     }
     objects::remove_stale(&mut builder, &objects);
-    Ok(builder.finish())
+    let mut plan = builder.finish();
+    continuity::note_end(&mut plan, situation.observed);
+    Ok(plan)
 }
 
 /// Plans only the container of [`Intent::one_off`], with its image and its files of the project.

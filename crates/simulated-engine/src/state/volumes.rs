@@ -59,6 +59,14 @@ impl State {
         if self.hosts[host].volumes.contains_key(name) {
             return Ok(());
         }
+        let mut names = options["DriverOpts"].as_object().into_iter().flat_map(|all| all.keys());
+        if let Some(unknown) =
+            names.find(|own| driver == "local" && !["device", "o", "size", "type"].contains(&own.as_str()))
+        {
+            return Err(Refusal::invalid(format!(
+                "create {name}: invalid option: \"{unknown}\""
+            )));
+        }
         self.check_space(host, "mkdir /var/lib/docker/volumes")?;
         let created = self.tick_on(host);
         let options_of = |name: &str| options.get(name).cloned().unwrap_or_default();

@@ -57,13 +57,25 @@ pub fn deployments() -> Vec<Sample> {
         }) | Unattended(UnattendedError::NoSnapshot {
             volume: "data".into(),
             at: Some("2026-05-04T10:11:12Z".into())
-        }) | Unattended(UnattendedError::NotLocal {
-            volume: "dta".into(),
-            known: vec!["data".into()]
-        }) | Unattended(UnattendedError::AlsoMissing {
-            volume: "files".into(),
-            all: "data files".into()
-        }) | Unattended(UnattendedError::OtherHost { host: "lab-2".into() })
+        }) | Unattended(UnattendedError::NoRepository {
+            repository: "s3:https://s3.example.org/shpo".into(),
+            is_expected: true
+        }) | Unattended(UnattendedError::UnclearSnapshot {
+            volume: "data".into(),
+            choices: vec![
+                "snapshot 0a1b2c3d of 2026-05-04T00:00:00Z (pool `shop`, 0 B)".into(),
+                "snapshot 4e5f6a7b of 2026-05-03T00:00:00Z (pool `shop`, 1.2 GB)".into()
+            ]
+        }) | Unattended(UnattendedError::UnknownSnapshot { id: "0a1b2c3d".into() })
+            | Unattended(UnattendedError::NotLocal {
+                volume: "dta".into(),
+                known: vec!["data".into()]
+            })
+            | Unattended(UnattendedError::AlsoMissing {
+                volume: "files".into(),
+                all: "data files".into()
+            })
+            | Unattended(UnattendedError::OtherHost { host: "lab-2".into() })
             | Unattended(UnattendedError::Unusable {
                 service: "db".into(),
                 reason: "its `load` exited with code 3".into(),

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::lost_volumes::{LostVolumes, Origin, create_missing_hosts};
 use crate::commands::backup::inventory::{Inventory, SavedArchive, SavedVolume};
 use hoist_compose::Project;
-use hoist_deploy::commands::backups;
+use hoist_deploy::commands::backups::{self, SnapshotChoice};
 use hoist_deploy::error::{DeployError, UnattendedError};
 use hoist_deploy::operator::Operator;
 use hoist_deploy::pipeline::Command;
@@ -26,6 +26,18 @@ pub async fn restore_snapshots(
     operator: &Operator,
     volumes: &[String],
     at: Option<Timestamp>,
+    to: Option<&str>,
+) -> Result<(), DeployError> {
+    let choice = SnapshotChoice { at, ids: Vec::new() };
+    restore_chosen(project, operator, volumes, &choice, to).await
+}
+
+/// Does the same as [`restore_snapshots`] for any choice of snapshots.
+pub async fn restore_chosen(
+    project: &Arc<Project>,
+    operator: &Operator,
+    volumes: &[String],
+    choice: &SnapshotChoice,
     to: Option<&str>,
 ) -> Result<(), DeployError> {
     backups::check_file(project)?;
@@ -58,8 +70,10 @@ pub async fn restore_snapshots(
             },
             BTreeMap::new(),
         );
+        let (chosen, warnings) = choice.among(&all, &Vec::from_iter(sources.iter().map(|own| own.key.as_str())))?;
+        warnings.into_iter().for_each(|own| operator.events.emit(own));
         for source in sources {
-            for snapshot in backups::newest(&all, &source.key, at)? {
+            for &snapshot in chosen.iter().filter(|own| own.volume == source.key) {
                 // A repeated restore recognizes its work by this number.
                 let stream = usize::from_str_radix(&format!("{:.8}", snapshot.id), 16).unwrap_or_default();
                 snapshots.insert(stream, (source, snapshot));

@@ -42,6 +42,13 @@ fn unusable(service: &Service, reason: String, log: Vec<String>) -> DeployError 
     .into()
 }
 
+fn size(files: &str) -> u64 {
+    files
+        .lines()
+        .filter_map(|line| line.split(' ').next()?.parse::<u64>().ok())
+        .sum()
+}
+
 impl Scratch<'_> {
     /// Starts a service, and returns its container and a description of its state once it is up.
     pub(super) async fn start(
@@ -93,12 +100,28 @@ impl Scratch<'_> {
         ))
     }
 
-    /// Starts the service of a dump without a network, runs its `load`, and stops it.
-    pub(super) async fn load(&self, load: &PendingLoad, places: &Places) -> Result<(), DeployError> {
+    /// Returns a line for each file of a volume or path, which starts with its size.
+    async fn files(&self, place: Option<&str>) -> Result<String, DeployError> {
+        let Some(place) = place else { return Ok(String::new()) };
+        let listed = self
+            .restic("list the files", &["hoist-files"], vec![mount(place, "/backup/data")])
+            .await?;
+        Ok(String::from_utf8_lossy(&listed).into_owned())
+    }
+
+    /// Starts the service of a dump without a network, runs its `load`, and stops it. Fails unless that
+    /// writes to the volume or path `watched`.
+    pub(super) async fn load(
+        &self,
+        load: &PendingLoad,
+        places: &Places,
+        watched: Option<&str>,
+    ) -> Result<(), DeployError> {
         let service = &self.session.project.services[&load.service];
         let (id, _) = self
             .start(service, places, "none", Some(mount(&load.volume, DUMP)))
             .await?;
+        let before = self.files(watched).await?;
         let script = format!("exec <{DUMP}/output\n{}", load.command);
         let command = hoist_engine::jobs::shell_command(&script);
         let mut output = Tail::default();
@@ -109,11 +132,7 @@ impl Scratch<'_> {
             })
             .await?
         {
-            0 => {
-                self.engine
-                    .stop_container(&id, service.stop_grace_period.max(Some(STOP_LIMIT)))
-                    .await?
-            }
+            0 => {}
             code => {
                 return Err(unusable(
                     service,
@@ -121,6 +140,18 @@ impl Scratch<'_> {
                     output.lines(),
                 ));
             }
+        }
+        let is_unchanged = watched.is_some() && self.files(watched).await? == before;
+        self.engine
+            .stop_container(&id, service.stop_grace_period.max(Some(STOP_LIMIT)))
+            .await?;
+        // A database in memory writes its data only when it stops. The others write a little then.
+        if is_unchanged && size(&self.files(watched).await?) <= size(&before) + size(&before) / 10 {
+            return Err(unusable(
+                service,
+                "its `load` has written nothing to the volume".to_owned(),
+                output.lines(),
+            ));
         }
         for line in output.lines() {
             self.session.note(format!("`load` says: {line}"));

@@ -32,7 +32,9 @@ pub async fn write(session: &Session, copies: &[(&DataSource, &Snapshot, &str)])
             loads.extend(load.map(|load| (scratch, load)));
         }
         for (scratch, load) in loads {
-            scratch.load(&load, &scratch.present(&load.service).await?).await?;
+            scratch
+                .load(&load, &scratch.present(&load.service).await?, None)
+                .await?;
         }
         Ok(())
     })

@@ -47,6 +47,24 @@ impl Tail {
     }
 }
 
+/// The result of `provision/backup.sh`.
+pub(super) struct EndedScript {
+    pub code: i64,
+    printed: Vec<u8>,
+    errors: Tail,
+}
+
+impl EndedScript {
+    /// Returns what the script has printed, if it has succeeded.
+    pub(super) fn output(self, action: &str) -> Result<Vec<u8>, DeployError> {
+        if self.code == 0 {
+            return Ok(self.printed);
+        }
+        let (action, output) = (action.to_owned(), self.errors.lines().join("\n"));
+        Err(UnattendedError::Restic { action, output }.into())
+    }
+}
+
 /// Returns the mount of a volume or of a path.
 pub(super) fn mount(source: &str, target: &str) -> models::Mount {
     models::Mount {
@@ -201,6 +219,15 @@ impl<'a> Scratch<'a> {
         words: &[&str],
         mounts: Vec<models::Mount>,
     ) -> Result<Vec<u8>, DeployError> {
+        self.run_script(words, mounts).await?.output(action)
+    }
+
+    /// Does the same as [`Self::restic`] for a caller that knows more exit codes.
+    pub(super) async fn run_script(
+        &self,
+        words: &[&str],
+        mounts: Vec<models::Mount>,
+    ) -> Result<EndedScript, DeployError> {
         let command = Some(words.iter().map(|&word| word.to_owned()).collect());
         let id = Box::pin(self.create(
             &Service {
@@ -222,14 +249,8 @@ impl<'a> Scratch<'a> {
                     printed.extend(part.bytes)
                 }
             }
-            match self.engine.wait_exit(&id, ExitCondition::NotRunning).await? {
-                0 => Ok(printed),
-                _ => Err(UnattendedError::Restic {
-                    action: action.to_owned(),
-                    output: errors.lines().join("\n"),
-                }
-                .into()),
-            }
+            let code = self.engine.wait_exit(&id, ExitCondition::NotRunning).await?;
+            Ok(EndedScript { code, printed, errors })
         };
         let outcome = self
             .session
@@ -238,6 +259,6 @@ impl<'a> Scratch<'a> {
             .await
             .flatten();
         let removed = remove_with_volumes(&self.engine, &id).await;
-        outcome.and_then(|printed| Ok(removed.map(|()| printed)?))
+        outcome.and_then(|ended| Ok(removed.map(|()| ended)?))
     }
 }

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use super::isolated::Places;
 use super::scratch::{Scratch, tidily};
 use super::{Access, Snapshot, check_file, newest, snapshots};
-use crate::commands::jobs;
+use crate::data::backups::await_run;
 use crate::error::{DeployError, LocatedError};
+use crate::event::Event;
 use crate::operator::Operator;
 use crate::pipeline::{Command, Locking};
-use crate::session::Session;
 use crate::state::lock::{self, Lock};
 use hoist_compose::Project;
-use hoist_engine::jobs::{BACKUP, VERIFY};
-use hoist_engine::models;
+use hoist_engine::jobs::VERIFY;
+use hoist_engine::{Observation, models};
 use hoist_plan::backups::{self, isolation};
 use hoist_plan::placement;
 
@@ -33,14 +33,15 @@ pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<S
             words: VERIFY,
         };
         let session = command.change_with(&Access(Locking::First), lock).await?.session;
-        tidily(&session, run(&Scratch::on(&session, &spare_host(&session).await?)?)).await
+        let observed = session.observe().await?;
+        let scratch = Scratch::on(&session, &spare_host(project, &observed)?)?;
+        tidily(&session, run(&scratch, &observed)).await
     };
     Box::pin(lock::while_holding(&project.name, operator, VERIFY, work)).await
 }
 
 /// Returns a host that the most services with data may use. Its disk should not be the one of that data.
-pub(super) async fn spare_host(session: &Session) -> Result<String, DeployError> {
-    let (project, observed) = (&session.project, session.observe().await?);
+pub(super) fn spare_host(project: &Project, observed: &Observation) -> Result<String, DeployError> {
     let services = isolation::to_verify(project).unwrap_or_default();
     let usable = observed
         .nodes()
@@ -62,13 +63,33 @@ pub(super) async fn spare_host(session: &Session) -> Result<String, DeployError>
         })
 }
 
-async fn run(scratch: &Scratch<'_>) -> Result<Vec<Snapshot>, DeployError> {
+/// Warns of snapshots that restore, but may lack data.
+async fn warn_of_gaps(scratch: &Scratch<'_>, snapshot: &Snapshot, all: &[Snapshot]) -> Result<(), DeployError> {
+    let mut words = vec!["hoist-judge", &snapshot.id];
+    words.extend(snapshot.previous(all).map(|own| own.id.as_str()));
+    let (ended, events) = (scratch.run_script(&words, Vec::new()).await?, &scratch.context.events);
+    snapshot.foreign_warning().into_iter().for_each(|own| events.emit(own));
+    let Some(what) = hoist_engine::backups::warning(ended.code) else {
+        return ended.output("measure the snapshot").map(drop);
+    };
+    events.emit(Event::Warning {
+        message: format!("the snapshot of volume `{}` {what}", snapshot.volume),
+        hint: Some("check that the service has its data there; `hoist backup ls` shows earlier sizes".to_owned()),
+    });
+    Ok(())
+}
+
+async fn run(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {
     let (session, project) = (scratch.session, &*scratch.session.project);
     // A backup that began before the lock may delete what is being read.
-    jobs::until_idle(&scratch.context, BACKUP, |_| ())
-        .await
-        .map_err(|error| error.of_service(BACKUP))?;
-    let (all, mut chosen) = (snapshots(scratch).await?, Vec::new());
+    await_run(&scratch.context, observed).await?;
+    for service in project.services.values() {
+        if let Some(text) = backups::unsaved_of_image(service, observed) {
+            let message = format!("service `{}` {text}", service.name);
+            session.operator.events.emit(Event::Warning { message, hint: None });
+        }
+    }
+    let (all, mut chosen) = (snapshots(scratch, observed).await?, Vec::new());
     for source in backups::sources(project) {
         chosen.push((newest(&all, &source.key, None)?[0].clone(), source));
     }
@@ -87,11 +108,13 @@ async fn run(scratch: &Scratch<'_>) -> Result<Vec<Snapshot>, DeployError> {
         } else {
             scratch.volume(&source.name).await?
         };
-        loads.extend(scratch.fetch(snapshot, source, &place).await?);
+        warn_of_gaps(scratch, snapshot, &all).await?;
+        let load = scratch.fetch(snapshot, source, &place).await?;
+        loads.extend(load.map(|load| (load, place.clone())));
         places.insert(source.name.clone(), place);
     }
-    for load in &loads {
-        scratch.load(load, &places).await?;
+    for (load, place) in &loads {
+        scratch.load(load, &places, Some(place)).await?;
     }
     let network = scratch.name("");
     scratch

@@ -55,7 +55,7 @@ pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Durat
         let manager = context.manager()?;
         manager.modify_service(&found.id, stopped::stop).await?;
         if found.labels.contains_key(hoist_engine::labels::JOB) {
-            crate::commands::jobs::until_idle(context, service, |run| run.ignores_stop = false).await?;
+            crate::wait::jobs::until_idle(context, service, |run| run.ignores_stop = false).await?;
         }
         // A host that is down never reports the end of its replicas.
         let mut lost = manager.nodes().await?;

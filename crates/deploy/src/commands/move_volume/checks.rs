@@ -75,7 +75,7 @@ pub(super) fn check_jobs(project: &Project, observed: &Observation, planned: &Vo
         .states
         .iter()
         .filter(|state| state.project == project.name && state.current.is_some());
-    let user = running.find(|state| state.job == hoist_engine::jobs::BACKUP || planned.services.contains(&state.job));
+    let user = running.find(|state| planned.services.contains(&state.job));
     user.map_or(Ok(()), |state| {
         let (service, run) = (state.job.clone(), "it uses the data".to_owned());
         Err(LocatedError::all(project, vec![PlanError::JobRunning { service, run }]))

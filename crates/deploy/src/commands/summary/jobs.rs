@@ -243,13 +243,15 @@ pub(super) fn problems(project: &Project, jobs: &[JobSummary], observed: &Observ
     }
     // Hoist cannot see the version of the program in an image that a file names.
     let is_misread = |found: &ObservedService| {
-        Definition::of(found).is_some_and(|own| own.concurrency.is_some())
-            && (own.states.iter()).any(|state| state.is_of(found) && state.format < jobs::WITH_CONCURRENCY)
+        let needed = controller::Duties::of([found], &[]).format();
+        (own.states.iter()).any(|state| state.is_of(found) && Some(state.format) < needed)
     };
     if observed.services.iter().any(is_misread) {
-        let cause = "the controller is too old for the `concurrency` of jobs; update any `x-pool.controller.image`";
+        let cause = "the controller is too old for these jobs or backups; update any `x-pool.controller.image`";
         all.push(Problem::new(Severity::Warning, "pool", cause, "hoist up"));
     }
+    let warning = JobState::of_backups(&own.states, &project.name).and_then(|state| state.last.as_ref()?.warning());
+    all.extend(warning.map(|cause| Problem::new(Severity::Warning, BACKUP, cause, "hoist backup ls")));
     all.extend(jobs.iter().filter_map(|job| job.problem(project)));
     all
 }

@@ -65,10 +65,8 @@ pub(super) async fn prepare(
             manager,
             if duties.is_empty() {
                 format::WITH_CERTIFICATES
-            } else if duties.with_concurrency.is_empty() {
-                format::WITH_JOBS
             } else {
-                format::WITH_CONCURRENCY
+                duties.format().unwrap_or(format::WITH_JOBS)
             },
         )
         .await?;

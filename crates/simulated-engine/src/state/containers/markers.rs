@@ -16,6 +16,8 @@ pub struct MarkerRead {
     pub service: String,
     /// The host of the container.
     pub host: String,
+    /// The arguments of its entrypoint.
+    pub arguments: Vec<String>,
     /// The path in the container.
     pub target: String,
     /// `None` if the mount had no marker.
@@ -36,6 +38,7 @@ impl State {
             return;
         }
         let service = container.service.clone();
+        let arguments = Vec::from_iter(container.config.texts("Cmd").map(str::to_owned));
         for mount in container.mounts.clone() {
             let target = mount.text("Destination").to_owned();
             let path = format!("{target}/marker");
@@ -48,6 +51,7 @@ impl State {
             self.measurements.marker_reads.push(MarkerRead {
                 service: service.clone(),
                 host: self.hosts.keys().nth(host).cloned().unwrap_or_default(),
+                arguments: arguments.clone(),
                 target,
                 found,
                 written,

@@ -3,6 +3,7 @@
 mod alerts;
 mod dependencies;
 mod plans;
+mod retention;
 mod schedules;
 
 use std::cell::{Cell, RefCell};

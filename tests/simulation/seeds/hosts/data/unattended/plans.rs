@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hoist::deploy::commands::down::{DownOptions, down};
-use hoist::deploy::commands::summary;
+use hoist::deploy::commands::{history, summary};
 use hoist::plan::UpOptions;
 use hoist_engine::{alerts, jobs, labels};
 
@@ -19,6 +19,7 @@ jobs: {tick: {image: tools, command: ['true'], triggers: {schedule: '* * * * *'}
 
 const FORMAT_3: &str = include_str!("format-3.json");
 const FORMAT_4: &str = include_str!("format-4.json");
+const FORMAT_5: &str = include_str!("format-5.json");
 
 impl Lab {
     /// Returns the label of the job `tick`, those of the controller, and the storage format.
@@ -77,11 +78,12 @@ fn controller_exists_while_it_has_a_duty() {
     deployed(1, DB, BACKUP, async |lab| {
         lab.control(80).await;
         lab.down().await;
-        assert_eq!(lab.objects().await, " [0, 0, 0]");
+        // The state of the backups stays, as their snapshots do.
+        assert_eq!(lab.objects().await, " [0, 1, 0]");
         for url in ["https://a.test", "https://b.test"] {
             lab.write(DB, &format!("#notify: [{{url: '{url}'}}]"));
             assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
-            assert_eq!(lab.objects().await, "hoist-controller shop_db [0, 0, 1]");
+            assert_eq!(lab.objects().await, "hoist-controller shop_db [0, 1, 1]");
         }
         lab.write(DB, "#notify: [{url: 'b.test/t0ken'}]");
         assert!(
@@ -89,7 +91,7 @@ fn controller_exists_while_it_has_a_duty() {
         );
         lab.write(DB, "jobs: {tick: {image: tools}}");
         assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
-        assert_eq!(lab.objects().await, "shop_db shop_tick [0, 0, 0]");
+        assert_eq!(lab.objects().await, "shop_db shop_tick [0, 1, 0]");
         lab.write(
             DB,
             "jobs: {tick: {image: tools, privileged: true, triggers: {schedule: '@daily'}}}",
@@ -133,13 +135,31 @@ fn saved_pool_gets_its_jobs_and_backups_back() {
 }
 
 #[test]
+fn rollback_to_a_revision_without_backups_says_so() {
+    deployed(1, DB, "", async |lab| {
+        lab.write(DB, BACKUP);
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        assert_eq!(lab.stored().await.2, "5");
+        let planning = lab.session.command("rollback", async |operator| {
+            let notes = history::planned(&lab.project, operator, 1).await?.notes;
+            assert!(
+                notes.iter().any(|own| own.message.starts_with("the backups end")),
+                "{notes:?}"
+            );
+            Ok(())
+        });
+        assert_eq!(planning.await, Ending::Succeeded);
+    });
+}
+
+#[test]
 fn recorded_storage_formats_open_whole() {
     fn assert_whole<T: serde::Serialize + serde::de::DeserializeOwned>(sample: &str, key: &str) {
         let recorded: serde_json::Value = serde_json::from_str(sample).unwrap();
         let read = serde_json::json!(T::deserialize(&recorded[key]).unwrap());
         assert!(hoist_engine::services::covers(&read, &recorded[key]), "{read}");
     }
-    for sample in [FORMAT_3, FORMAT_4] {
+    for sample in [FORMAT_3, FORMAT_4, FORMAT_5] {
         assert_whole::<jobs::Definition>(sample, labels::JOB);
         assert_whole::<jobs::JobState>(sample, labels::JOB_STATE);
     }
