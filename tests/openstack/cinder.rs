@@ -228,10 +228,29 @@ volumes: {data: {driver: cinder, driver_opts: {size: 1}}}
     lab.succeed(&["backup", "now"]);
     lab.succeed(&["backup", "verify"]);
     lab.says(&["down", "--volumes", "app"], &["deleted with its data"]);
-    lab.succeed(&["create", "app"]);
-    let restore = "run --rm --host web-1 -v data:/backup/data hoist-backup restore latest --tag volume=data --target /";
+    lab.says(&["create", "app"], &["starts empty, although"]);
+    let restore = "run --rm --host web-1 -v data:/backup/data hoist-backup \
+        restore latest:/backup/data --target /backup/data --delete";
     lab.succeed(&Vec::from_iter(restore.split(' ')));
     lab.succeed(&["up"]);
     lab.says(&["exec", "-T", "app", "ls", "/data"], &["of-app"]);
-    lab.succeed(&["down", "--volumes", "--hosts"]);
+
+    // The restore of a Cinder backup gives a new volume all properties of the original.
+    let marks = lab.cloud.ask(&["volume", "show", "trial_data"])["properties"].take();
+    let copy = |name: &str, without: &str| {
+        let marks = marks.as_object().unwrap().iter().filter(|(key, _)| *key != without);
+        let options = Vec::from_iter(marks.map(|(key, value)| format!("--property={key}={}", value.as_str().unwrap())));
+        let words = ["volume", "create", "--size=1", name].into_iter();
+        lab.cloud
+            .ask(&Vec::from_iter(words.chain(options.iter().map(String::as_str))));
+    };
+    copy("restored", "");
+    lab.says(&["down", "--volumes", "app"], &["deleted with its data"]);
+    lab.succeed(&["up"]);
+    assert_eq!(holder(&lab, "restored").as_deref(), Some("web-1"));
+    copy("older", "hoist-id");
+    let refused = lab.hoist(&["down", "--volumes", "app"]).output();
+    assert!(refused.contains("matches several volumes"), "{refused}");
+    assert_eq!(names(&lab.cloud.inventory(), "volumes").len(), 2);
+    lab.succeed(&["down", "--hosts"]);
 }

@@ -111,6 +111,7 @@ impl<'a> PoolVolumes<'a> {
             None => None,
         };
         let mut volume = self.provide(change).await?;
+        cinder.mark_original(&volume).await?;
         let larger = change.wanted.size.filter(|size| *size > volume.size);
         match self.survey.holder(&volume)? {
             Some(host) if Some(&host.name) != change.to.as_ref() || larger.is_some() => {

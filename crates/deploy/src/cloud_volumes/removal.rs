@@ -85,6 +85,7 @@ impl<'a> VolumeRemoval<'a> {
             if volume.project() != Some(&self.project.name) || !is_named || kept.contains(name) {
                 continue;
             }
+            pool.survey.check_unique(name)?;
             let (change, why) = if volume.is_borrowed() {
                 (
                     ResourceAction::Change,

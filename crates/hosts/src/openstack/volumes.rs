@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use cloud_volume::{BLANK, BORROWED, NAME, PROJECT};
+use cloud_volume::{BLANK, BORROWED, ID, NAME, PROJECT};
 pub use cloud_volume::{CloudVolume, VolumeSurvey};
 
 use super::quota::AddedUsage;
@@ -120,8 +120,21 @@ impl Cinder<'_> {
     pub async fn borrow(self, volume: &CloudVolume, name: &str) -> Result<(), CloudError> {
         let mut marks = self.marks(name);
         marks.insert(BORROWED, "true".to_owned());
+        self.mark(volume, marks).await
+    }
+
+    /// Adds its id to the marks of a volume, which tells it from its copies.
+    pub async fn mark_original(self, volume: &CloudVolume) -> Result<(), CloudError> {
+        if volume.metadata.get(ID) == Some(&volume.id) {
+            return Ok(());
+        }
+        self.mark(volume, BTreeMap::new()).await
+    }
+
+    async fn mark(self, volume: &CloudVolume, mut marks: BTreeMap<&str, String>) -> Result<(), CloudError> {
+        marks.insert(ID, volume.id.clone());
         let (path, body) = (format!("volumes/{}/metadata", volume.id), json!({"metadata": marks}));
-        let request = CloudRequest::post(CloudService::Volume, path, body, format!("mark volume `{name}`"));
+        let request = CloudRequest::post(CloudService::Volume, path, body, format!("mark volume `{volume}`"));
         self.session.create(&request, || async { Ok(None) }).await.map(drop)
     }
 
@@ -193,7 +206,9 @@ impl Cinder<'_> {
     /// Deletes a detached volume. A borrowed one only loses its marks.
     pub async fn remove(self, volume: &CloudVolume) -> Result<(), CloudError> {
         if volume.is_borrowed() {
-            return self.unmark(volume, &[mark::POOL, NAME, PROJECT, BLANK, BORROWED]).await;
+            return self
+                .unmark(volume, &[mark::POOL, NAME, PROJECT, BLANK, BORROWED, ID])
+                .await;
         }
         let request = CloudRequest::delete(
             CloudService::Volume,

@@ -12,6 +12,8 @@ use hoist_compose::model::cinder::{self, CinderVolume};
 pub const PROJECT: &str = "hoist-project";
 /// The name of the volume on the engines.
 pub const NAME: &str = "hoist-volume";
+/// The id of the volume itself. The restore of a Cinder backup copies all marks to another one.
+pub const ID: &str = "hoist-id";
 /// Hoist has not yet seen a file system on the volume.
 pub const BLANK: &str = "hoist-blank";
 /// The volume existed before the project took it.
@@ -54,6 +56,11 @@ impl CloudVolume {
 
     /// Returns its name on the engines of a pool; `None` if it does not belong there.
     pub fn name_in(&self, pool: &str) -> Option<&str> {
+        let is_copy = self.metadata.get(ID).is_some_and(|id| *id != self.id);
+        if is_copy { None } else { self.marked_name(pool) }
+    }
+
+    fn marked_name(&self, pool: &str) -> Option<&str> {
         let name = self.metadata.get(NAME).filter(|name| cinder::is_name(name))?;
         (self.metadata.get(mark::POOL)? == pool).then_some(name)
     }
@@ -104,6 +111,22 @@ impl VolumeSurvey {
             .filter_map(|volume| Some((volume.name_in(&self.pool)?, volume)))
     }
 
+    /// Fails if several volumes have the marks of this one, as a copy without `hoist-id` has.
+    pub fn check_unique(&self, name: &str) -> Result<(), CloudError> {
+        let ids = Vec::from_iter(
+            self.own()
+                .filter(|(own, volume)| *own == name && !volume.never_worked())
+                .map(|(_, volume)| volume.id.as_str()),
+        );
+        if ids.len() < 2 {
+            return Ok(());
+        }
+        Err(CloudError::Configuration {
+            message: format!("volume `{name}` matches several volumes: {}", ids.join(", ")),
+            hint: format!("run `openstack volume unset --property {NAME} ID` for each that must stay"),
+        })
+    }
+
     /// Returns the host that a volume is attached to.
     ///
     /// # Errors
@@ -150,6 +173,8 @@ impl VolumeSurvey {
         if found.is_empty() {
             found.extend(self.volumes.iter().filter(|volume| match &wanted.id {
                 Some(id) => volume.id == *id,
+                // A restored copy takes the place of its deleted original.
+                None if volume.marked_name(&self.pool) == Some(name) => true,
                 None => volume.id == name || volume.name.as_deref() == Some(name),
             }));
         }
