@@ -94,11 +94,7 @@ pub fn read(tree: &Node, findings: &mut Findings) -> Option<Backup> {
     let services = || entries(tree, "services").map(|(name, entry)| (name, &entry.value));
     let Some(own) = settings(tree) else {
         let dumps = services().filter_map(|(_, service)| service.get(KEY)?.get("dump"));
-        for found in dumps.chain(
-            ["schedule", "keep", "password", "repo"]
-                .iter()
-                .find_map(|key| tree.get(KEY)?.get(key)),
-        ) {
+        for found in dumps.chain(["schedule", "keep"].iter().find_map(|key| tree.get(KEY)?.get(key))) {
             findings.warning("nothing is backed up without `x-backup.repository`", &found.place);
         }
         return None;
