@@ -95,11 +95,14 @@ case ${1-} in
     if [ -f /backup/data ]; then tags=$tags,file; fi
     if [ -d /backup/dump ]; then dump=/backup/dump/output; fi
     if [ "$kind" = loaded ] && [ ! -s "$dump" ]; then echo "the dump has printed nothing to load" >&2; exit 1; fi
-    # The first snapshot has none before it.
-    if [ -n "${HOIST_FORMER-}" ]; then measure --tag "$HOIST_FORMER" latest 2>/dev/null || true; fi
+    # The first snapshot has none before it. Any other error must not keep this one from being made.
+    is_measured=yes
+    if [ -n "${HOIST_FORMER-}" ] && ! measure --tag "$HOIST_FORMER" latest 2>/tmp/error; then
+      grep -q 'no snapshot found' /tmp/error || is_measured=no
+    fi
     code=0
-    restic backup --retry-lock 10m --host "$host" --tag "$tags" --group-by tags /backup/data ${dump:+"$dump"} \
-      >/tmp/saved || code=$?
+    restic backup --retry-lock 10m --host "$host" --tag "$tags" --group-by tags --exclude '*.hoist-restore' \
+      /backup/data ${dump:+"$dump"} >/tmp/saved || code=$?
     # With code 3, the snapshot lacks files. A restore that loads the dump needs none.
     case "$code $kind" in
       0* | "3 loaded") ;;
@@ -108,6 +111,7 @@ case ${1-} in
     esac
     id=$(sed -n 's/^snapshot \(.*\) saved$/\1/p' /tmp/saved)
     echo "${HOIST_VOLUME:-volume} on $host: saved $(sed -n 's/^processed //p' /tmp/saved) as snapshot $id"
+    if [ "$is_measured" = no ]; then cat /tmp/error >&2; echo "cannot read the snapshot before it" >&2; exit 1; fi
     if [ -n "${HOIST_FORMER-}" ]; then judge "$id"; fi
     # A snapshot that has lost data must not push out a good one. A dump that never prints anything may
     # write to the volume instead.
@@ -116,6 +120,27 @@ case ${1-} in
       restic forget --quiet --retry-lock 1m --tag "$tags" --group-by tags --prune "$@" || [ $? = 11 ]
     fi
     exit "$verdict"
+    ;;
+  # HOST TAGS: saves data that a restore has replaced, and prints the id.
+  hoist-keep)
+    tags=$3,replaced
+    if [ -f /backup/data ]; then tags=$tags,file; fi
+    restic unlock --quiet
+    restic backup --retry-lock 10m --host "$2" --tag "$tags" --force /backup/data >/tmp/saved
+    id=$(sed -n 's/^snapshot \(.*\) saved$/\1/p' /tmp/saved)
+    # It becomes the only copy, and may share damaged parts with older snapshots.
+    restic --no-lock --no-cache dump "$id" /backup >/dev/null
+    echo "$id"
+    ;;
+  # SNAPSHOT PATH: prints `f` and a file, or `d` and the tar archive of a folder.
+  hoist-read)
+    restic --no-lock ls --json "$2" "$3" >/tmp/listed
+    case $(sed -n '2s/.*,"type":"\([a-z]*\)",.*/\1/p' /tmp/listed) in
+      file) printf f ;;
+      dir) printf d ;;
+      *) exit 94 ;;
+    esac
+    restic --no-lock --quiet dump "$2" "$3"
     ;;
   # TAG
   hoist-list)

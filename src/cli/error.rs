@@ -375,13 +375,16 @@ fn last_log_lines(error: &HostError) -> Vec<String> {
 
 fn of_unattended(error: &UnattendedError) -> u8 {
     match error {
-        UnattendedError::NotLocal { .. } => 2,
+        UnattendedError::NotLocal { .. } | UnattendedError::OnlyInPlace { .. } => 2,
+        UnattendedError::NotReplaced { .. } | UnattendedError::OtherSwap { .. } => 15,
         UnattendedError::Restic { .. } => 9,
         UnattendedError::NotSetUp { .. }
         | UnattendedError::NoSnapshot { .. }
         | UnattendedError::NoRepository { .. }
         | UnattendedError::UnknownSnapshot { .. }
         | UnattendedError::UnclearSnapshot { .. }
+        | UnattendedError::NothingToReplace { .. }
+        | UnattendedError::NotInSnapshot { .. }
         | UnattendedError::AlsoMissing { .. }
         | UnattendedError::OtherHost { .. } => 12,
         UnattendedError::RunFailed { .. } => 32,

@@ -79,7 +79,7 @@ pub(super) fn explain(root: &Command, words: &[OsString], error: clap::Error) ->
 const WITH_DRY_RUN: &str = "attach,audit,build,commit,config,cp,create,debug,diff,down,events,exec,export,history,\
     history prune,hosts ls,hosts survive,images,kill,logs,ls,monitor,pause,pki status,plan,port,ps,pull,push,rebalance,restart,rm,\
     run,scale,start,stats,status,stop,top,unpause,upgrade,version,volumes,volumes ls,volumes move,wait,watch,\
-    drill,jobs ls,image ls,image prune,image push,image rm,image to-glance";
+    backup ls,backup restore,drill,jobs ls,image ls,image prune,image push,image rm,image to-glance";
 
 /// Fails if a command would change something in spite of `--dry-run`.
 pub(super) fn check_dry_run(matches: &ArgMatches) -> Result<(), clap::Error> {

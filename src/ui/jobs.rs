@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::tables::{self, Table};
 use super::{measure, style, text};
-use hoist_deploy::commands::backups::Snapshot;
+use hoist_deploy::commands::backups::{RestorePlan, Snapshot};
 use hoist_deploy::commands::summary::{BackupSummary, JobSummary};
 use hoist_engine::jobs::time_text;
 
@@ -64,7 +64,11 @@ pub fn snapshots(all: &[Snapshot]) -> String {
     ]);
     for one in all {
         let (content, size) = (
-            if one.has_dump { "dump, files" } else { "files" },
+            match (one.is_replaced, one.has_dump) {
+                (true, _) => "replaced files",
+                (_, true) => "dump, files",
+                _ => "files",
+            },
             one.bytes.map(measure::size).unwrap_or_default(),
         );
         table.row(
@@ -88,13 +92,43 @@ pub fn snapshots(all: &[Snapshot]) -> String {
     table.render()
 }
 
+/// Renders `hoist backup restore --dry-run`.
+pub(crate) fn restore(planned: &RestorePlan, replaces: bool) -> String {
+    let (services, mut lines) = (&planned.services, Vec::new());
+    let place = if replaces { "next to" } else { "as" };
+    for copy in &planned.copies {
+        lines.push(format!(
+            "restore {} {place} `{}` on {}",
+            copy.snapshot, copy.source.key, copy.host
+        ));
+    }
+    if replaces {
+        lines.extend(services.users.iter().map(|name| format!("stop service `{name}`")));
+        lines.push("swap the data, and keep what it replaces as a snapshot".to_owned());
+    }
+    lines.extend(services.users.iter().map(|name| format!("start service `{name}`")));
+    lines.extend(
+        services
+            .restarting
+            .iter()
+            .map(|name| format!("restart service `{name}`")),
+    );
+    lines.extend(
+        services
+            .routed
+            .keys()
+            .map(|name| format!("wait for the routes of service `{name}`")),
+    );
+    lines.iter().map(|line| text::one_line(line) + "\n").collect()
+}
+
 /// Renders `hoist backup ls --format json`.
 pub fn snapshots_json(all: &[Snapshot]) -> String {
     tables::array(all.iter().map(|one| {
         json!({
             "volume": one.volume, "time": one.time.to_string(), "host": one.host, "dump": one.has_dump,
             "bytes": one.bytes, "snapshot": one.id, "pool": one.pool, "other_pool": one.is_foreign(),
-            "generation": one.generation,
+            "generation": one.generation, "replaced": one.is_replaced,
         })
     }))
 }

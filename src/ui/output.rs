@@ -431,8 +431,12 @@ fn ended(text: &str) -> String {
 pub(crate) mod tests;
 
 impl Dialogue for Output {
+    fn can_ask(&self) -> bool {
+        self.is_standard && io::stdin().is_terminal() && io::stderr().is_terminal()
+    }
+
     fn agrees(&self, question: &str) -> bool {
-        if !self.is_standard || !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        if !self.can_ask() {
             return true;
         }
         // The region would be drawn over the answer.

@@ -194,7 +194,7 @@ fn volumes_follow_grow_and_go_only_with_down_volumes() {
 }
 
 #[test]
-fn volume_is_backed_up_and_restic_restores_it() {
+fn volume_is_backed_up_and_restored() {
     hoist_test_support::run(&mut std::process::Command::new(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/setup/backup-tools"
@@ -223,17 +223,33 @@ volumes: {data: {driver: cinder, driver_opts: {size: 1}}}
     );
     let settings = "set -- $SSH_CONNECTION; echo Hostname $3; echo User $USER; echo StrictHostKeyChecking accept-new";
     lab.write_file("project/ssh", &printed(settings));
-    lab.says(&["up"], &["only restic itself restores"]);
+    lab.succeed(&["up"]);
     lab.succeed(&["exec", "-T", "app", "touch", "/data/of-app"]);
     lab.succeed(&["backup", "now"]);
     lab.succeed(&["backup", "verify"]);
-    lab.says(&["down", "--volumes", "app"], &["deleted with its data"]);
-    lab.says(&["create", "app"], &["starts empty, although"]);
-    let restore = "run --rm --host web-1 -v data:/backup/data hoist-backup \
-        restore latest:/backup/data --target /backup/data --delete";
-    lab.succeed(&Vec::from_iter(restore.split(' ')));
-    lab.succeed(&["up"]);
-    lab.says(&["exec", "-T", "app", "ls", "/data"], &["of-app"]);
+    let files = || {
+        lab.hoist(&["exec", "-T", "app", "ls", "-A", "/data"])
+            .succeeds()
+            .stdout
+            .clone()
+    };
+    lab.succeed(&["exec", "-T", "app", "mv", "/data/of-app", "/data/newer"]);
+    lab.says(
+        &["backup", "restore", "data", "--replace"],
+        &["the replaced data is snapshot"],
+    );
+    assert_eq!(files(), "of-app\n");
+    let mut terminal = crate::terminal::Terminal::start(lab.command_in("project", &["down", "--volumes", "app"]));
+    terminal
+        .shows("1 GiB in Cinder; the last backup is")
+        .shows("[y/N]")
+        .answer("y")
+        .exits(0);
+    lab.hoist(&["backup", "restore", "data"])
+        .fails(2, &["`--replace`", "`hoist up --no-start`"]);
+    lab.says(&["up", "--no-start"], &["starts empty, although"]);
+    lab.succeed(&["backup", "restore", "data", "--replace"]);
+    assert_eq!(files(), "of-app\n");
 
     // The restore of a Cinder backup gives a new volume all properties of the original.
     let marks = lab.cloud.ask(&["volume", "show", "trial_data"])["properties"].take();

@@ -25,3 +25,6 @@ mod ports;
 mod providers;
 mod refusals;
 mod restore;
+#[expect(dead_code, reason = "the tests on pools use the rest")]
+#[path = "../pool/everyday/terminal.rs"]
+mod terminal;

@@ -13,7 +13,7 @@ use crate::hosts::pool::PoolSurvey;
 use crate::operator::Operator;
 use crate::state::known_projects;
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedNode, ObservedVolume};
+use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedVolume};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 use hoist_plan::data::location::{DELETED_NODE, Location};
 use hoist_plan::data::{self, DataSource, LostData, ReplicaCounts};
@@ -98,6 +98,13 @@ pub fn lost(project: &Project, operator: &Operator, survey: &PoolSurvey, mut obs
         None => is_missing(&lost.host),
     });
     lost
+}
+
+/// Returns the containers that mount a volume, a path or something in it, whether they run or not.
+pub(crate) async fn users(engine: &Engine, name: &str) -> Result<Vec<ObservedContainer>, EngineError> {
+    let mut all = engine.containers(&[]).await?;
+    all.retain(|found| !found.is_helper() && found.details.mounts.iter().any(|own| data::contains(name, own)));
+    Ok(all)
 }
 
 /// Shows what [`lost`] returns, with the ways on.

@@ -266,6 +266,11 @@ pub trait Dialogue: Send + Sync {
     /// Blocks until the operator has answered. Returns true at once if nobody can be asked.
     fn agrees(&self, question: &str) -> bool;
 
+    /// Returns whether a question would reach an operator.
+    fn can_ask(&self) -> bool {
+        false
+    }
+
     /// Shows a hint at the end of the error with which the command is about to fail.
     fn add_to_error(&self, hint: String);
 }
@@ -326,6 +331,10 @@ impl Events {
             dialogue: other.dialogue.clone(),
             ..self
         }
+    }
+
+    pub(super) fn can_ask(&self) -> bool {
+        self.dialogue.as_ref().is_some_and(|own| own.can_ask())
     }
 
     /// See [`Dialogue::agrees`].

@@ -130,20 +130,28 @@ impl Operator {
     ///
     /// [`DeployError::Interrupted`] if the operator declines.
     pub(super) async fn announce_outages(&self, outages: &[String]) -> Result<(), DeployError> {
-        const SUBJECT: &str = "the change that interrupts services";
-        if outages.is_empty() {
-            return Ok(());
-        }
-        for message in outages.iter().cloned() {
+        self.confirm(
+            outages,
+            "Interrupt these services?",
+            "the change that interrupts services",
+        )
+        .await
+    }
+
+    /// Shows warnings, and asks if there are any. `subject` names what the operator has declined.
+    pub(super) async fn confirm(
+        &self,
+        warnings: &[String],
+        question: &'static str,
+        subject: &str,
+    ) -> Result<(), DeployError> {
+        for message in warnings.iter().cloned() {
             self.events.emit(Event::Warning { message, hint: None });
         }
-        if self
-            .unless_interrupted(SUBJECT, self.events.agrees("Interrupt these services?"))
-            .await?
-        {
+        if warnings.is_empty() || self.unless_interrupted(subject, self.events.agrees(question)).await? {
             return Ok(());
         }
-        Err(Interrupted.during(SUBJECT))
+        Err(Interrupted.during(subject))
     }
 
     /// Returns the receiver of reports about calls to a cloud.

@@ -69,9 +69,10 @@ impl Command<'_> {
     }
 }
 
-/// Returns what [`Command::change`] would do. If the engines do not answer, `repairs` gets the steps
+/// Returns what a command would do. If the engines do not answer, `repairs` gets the steps
 /// that may bring them back.
-pub(crate) async fn dry_run<P: Planner>(
+#[doc(hidden)]
+pub async fn dry_run<P: Planner>(
     project: &Project,
     operator: &Operator,
     planner: &P,

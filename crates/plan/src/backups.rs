@@ -2,6 +2,8 @@
 
 pub mod continuity;
 pub mod isolation;
+#[doc(hidden)]
+pub mod replacement;
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -9,7 +11,6 @@ use std::path::Path;
 use crate::data::{self, DataSource};
 use crate::plan_builder::PlanBuilder;
 use crate::resources::{anonymous_volumes, volumes};
-use crate::swarm::service_changes::is_global;
 use hoist_compose::model::{Dump, Mount, MountKind, Project, Service};
 use hoist_engine::Observation;
 use hoist_engine::jobs::{self, BackupDefinition};
@@ -223,16 +224,6 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
             for risk in risks_of_load(project, service, dump) {
                 note(risk, "x-backup");
             }
-        }
-        let local = data::of_service(project, service);
-        for DataSource { key, .. } in own
-            .iter()
-            .filter(|source| is_global(service) || !local.contains(source))
-        {
-            note(
-                &format!("has backups of `{key}` that only restic itself restores, and not `hoist backup restore`"),
-                "volumes",
-            );
         }
         for mount in service.mounts.iter().filter(|mount| !mount.read_only) {
             let why = match source_of(project, mount) {

@@ -1,5 +1,7 @@
 //! Implements `hoist backup`.
 
+use std::path::PathBuf;
+
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 
@@ -13,7 +15,7 @@ use crate::cli::settings::Settings;
 use crate::commands::jobs;
 use crate::ui::jobs as shown;
 use crate::ui::output::Output;
-use hoist_deploy::commands::backups::{self, SnapshotChoice};
+use hoist_deploy::commands::backups::{self, SnapshotChoice, SnapshotPart};
 use hoist_deploy::commands::jobs::ScheduledJob;
 use hoist_deploy::event::Event;
 use hoist_engine::jobs::BACKUP;
@@ -37,25 +39,40 @@ enum BackupCommand {
     },
     /// Make a backup with the deployed settings, and wait for its end
     Now,
-    /// Restore lost volumes or paths, and start their services.
+    /// Restore volumes or paths, and start their services.
     ///
-    /// Never replaces data. To take a volume back in time, first run `hoist down --volumes SERVICE`.
+    /// Writes only data that is lost, unless you add `--replace`.
     /// After an interruption, run the same command again.
     Restore {
         /// Volume or path, as the Compose file names it
         #[arg(value_name = "VOLUME", required = true)]
         volumes: Vec<String>,
-        /// Use the last backup up to a timestamp or a relative time, such as 24h
-        #[arg(long, value_name = "TIME", value_parser = parse_time)]
-        at: Option<Timestamp>,
-        /// Use this snapshot of `backup ls` for its volume, also one of another pool; can be repeated
-        #[arg(long, value_name = "ID")]
-        snapshot: Vec<String>,
+        #[command(flatten)]
+        choice: ChoiceFlags,
+        /// Take existing data back in time. Services stop only for the swap, and the replaced data
+        /// becomes a snapshot
+        #[arg(long, conflicts_with = "to")]
+        replace: bool,
         /// Restore onto this host [default: one that fits the services]
         #[arg(long, value_name = "HOST")]
         to: Option<String>,
         #[command(flatten)]
         waiting: WaitFlags,
+    },
+    /// Copy a file, a folder or the dump from a backup to this machine.
+    ///
+    /// Takes no lock, changes no service, and overwrites nothing.
+    Cp {
+        /// Volume or path as the Compose file names it, and a file or folder in it
+        #[arg(value_name = "VOLUME[:PATH]")]
+        source: String,
+        /// New path, or an existing folder
+        destination: PathBuf,
+        /// Copy the output of `x-backup.dump`
+        #[arg(long)]
+        dump: bool,
+        #[command(flatten)]
+        choice: ChoiceFlags,
     },
     /// Check that services start on the newest backup.
     ///
@@ -65,6 +82,22 @@ enum BackupCommand {
         #[command(flatten)]
         waiting: WaitFlags,
     },
+}
+
+#[derive(Debug, Args)]
+struct ChoiceFlags {
+    /// Use the last backup up to a timestamp or a relative time, such as 24h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    at: Option<Timestamp>,
+    /// Use this snapshot of `backup ls` for its volume, also one of another pool; one for each volume
+    #[arg(long, value_name = "ID")]
+    snapshot: Vec<String>,
+}
+
+impl From<ChoiceFlags> for SnapshotChoice {
+    fn from(ChoiceFlags { at, snapshot }: ChoiceFlags) -> Self {
+        SnapshotChoice { at, ids: snapshot }
+    }
 }
 
 /// Loads the project, and runs one of the commands.
@@ -94,17 +127,40 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
         }
         BackupCommand::Restore {
             volumes,
-            at,
-            snapshot,
+            choice,
+            replace,
             to,
             waiting,
         } => {
             let progress = settings.progress(output);
             let operator = waiting.operator(settings, progress.events());
-            let choice = SnapshotChoice { at, ids: snapshot };
-            let outcome = restore_chosen(&project, &operator, &volumes, &choice, to.as_deref()).await;
+            let (choice, is_dry_run) = (&choice.into(), settings.dry_run);
+            let outcome = if replace {
+                Box::pin(backups::replace(&project, &operator, &volumes, choice, is_dry_run)).await
+            } else {
+                restore_chosen(&project, &operator, &volumes, choice, to.as_deref(), is_dry_run).await
+            };
             progress.finish();
-            outcome?;
+            let planned = outcome?;
+            if is_dry_run {
+                output.data(&shown::restore(&planned, replace));
+            }
+        }
+        BackupCommand::Cp {
+            source,
+            destination,
+            dump,
+            choice,
+        } => {
+            let (volume, path) = source.split_once(':').unwrap_or((&source, ""));
+            let part = if dump {
+                (&*source, SnapshotPart::Dump)
+            } else {
+                (volume, SnapshotPart::Path(path))
+            };
+            let (choice, destination) = (&choice.into(), &settings.environment.directory.join(destination));
+            let copy = async |operator: &_| backups::copy_out(&project, operator, part, choice, destination).await;
+            settings.with_progress(output, None, copy).await?;
         }
         BackupCommand::Verify { waiting } => {
             let progress = settings.progress(output);

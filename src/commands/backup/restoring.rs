@@ -21,7 +21,8 @@ use std::path::Path;
 
 pub use self::lost_volumes::restore_volumes;
 use self::projects::RestoredProject;
-pub use self::snapshots::{restore_chosen, restore_snapshots};
+pub(crate) use self::snapshots::restore_chosen;
+pub use self::snapshots::restore_snapshots;
 use super::file::{self, BackupReader, Identities};
 use super::inventory::Inventory;
 use futures_util::future::LocalBoxFuture;

@@ -34,7 +34,7 @@ fn plan_warns_of_backups_that_would_not_restore() {
         ),
         ("']", "', 'cache:/cache']", ""),
         ("']", "', /other]", "anonymous volume"),
-        ("data:", "files:", "only restic itself"),
+        ("data:", "files:", ""),
         (
             "pg_restore}",
             "pg_restore}}, app: {image: app, volumes: ['data:/data']",

@@ -25,7 +25,7 @@ mod image_transfer;
 mod ingress;
 mod interruption;
 mod jobs;
-mod load;
+pub mod load;
 mod lost_hosts;
 mod managed_hosts;
 mod membership;

@@ -69,11 +69,6 @@ fn postgres_under_writes_returns_from_s3_on_three_hosts() {
     assert_has(&lab.hoist("status"), &["LAST BACKUP", "ago"]);
     assert_has(&lab.run("hosts survive").stdout, &["_rows`: the last backup is"]);
     assert_has(&lab.hoist("backup verify"), &["has loaded its dump", "`db` is healthy"]);
-    assert!(
-        lab.run("run --rm -T hoist-backup dump latest /backup/dump/output")
-            .stdout
-            .starts_with("PGDMP")
-    );
     lab.run("backup restore rows").fails(15, &["never replaces"]);
     lab.assert_no_secret(&hosts);
 
@@ -205,13 +200,7 @@ x-backup:
     );
     lab.hoist("up");
     assert_eq!(state(), before);
-    // The way for volumes that `backup restore` does not write.
     let id = &all.iter().find(|one| one["volume"] == "files").unwrap()["snapshot"];
-    lab.hoist("exec app cp /etc/passwd /cache/newer");
-    lab.hoist(&format!(
-        "run --rm -v cache:/backup/data hoist-backup restore {id}:/backup/data --target /backup/data --delete"
-    ));
-    assert_eq!(lab.hoist("exec app sh -c 'cat /cache/*'"), "second\n");
 
     lab.hoist("exec app sh -c 'echo broken | tee /state /files/a'");
     lab.hoist("backup now");
@@ -223,6 +212,10 @@ x-backup:
     // This pool now has backups of its own.
     lab.run(&format!("backup restore files --at {time}"))
         .fails(12, &["has no backup"]);
+    let plan = lab.hoist(&format!("backup restore files --snapshot {id} --dry-run"));
+    assert_has(&plan, &["as `files` on lab-1", "start service `app`"]);
+    lab.run(&format!("backup restore files --snapshot {id} --replace"))
+        .fails(12, &["leave out `--replace`"]);
     lab.hoist(&format!("backup restore files --snapshot {id}"));
     assert_eq!(lab.hoist("exec app cat /files/a"), "second\n");
     lab.project.write("password", "another");

@@ -7,6 +7,7 @@ mod backups;
 mod jobs;
 mod outage;
 mod pruning;
+mod replacing;
 mod servers;
 
 use hoist_test_support::{CommandResult, LocalHost, Project, json, try_inside};

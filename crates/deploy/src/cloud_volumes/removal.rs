@@ -58,13 +58,13 @@ impl<'a> VolumeRemoval<'a> {
         })
     }
 
-    /// Detaches and deletes the volumes, unless this is a dry run. Returns the changes.
+    /// Detaches and deletes the volumes, unless this is a dry run. Returns the changes, with sizes in GiB.
     pub async fn run(
         &self,
         operator: &Operator,
         engines: &Engines,
         is_dry_run: bool,
-    ) -> Result<Vec<ResourceChange>, DeployError> {
+    ) -> Result<Vec<(ResourceChange, u64)>, DeployError> {
         let (providers, mut changes) = (pool::providers(self.project, operator)?, Vec::new());
         let Some(pool) = PoolVolumes::survey(operator, Some(&providers), engines).await? else {
             return Ok(changes);
@@ -94,12 +94,15 @@ impl<'a> VolumeRemoval<'a> {
             } else {
                 (ResourceAction::Remove, "deleted with its data")
             };
-            changes.push(ResourceChange {
-                kind: "Cinder volume",
-                name: name.to_owned(),
-                change,
-                why: why.into(),
-            });
+            changes.push((
+                ResourceChange {
+                    kind: "Cinder volume",
+                    name: name.to_owned(),
+                    change,
+                    why: why.into(),
+                },
+                volume.size,
+            ));
             if is_dry_run {
                 continue;
             }

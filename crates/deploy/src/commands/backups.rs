@@ -1,10 +1,13 @@
 //! Reads the repository of `x-backup`. restic runs in containers on the hosts, with the secrets of the
-//! file, so a new pool can restore what a lost one has saved. No data passes through this machine.
+//! file, so a new pool can restore what a lost one has saved. Data reaches this machine only by `backup cp`.
 
+mod copying;
 mod isolated;
+mod replacing;
 mod restoring;
 mod scratch;
 mod snapshots;
+mod swap;
 mod verifying;
 
 use std::sync::Arc;
@@ -15,6 +18,12 @@ pub use self::restoring::write;
 use self::scratch::Scratch;
 pub use self::snapshots::{Snapshot, SnapshotChoice, newest};
 pub use self::verifying::verify;
+#[doc(hidden)]
+pub use self::{
+    copying::{SnapshotPart, copy_out},
+    replacing::{RestorePlan, replace},
+    swap::RestoredCopy,
+};
 use crate::error::{DeployError, UnattendedError};
 use crate::event::Event;
 use crate::hosts::pool::{self, Pool, PoolSurvey};
@@ -28,6 +37,7 @@ use hoist_engine::backups::NO_REPOSITORY;
 use hoist_engine::jobs::{self, BACKUP, JobState};
 use hoist_engine::observation::{Observation, ObservedNode};
 use hoist_plan::Plan;
+use hoist_plan::data::{self, DataSource};
 
 /// Returns the error of a project without backups.
 pub fn not_set_up(project: &Project) -> DeployError {
@@ -46,6 +56,16 @@ pub fn check_file(project: &Project) -> Result<(), DeployError> {
         .and(project.services.get(BACKUP))
         .map(drop)
         .ok_or_else(|| not_set_up(project))
+}
+
+/// Returns the volume or path that an operator means.
+#[doc(hidden)]
+pub fn named_source(project: &Project, word: &str) -> Result<DataSource, DeployError> {
+    check_file(project)?;
+    let all = &data::of_project(project) | &hoist_plan::backups::sources(project);
+    let found = all.iter().find(|source| source.is_called(word)).cloned();
+    let (volume, known) = (word.to_owned(), all.into_iter().map(|source| source.key).collect());
+    Ok(found.ok_or(UnattendedError::NotLocal { volume, known })?)
 }
 
 /// Returns the pool without the hosts that are down.
@@ -89,10 +109,7 @@ impl Planner for Access {
 ///
 /// No host can open the repository. Before the first backup, a missing one is only a warning.
 pub async fn list(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
-    check_file(project)?;
-    let (survey, builder) = tokio::join!(pool::survey(project, operator), operator.builder());
-    let pool = usable_hosts(project, &survey?)?;
-    let session = Session::new(project, operator, pool, builder, Contents::read(project)?)?;
+    let session = reading_session(project, operator).await?;
     match Box::pin(list_on_spare_host(&session)).await {
         Err(DeployError::Unattended(error @ UnattendedError::NoRepository { is_expected: false, .. })) => {
             operator.events.emit(Event::Warning {
@@ -110,10 +127,27 @@ pub async fn list_in(command: Command<'_>, lock: &Lock) -> Result<Vec<Snapshot>,
     list_on_spare_host(&command.change_with(&Access(Locking::Never), lock).await?.session).await
 }
 
-async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployError> {
+async fn reading_session(project: &Arc<Project>, operator: &Operator) -> Result<Session, DeployError> {
+    check_file(project)?;
+    let (survey, builder) = tokio::join!(pool::survey(project, operator), operator.builder());
+    Session::new(
+        project,
+        operator,
+        usable_hosts(project, &survey?)?,
+        builder,
+        Contents::read(project)?,
+    )
+}
+
+async fn on_spare_host(session: &Session) -> Result<(Scratch<'_>, Observation), DeployError> {
     let observed = session.observe().await?;
     let scratch = Scratch::on(session, &verifying::spare_host(&session.project, &observed)?)?;
-    snapshots(&scratch.without_lock(), &observed).await
+    Ok((scratch.without_lock(), observed))
+}
+
+async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployError> {
+    let (scratch, observed) = on_spare_host(session).await?;
+    snapshots(&scratch, &observed).await
 }
 
 async fn snapshots(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {

@@ -1,7 +1,7 @@
 //! Runs `cp`: streams files between this machine and containers, without temporary files.
 
-mod paths;
-mod unpack;
+pub(super) mod paths;
+pub(super) mod unpack;
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,7 @@
 //! Runs `down`: removes services and networks and, on request, volumes and hosts.
 
 mod images;
+mod question;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -102,12 +103,26 @@ async fn remove(
                 None,
                 Arc::new(Contents::default()),
             );
+            volumes = VolumeRemoval::of(project, &removal.observed, &options.what);
+            if options.what.volumes && pool.engines.manager.is_some() && operator.events.can_ask() {
+                let in_cloud = match &volumes {
+                    Some(volumes) => Box::pin(volumes.run(operator, &pool.engines, true)).await?,
+                    None => Vec::new(),
+                };
+                Box::pin(question::ask(
+                    &context,
+                    &removal.observed,
+                    &removal.plan,
+                    &in_cloud,
+                    &removal.losses,
+                ))
+                .await?;
+            }
             Box::pin(data::backups::before(&removal.plan, &context, &removal.observed)).await?;
             let steps = execute::execute(&removal.plan, &context);
             let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
             replicas.retain(|replica| options.what.is_chosen(replica.service()));
             let mut changes = stop_timeout::during(&context, replicas, options.what.timeout, steps).await?;
-            volumes = VolumeRemoval::of(project, &removal.observed, &options.what);
             // Hosts that are deleted give up their volumes also if they do not answer.
             if let Some(volumes) = volumes.take_if(|_| !(options.hosts && options.force)) {
                 changes += Box::pin(volumes.run(operator, &pool.engines, false)).await?.len();
@@ -187,7 +202,7 @@ pub fn plan<'a>(
             async move {
                 let Some(volumes) = volumes else { return Ok(Vec::new()) };
                 let changes = Box::pin(volumes.run(operator, &engines, true)).await?;
-                Ok::<_, DeployError>(changes.into_iter().map(Step::from).collect())
+                Ok::<_, DeployError>(changes.into_iter().map(|(change, _)| Step::from(change)).collect())
             }
         };
         let pool = match pool::reached(project, operator).await {

@@ -14,7 +14,8 @@ pub use remove::{RemoveOptions, removable, remove};
 pub use signals::{kill, set_paused};
 pub use wait::wait;
 
-use self::targets::{Order, Targets};
+use self::targets::Order;
+pub(super) use self::targets::Targets;
 use crate::commands::selection::Selection;
 use crate::error::{DeployError, StepError};
 use crate::operator::Operator;
@@ -59,20 +60,7 @@ pub fn start<'a>(
             targets.check_created(&services)?;
             targets.leave_out_swarm_services(&mut services, |_| true)?;
             targets.read_secrets(operator);
-            let targets = &targets;
-            let start = |service: String| async move {
-                if targets.swarm.contains_key(&service) || targets.containers(&service).any(containers::is_stopped) {
-                    await_dependencies(targets, &service, |_, _| true).await?;
-                }
-                swarm::start(targets, &service).await?;
-                let stopped = targets
-                    .containers(&service)
-                    .filter(|replica| containers::is_stopped(replica));
-                targets
-                    .each(stopped, |replica| containers::start(targets, replica))
-                    .await
-            };
-            targets.in_order(&services, Order::DependenciesFirst, start).await
+            targets.start(&services).await
         })
         .await
     })
@@ -90,15 +78,9 @@ pub fn stop<'a>(
 ) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         Targets::change("stop", selection, operator, options.dry_run, async |targets| {
-            let targets = &targets;
             let mut services = targets.selected();
             targets.leave_out_swarm_services(&mut services, |_| true)?;
-            let stop = |service: String| async move {
-                swarm::stop(targets, &service, options.timeout).await?;
-                let stop = |replica| containers::stop(targets, replica, options.timeout);
-                targets.each(targets.containers(&service), stop).await
-            };
-            targets.in_order(&services, Order::DependentsFirst, stop).await
+            targets.stop(&services, options.timeout).await
         })
         .await
     })
@@ -124,19 +106,42 @@ pub fn restart<'a>(
             });
             targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
             targets.read_secrets(operator);
-            let (targets, services): (_, &BTreeSet<String>) = (&targets, &services);
-            let restart = |service: String| async move {
-                await_dependencies(targets, &service, |name, entry| {
-                    entry.restart && services.contains(name)
-                })
-                .await?;
-                swarm::restart(targets, &service, options.timeout).await?;
-                containers::restart_all(targets, &service, options.timeout).await
-            };
-            targets.in_order(services, Order::DependenciesFirst, restart).await
+            targets.restart(&services, options.timeout).await
         })
         .await
     })
+}
+
+impl Targets {
+    pub async fn start(&self, services: &BTreeSet<String>) -> Result<(), DeployError> {
+        let start = |service: String| async move {
+            if self.swarm.contains_key(&service) || self.containers(&service).any(containers::is_stopped) {
+                await_dependencies(self, &service, |_, _| true).await?;
+            }
+            swarm::start(self, &service).await?;
+            let stopped = self.containers(&service).filter(|own| containers::is_stopped(own));
+            self.each(stopped, |replica| containers::start(self, replica)).await
+        };
+        self.in_order(services, Order::DependenciesFirst, start).await
+    }
+
+    pub async fn stop(&self, services: &BTreeSet<String>, timeout: Option<Duration>) -> Result<(), DeployError> {
+        let stop = |service: String| async move {
+            swarm::stop(self, &service, timeout).await?;
+            let stop = |replica| containers::stop(self, replica, timeout);
+            self.each(self.containers(&service), stop).await
+        };
+        self.in_order(services, Order::DependentsFirst, stop).await
+    }
+
+    pub async fn restart(&self, services: &BTreeSet<String>, timeout: Option<Duration>) -> Result<(), DeployError> {
+        let restart = |service: String| async move {
+            await_dependencies(self, &service, |name, entry| entry.restart && services.contains(name)).await?;
+            swarm::restart(self, &service, timeout).await?;
+            containers::restart_all(self, &service, timeout).await
+        };
+        self.in_order(services, Order::DependenciesFirst, restart).await
+    }
 }
 
 /// Waits until dependencies meet their `depends_on` conditions. Waits only for those for which

@@ -344,7 +344,7 @@ impl RunningMove<'_> {
 
     /// Removes a copy and the stopped containers that use it.
     async fn remove(&self, engine: &Engine, moving_volume: &MovingVolume) -> Result<(), DeployError> {
-        for found in checks::users(engine, &moving_volume.name).await? {
+        for found in crate::data::users(engine, &moving_volume.name).await? {
             if found.state != "running" {
                 unless_missing(container_files::remove_with_secrets(self.context, engine, &found.id).await)?;
             }

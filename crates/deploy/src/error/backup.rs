@@ -20,7 +20,7 @@ pub enum BackupError {
     #[error("the backup has no copy of volume `{volume}` that this project uses; it has {}", if known.is_empty() { "none".to_owned() } else { known.join(", ") })]
     NotSaved { volume: String, known: Vec<String> },
     /// A restore of one volume would replace data.
-    #[error("volume `{volume}` has data on {host}, which a restore never replaces")]
+    #[error("volume `{volume}` has data on {host}, which this restore never replaces")]
     NotLost { volume: String, host: String },
     #[error("no host fits all services that use volume `{volume}`")]
     NoHost { volume: String },
@@ -44,7 +44,7 @@ impl BackupError {
             }
             BackupError::NotSaved { .. } => "name it as the Compose file does; `--check` lists all that a backup has",
             BackupError::NotLost { .. } => {
-                "to give up that data, run `hoist down --volumes` with the names of its services; move a folder away on its host before that"
+                "`hoist backup restore --replace` exchanges it for a snapshot. For a file of `save`, give it up with `hoist down --volumes` with the names of its services; move a folder away on its host before that"
             }
             BackupError::NoHost { .. } => "give a host the labels and resources that `deploy` of these services needs",
             BackupError::Differs { .. } => {

@@ -28,8 +28,22 @@ pub enum UnattendedError {
     /// `choices`: the descriptions of snapshots.
     #[error("it is unclear which backup of volume `{volume}` you want:\n{}", choices.join("\n"))]
     UnclearSnapshot { volume: String, choices: Vec<String> },
-    #[error("`{volume}` is no local volume or writable path of an active service")]
+    #[error("`{volume}` is no volume or writable path of an active service")]
     NotLocal { volume: String, known: Vec<String> },
+    #[error("volume `{volume}` is not on the disk of one host, so it is restored in place")]
+    OnlyInPlace { volume: String },
+    #[error("no host that answers has the copy of volume `{volume}` that the snapshot is of")]
+    NothingToReplace { volume: String },
+    #[error("cannot replace volume `{volume}` on {host}: {reason}")]
+    NotReplaced {
+        volume: String,
+        host: String,
+        reason: String,
+    },
+    #[error("the restore of snapshot {id} to volume `{volume}` has not finished")]
+    OtherSwap { volume: String, id: String },
+    #[error("snapshot {id} has no {part}")]
+    NotInSnapshot { id: String, part: String },
     /// `all`: the arguments of a command that restores it too.
     #[error("the services also need volume `{volume}`, and would start without it")]
     AlsoMissing { volume: String, all: String },
@@ -74,13 +88,22 @@ impl UnattendedError {
                 "check `x-backup.repository`; the first backup, such as `hoist backup now`, creates it".to_owned()
             }
             Self::UnknownSnapshot { .. } => "`hoist backup ls` shows the ids".to_owned(),
-            Self::UnclearSnapshot { .. } => "choose one with `--snapshot ID` of `hoist backup restore`".to_owned(),
-            Self::NotLocal { known, .. } if known.is_empty() => {
-                "the manual on backups says how to restore other volumes".to_owned()
+            Self::UnclearSnapshot { .. } => "choose one with `--snapshot ID`".to_owned(),
+            Self::NotLocal { known, .. } if known.is_empty() => "`--profile` includes further services".to_owned(),
+            Self::NotLocal { known, .. } => format!("use one of: {}", known.join(", ")),
+            Self::OnlyInPlace { .. } => {
+                "add `--replace`; if the volume is gone, first run `hoist up --no-start`".to_owned()
             }
-            Self::NotLocal { known, .. } => format!(
-                "use one of: {}; the manual on backups says how to restore others",
-                known.join(", ")
+            Self::NothingToReplace { .. } => {
+                "leave out `--replace` for the lost data of a host; `hoist up --no-start` creates a Cinder volume"
+                    .to_owned()
+            }
+            Self::NotReplaced { .. } => "correct that, and run the same command again; no data is lost".to_owned(),
+            Self::OtherSwap { volume, id } => {
+                format!("first run `hoist backup restore {volume} --replace --snapshot {id}`")
+            }
+            Self::NotInSnapshot { id, .. } => format!(
+                "paths start at the top of the volume; `hoist run --rm hoist-backup ls {id}:/backup/data` lists them"
             ),
             Self::AlsoMissing { all, .. } => format!("run `hoist backup restore {all}`"),
             Self::OtherHost { .. } => "leave out `--to`; `hoist volumes move` can move the data afterwards".to_owned(),

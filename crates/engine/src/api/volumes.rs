@@ -28,6 +28,7 @@ struct VolumeEntry {
     labels: Option<BTreeMap<String, String>>,
     options: Option<BTreeMap<String, String>>,
     created_at: Option<String>,
+    usage_data: Option<serde_json::Value>,
 }
 
 impl Engine {
@@ -56,6 +57,17 @@ impl Engine {
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Returns the bytes of each volume that the engine can measure, by name. It visits all their files.
+    #[doc(hidden)]
+    pub async fn volume_sizes(&self) -> Result<BTreeMap<String, u64>, EngineError> {
+        let target = RequestTarget::new("/system/df").with("type", "volume");
+        let listed: VolumeList = self.get_json("measure volumes", target).await?;
+        let all = listed.volumes.into_iter().flatten();
+        Ok(all
+            .filter_map(|own| Some((own.name, own.usage_data?["Size"].as_u64()?)))
+            .collect())
     }
 
     /// Creates a volume. An existing volume with the same name and driver stays unchanged,

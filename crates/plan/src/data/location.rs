@@ -123,7 +123,7 @@ impl<'a> Location<'a> {
         pinned
     }
 
-    pub(super) fn is_mounted_by(self, running: &RunningService<'_>) -> bool {
+    pub(crate) fn is_mounted_by(self, running: &RunningService<'_>) -> bool {
         let of_service = running
             .service
             .into_iter()

@@ -41,6 +41,10 @@ impl DownPlanOptions {
 
     /// Returns whether to remove a service or container, by its labels.
     fn takes(&self, project: &Project, own: &BTreeMap<String, String>) -> bool {
+        // What a killed restore has left would keep its volumes in use.
+        if own.contains_key(labels::SCRATCH) {
+            return self.volumes || self.services.is_empty();
+        }
         let defined = own.get(labels::SERVICE).and_then(|name| project.services.get(name));
         if labels::is_one_off(own) && defined.is_none_or(|service| service.job.is_none()) {
             // A user may be working in a container of `docker compose run`.

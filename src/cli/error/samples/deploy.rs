@@ -75,6 +75,21 @@ pub fn deployments() -> Vec<Sample> {
                 volume: "files".into(),
                 all: "data files".into()
             })
+            | Unattended(UnattendedError::OnlyInPlace { volume: "data".into() })
+            | Unattended(UnattendedError::NothingToReplace { volume: "data".into() })
+            | Unattended(UnattendedError::NotReplaced {
+                volume: "data".into(),
+                host: "lab-2".into(),
+                reason: "container `shell` uses it".into()
+            })
+            | Unattended(UnattendedError::OtherSwap {
+                volume: "data".into(),
+                id: "4f2a91c0".into()
+            })
+            | Unattended(UnattendedError::NotInSnapshot {
+                id: "4f2a91c0".into(),
+                part: "dump".into()
+            })
             | Unattended(UnattendedError::OtherHost { host: "lab-2".into() })
             | Unattended(UnattendedError::Unusable {
                 service: "db".into(),

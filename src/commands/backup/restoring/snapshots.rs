@@ -8,12 +8,12 @@ use jiff::Timestamp;
 use super::lost_volumes::{LostVolumes, Origin, create_missing_hosts};
 use crate::commands::backup::inventory::{Inventory, SavedArchive, SavedVolume};
 use hoist_compose::Project;
-use hoist_deploy::commands::backups::{self, SnapshotChoice};
+use hoist_deploy::commands::backups::{self, RestorePlan, RestoredCopy, SnapshotChoice};
 use hoist_deploy::error::{DeployError, UnattendedError};
 use hoist_deploy::operator::Operator;
-use hoist_deploy::pipeline::Command;
+use hoist_deploy::pipeline::{self, Command};
 use hoist_deploy::state::lock::{self, Lock};
-use hoist_plan::data;
+use hoist_plan::{Plan, data};
 
 /// Restores some volumes by key or name from their last snapshots up to `at`, and waits until their
 /// services are up. `to`: their new host.
@@ -29,40 +29,40 @@ pub async fn restore_snapshots(
     to: Option<&str>,
 ) -> Result<(), DeployError> {
     let choice = SnapshotChoice { at, ids: Vec::new() };
-    restore_chosen(project, operator, volumes, &choice, to).await
+    restore_chosen(project, operator, volumes, &choice, to, false)
+        .await
+        .map(drop)
 }
 
-/// Does the same as [`restore_snapshots`] for any choice of snapshots.
-pub async fn restore_chosen(
+/// Does the same as [`restore_snapshots`] for any choice of snapshots. A dry run only plans it.
+pub(crate) async fn restore_chosen(
     project: &Arc<Project>,
     operator: &Operator,
     volumes: &[String],
     choice: &SnapshotChoice,
     to: Option<&str>,
-) -> Result<(), DeployError> {
-    backups::check_file(project)?;
-    let known = data::of_project(project);
-    let source = |word: &String| {
-        known
-            .iter()
-            .find(|source| source.is_called(word))
-            .cloned()
-            .ok_or_else(|| UnattendedError::NotLocal {
-                volume: word.clone(),
-                known: known.iter().map(|source| source.key.clone()).collect(),
-            })
+    is_dry_run: bool,
+) -> Result<RestorePlan, DeployError> {
+    let source = |word: &String| match backups::named_source(project, word)? {
+        source if data::of_project(project).contains(&source) => Ok(source),
+        source => Err(DeployError::from(UnattendedError::OnlyInPlace { volume: source.key })),
     };
     let sources = &volumes.iter().map(source).collect::<Result<BTreeSet<_>, _>>()?;
     let words = &format!("backup restore {}", volumes.join(" "));
-    let work = async |lock: &Lock, operator: &Operator| {
-        create_missing_hosts(project, operator).await?;
+    let work = async |lock: Option<&Lock>, operator: &Operator| {
         let command = Command {
             project,
             operator,
             name: None,
             words,
         };
-        let all = backups::list_in(command, lock).await?;
+        let all = match lock {
+            Some(lock) => {
+                create_missing_hosts(project, operator).await?;
+                backups::list_in(command, lock).await?
+            }
+            None => backups::list(project, operator).await?,
+        };
         let (mut inventory, mut snapshots) = (
             Inventory {
                 id: "restic".to_owned(),
@@ -89,19 +89,31 @@ pub async fn restore_chosen(
             }
         }
         let planner = LostVolumes {
-            origin: Origin::Repository(snapshots, &all),
+            origin: Origin::Repository(snapshots.clone(), &all),
             to,
             inventory: &inventory,
             sources,
             words,
         };
-        Command {
-            name: Some("backup restore"),
-            ..command
+        let planned = match lock {
+            Some(lock) => {
+                let name = Some("backup restore");
+                Command { name, ..command }.change_with(&planner, lock).await?.planned
+            }
+            None => pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await?,
+        };
+        let mut shown = RestorePlan::default();
+        shown.services.users = planned.services;
+        for (saved, host) in planned.sequence.copies {
+            let (source, snapshot) = snapshots[&saved.archive.stream];
+            let (source, snapshot) = (source.clone(), snapshot.clone());
+            shown.copies.push(RestoredCopy { source, snapshot, host });
         }
-        .change_with(&planner, lock)
-        .await
-        .map(drop)
+        Ok(shown)
     };
-    Box::pin(lock::while_holding(&project.name, operator, words, work)).await
+    if is_dry_run {
+        return Box::pin(work(None, operator)).await;
+    }
+    let locked = async |lock: &Lock, operator: &Operator| work(Some(lock), operator).await;
+    Box::pin(lock::while_holding(&project.name, operator, words, locked)).await
 }

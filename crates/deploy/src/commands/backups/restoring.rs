@@ -2,7 +2,7 @@
 
 use super::Snapshot;
 use super::isolated::{PendingLoad, Places};
-use super::scratch::{Scratch, mount, tidily};
+use super::scratch::{Scratch, interruptibly, mount};
 use crate::data::paths;
 use crate::error::DeployError;
 use crate::session::Session;
@@ -20,7 +20,7 @@ use hoist_plan::resources::project_files;
 ///
 /// restic cannot read the snapshot, or a service cannot load its dump.
 pub async fn write(session: &Session, copies: &[(&DataSource, &Snapshot, &str)]) -> Result<(), DeployError> {
-    tidily(session, async {
+    interruptibly(session, async {
         // A folder comes before the paths inside it.
         let (mut copies, mut loads) = (copies.to_vec(), Vec::new());
         copies.sort_by_key(|(source, ..)| &source.name);
@@ -87,7 +87,7 @@ impl Scratch<'_> {
                 .await
                 .map(|_| None);
         };
-        let volume = self.volume(&format!("dump of {id}")).await?;
+        let volume = self.volume(&format!("dump of {id}"), None).await?;
         mounts.push(mount(&volume, "/backup/dump"));
         self.restic(&action, &["hoist-restore", id, "dump"], mounts).await?;
         Ok(Some(PendingLoad {
@@ -98,7 +98,7 @@ impl Scratch<'_> {
     }
 
     /// Keeps `up` from copying the first files of a folder of the project over the restored ones.
-    async fn record_as_copied(&self, source: &DataSource) -> Result<(), EngineError> {
+    pub(super) async fn record_as_copied(&self, source: &DataSource) -> Result<(), EngineError> {
         let Some((project, path)) = project_files::copy_at(&source.name) else {
             return Ok(());
         };

@@ -3,6 +3,9 @@
 
 use std::collections::HashMap;
 
+use bytes::Bytes;
+use tokio::sync::mpsc;
+
 use crate::commands::one_off;
 use crate::error::{DeployError, LocatedError, UnattendedError};
 use crate::session::Session;
@@ -79,9 +82,18 @@ pub(super) fn mount(source: &str, target: &str) -> models::Mount {
     }
 }
 
+/// Does the same as [`between_cleanups`] until the operator interrupts.
+pub(super) async fn interruptibly<T>(
+    session: &Session,
+    work: impl Future<Output = Result<T, DeployError>>,
+) -> Result<T, DeployError> {
+    let work = session.operator.unless_interrupted("the restore", Box::pin(work));
+    between_cleanups(session, async { work.await.flatten() }).await
+}
+
 /// Runs `work` on hosts without scratch objects of the project, and leaves them so. The caller must
 /// hold its lock.
-pub(super) async fn tidily<T>(
+pub(super) async fn between_cleanups<T>(
     session: &Session,
     work: impl Future<Output = Result<T, DeployError>>,
 ) -> Result<T, DeployError> {
@@ -98,11 +110,7 @@ pub(super) async fn tidily<T>(
         Ok::<_, DeployError>(())
     };
     clear().await?;
-    let outcome = session
-        .operator
-        .unless_interrupted("the restore", Box::pin(work))
-        .await
-        .flatten();
+    let outcome = work.await;
     let cleared = clear().await;
     outcome.and_then(|value| cleared.map(|()| value))
 }
@@ -139,12 +147,15 @@ impl<'a> Scratch<'a> {
         format!("/var/lib/{}", self.name(""))
     }
 
-    pub(super) async fn volume(&self, key: &str) -> Result<String, EngineError> {
+    /// Creates a volume. It only shows `folder`, which stays when the volume is removed.
+    pub(super) async fn volume(&self, key: &str, folder: Option<&str>) -> Result<String, EngineError> {
+        let options = folder.map(|folder| [("type", "none"), ("o", "bind"), ("device", folder)]);
         let (name, labels) = (Some(self.name(key)), Some(self.labels()));
         self.engine
             .create_volume(models::VolumeCreateRequest {
                 name,
                 labels,
+                driver_opts: options.map(|all| all.map(|(name, value)| (name.to_owned(), value.to_owned())).into()),
                 ..Default::default()
             })
             .await?;
@@ -193,6 +204,13 @@ impl<'a> Scratch<'a> {
         planned.body.labels.get_or_insert_default().extend(self.labels());
         let host = planned.body.host_config.get_or_insert_default();
         host.mounts.get_or_insert_default().extend(mounts);
+        if service.name == BACKUP {
+            // Its output may be the data itself.
+            host.log_config = Some(models::HostConfigLogConfig {
+                typ: Some("none".to_owned()),
+                config: None,
+            });
+        }
         host.network_mode = Some(network.to_owned());
         if !["none", "bridge"].contains(&network) {
             let names = service
@@ -228,6 +246,16 @@ impl<'a> Scratch<'a> {
         words: &[&str],
         mounts: Vec<models::Mount>,
     ) -> Result<EndedScript, DeployError> {
+        self.stream_script(words, mounts, None).await
+    }
+
+    /// Does the same as [`Self::run_script`], and sends what it prints to `reader`.
+    pub(super) async fn stream_script(
+        &self,
+        words: &[&str],
+        mounts: Vec<models::Mount>,
+        reader: Option<mpsc::Sender<Bytes>>,
+    ) -> Result<EndedScript, DeployError> {
         let command = Some(words.iter().map(|&word| word.to_owned()).collect());
         let id = Box::pin(self.create(
             &Service {
@@ -245,6 +273,8 @@ impl<'a> Scratch<'a> {
             while let Some(part) = streams.output.read().await? {
                 if part.stderr {
                     errors.push(&part.bytes)
+                } else if let Some(reader) = &reader {
+                    let _reports_its_own_error = reader.send(part.bytes.into()).await;
                 } else {
                     printed.extend(part.bytes)
                 }

@@ -29,8 +29,10 @@ pub struct Snapshot {
     pub pool: Option<String>,
     /// Rises whenever the volume starts empty in that pool.
     pub generation: u64,
+    /// Whether it has data that a restore has replaced. Only its id chooses it.
+    pub is_replaced: bool,
     pub(super) is_file: bool,
-    is_one_of_several: bool,
+    pub(super) is_one_of_several: bool,
     cluster: Option<String>,
     /// Whether its tags name this cluster or one of its nodes.
     is_own: bool,
@@ -53,6 +55,7 @@ impl Snapshot {
             has_dump: listed["paths"].as_array()?.contains(&"/backup/dump/output".into()),
             pool: tag("pool").filter(|name| !name.is_empty()),
             generation: tag("generation").and_then(|own| own.parse().ok()).unwrap_or_default(),
+            is_replaced: tags.iter().any(|tag| tag == "replaced"),
             is_file: tags.iter().any(|tag| tag == "file"),
             is_one_of_several: tag("copy").is_some(),
             cluster: tag("cluster"),
@@ -88,7 +91,10 @@ impl Snapshot {
 
     fn earlier<'a>(&self, all: &'a [Snapshot]) -> impl Iterator<Item = &'a Snapshot> {
         all.iter().rev().filter(|one| {
-            one.volume == self.volume && one.time < self.time && (!self.is_one_of_several || one.host == self.host)
+            !one.is_replaced
+                && one.volume == self.volume
+                && one.time < self.time
+                && (!self.is_one_of_several || one.host == self.host)
         })
     }
 
@@ -113,7 +119,7 @@ impl fmt::Display for Snapshot {
     }
 }
 
-fn unclear(volume: &str, choices: &[&Snapshot]) -> UnattendedError {
+pub(super) fn unclear(volume: &str, choices: &[&Snapshot]) -> UnattendedError {
     UnattendedError::UnclearSnapshot {
         volume: volume.to_owned(),
         choices: choices.iter().map(ToString::to_string).collect(),
@@ -131,7 +137,7 @@ pub fn newest<'a>(
     volume: &str,
     at: Option<Timestamp>,
 ) -> Result<Vec<&'a Snapshot>, UnattendedError> {
-    let mut usable = Vec::from_iter(all.iter().rev().filter(|one| one.volume == volume));
+    let mut usable = Vec::from_iter(all.iter().rev().filter(|one| one.volume == volume && !one.is_replaced));
     if usable.iter().any(|one| one.is_own) {
         // Before this pool has named itself, a snapshot of an unknown node may be that of its lost host.
         let named_since = all.iter().find(|one| one.is_own && one.cluster.is_some());

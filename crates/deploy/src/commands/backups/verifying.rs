@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::isolated::Places;
-use super::scratch::{Scratch, tidily};
+use super::scratch::{Scratch, interruptibly};
 use super::{Access, Snapshot, check_file, newest, snapshots};
 use crate::data::backups::await_run;
 use crate::error::{DeployError, LocatedError};
@@ -35,7 +35,7 @@ pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<S
         let session = command.change_with(&Access(Locking::First), lock).await?.session;
         let observed = session.observe().await?;
         let scratch = Scratch::on(&session, &spare_host(project, &observed)?)?;
-        tidily(&session, run(&scratch, &observed)).await
+        interruptibly(&session, run(&scratch, &observed)).await
     };
     Box::pin(lock::while_holding(&project.name, operator, VERIFY, work)).await
 }
@@ -106,7 +106,7 @@ async fn run(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapsh
         let place = if source.is_path() {
             format!("{}/{}", scratch.folder(), places.len())
         } else {
-            scratch.volume(&source.name).await?
+            scratch.volume(&source.name, None).await?
         };
         warn_of_gaps(scratch, snapshot, &all).await?;
         let load = scratch.fetch(snapshot, source, &place).await?;

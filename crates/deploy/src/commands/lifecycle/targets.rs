@@ -14,11 +14,13 @@ use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ServiceProgress};
 use crate::hosts::pool::Pool;
 use crate::operator::Operator;
+use crate::session::Session;
 use crate::state::contents::Contents;
 use crate::state::lock::{self, Acquisition};
 use crate::state::{command_text, digest_key};
 use crate::step_context::StepContext;
 use crate::steps::hooks;
+use hoist_bootstrap::Tunnel;
 use hoist_compose::Project;
 use hoist_engine::labels;
 use hoist_engine::logs::replica_name;
@@ -27,7 +29,7 @@ use hoist_plan::dependencies::Dependencies;
 
 /// The order in which services change.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Order {
+pub(crate) enum Order {
     /// A failure skips the services that require the failed one.
     DependenciesFirst,
     DependentsFirst,
@@ -35,7 +37,7 @@ pub(super) enum Order {
 
 /// The replicas of a project. It includes services outside the selection, which may be
 /// dependencies.
-pub(super) struct Targets {
+pub(crate) struct Targets {
     pub selection: Selection,
     pub context: StepContext,
     /// The Compose file, or else the last revision.
@@ -48,7 +50,7 @@ pub(super) struct Targets {
     pub dry_run: bool,
     failed: Mutex<Vec<StepFailure>>,
     calls: Semaphore,
-    _connections: Pool,
+    _connections: Vec<Arc<Tunnel>>,
 }
 
 /// Returns a command with its selection, for locks and audit records.
@@ -76,7 +78,7 @@ impl Targets {
             if lock.take(&pool).await? == Acquisition::AfterWaiting {
                 pool = lock.reach(&selection.project, operator).await?;
             }
-            work(Targets::list(selection, operator, pool, false).await?).await
+            work(Targets::list(selection, operator, &pool, false).await?).await
         })
         .await
     }
@@ -84,13 +86,29 @@ impl Targets {
     /// Lists the replicas without taking the lock.
     pub async fn read(selection: &Selection, operator: &Operator, dry_run: bool) -> Result<Targets, DeployError> {
         let pool = Box::pin(selection.connect(operator)).await?;
-        Box::pin(Targets::list(selection, operator, pool, dry_run)).await
+        Box::pin(Targets::list(selection, operator, &pool, dry_run)).await
+    }
+
+    /// Lists the replicas on the hosts that another command works with.
+    pub async fn of_project(session: &Session, operator: &Operator) -> Result<Targets, DeployError> {
+        let selection = Selection {
+            project: Arc::clone(&session.project),
+            by_labels: true,
+            services: Vec::new(),
+            hosts: Vec::new(),
+            index: None,
+            one_offs: false,
+        };
+        let mut targets = Box::pin(Targets::list(&selection, operator, &session.pool, false)).await?;
+        targets.failed = Mutex::default();
+        targets.read_secrets(operator);
+        Ok(targets)
     }
 
     async fn list(
         selection: &Selection,
         operator: &Operator,
-        pool: Pool,
+        pool: &Pool,
         dry_run: bool,
     ) -> Result<Targets, DeployError> {
         let project = &selection.project;
@@ -100,7 +118,7 @@ impl Targets {
             index: None,
             ..selection.clone()
         };
-        let (mut found, all) = tokio::try_join!(selection.find_on_all_hosts(&pool), whole.find_on_all_hosts(&pool))?;
+        let (mut found, all) = tokio::try_join!(selection.find_on_all_hosts(pool), whole.find_on_all_hosts(pool))?;
         let others = all
             .replicas
             .into_iter()
@@ -121,7 +139,7 @@ impl Targets {
         // Use the last revision only in a cluster. On a single engine, Docker Compose may have
         // changed the project since, so the labels are more reliable.
         let applied = match project.services.is_empty() && pool.engines.manager.is_some() {
-            true => history::last_applied(project, operator, &pool).await,
+            true => history::last_applied(project, operator, pool).await,
             false => None,
         };
         let defined = applied.map_or_else(|| Arc::clone(project), Arc::new);
@@ -146,7 +164,7 @@ impl Targets {
             dry_run,
             failed: Mutex::new(failed.collect()),
             calls: Semaphore::new(operator.parallel.min(Semaphore::MAX_PERMITS)),
-            _connections: pool,
+            _connections: pool.tunnels.clone(),
         })
     }
 

@@ -1,13 +1,13 @@
 //! Asks the two hosts of a move for obstacles that an observation of the project does not show.
 
 use super::from;
+use crate::data::users;
 use crate::error::DeployError;
 use crate::error::LocatedError;
 use crate::step_context::StepContext;
 use hoist_compose::Project;
 use hoist_engine::Observation;
-use hoist_engine::observation::ObservedContainer;
-use hoist_engine::{Engine, EngineError, labels};
+use hoist_engine::{Engine, labels};
 use hoist_plan::PlanError;
 use hoist_plan::data;
 use hoist_plan::operations::volume_move::{VolumeMove, VolumeMoveError};
@@ -59,13 +59,6 @@ async fn check_not_bound(engine: &Engine, path: &str) -> Result<(), DeployError>
         }
     }
     Ok(())
-}
-
-/// Returns the containers that mount a volume, a path or something in it, whether they run or not.
-pub(super) async fn users(engine: &Engine, name: &str) -> Result<Vec<ObservedContainer>, EngineError> {
-    let mut all = engine.containers(&[]).await?;
-    all.retain(|found| !found.is_helper() && found.details.mounts.iter().any(|own| data::contains(name, own)));
-    Ok(all)
 }
 
 /// Fails if a scheduled run uses the data. The lock of the project holds back new ones.

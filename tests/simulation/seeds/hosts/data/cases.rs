@@ -123,7 +123,7 @@ fn lost_data_is_named_and_restored_after_other_changes() {
     story(ProjectFolder, async |session| {
         fails(
             session.run(Step::Restore).await,
-            "has data on lab-1, which a restore never replaces",
+            "has data on lab-1, which this restore never replaces",
         );
         session.succeed(&[Step::Up, Step::Erase("lab-1")]).await;
         let lost = "volume `./data` of service `db` was on host `lab-1`, which is gone";
