@@ -98,7 +98,10 @@ case ${1-} in
     # The first snapshot has none before it. Any other error must not keep this one from being made.
     is_measured=yes
     if [ -n "${HOIST_FORMER-}" ] && ! measure --tag "$HOIST_FORMER" latest 2>/tmp/error; then
-      grep -q 'no snapshot found' /tmp/error || is_measured=no
+      if ! grep -q 'no snapshot found' /tmp/error; then
+        is_measured=no
+        echo "cannot read the snapshot before it: $(cat /tmp/error)" >&2
+      fi
     fi
     code=0
     restic backup --retry-lock 10m --host "$host" --tag "$tags" --group-by tags --exclude '*.hoist-restore' \
@@ -111,7 +114,7 @@ case ${1-} in
     esac
     id=$(sed -n 's/^snapshot \(.*\) saved$/\1/p' /tmp/saved)
     echo "${HOIST_VOLUME:-volume} on $host: saved $(sed -n 's/^processed //p' /tmp/saved) as snapshot $id"
-    if [ "$is_measured" = no ]; then cat /tmp/error >&2; echo "cannot read the snapshot before it" >&2; exit 1; fi
+    if [ "$is_measured" = no ]; then exit 1; fi
     if [ -n "${HOIST_FORMER-}" ]; then judge "$id"; fi
     # A snapshot that has lost data must not push out a good one. A dump that never prints anything may
     # write to the volume instead.

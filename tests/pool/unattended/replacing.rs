@@ -47,7 +47,8 @@ fn rows(lab: &Lab) -> String {
 
 /// Returns the words of the commands in an output that start like this.
 fn commands<'a>(output: &'a str, start: &str) -> Vec<&'a str> {
-    let all = output.split('`').filter_map(|part| part.strip_prefix("hoist "));
+    let (_, notes) = output.split_once("the replaced data is snapshot").unwrap();
+    let all = notes.split('`').filter_map(|part| part.strip_prefix("hoist "));
     all.filter(|words| words.starts_with(start)).collect()
 }
 
@@ -95,10 +96,9 @@ fn lost_rows_return_and_no_failure_costs_the_live_ones() {
     );
     kill_at("restoring volume", "-KILL");
     assert!(is_as_before());
-    assert_has(&lab.hoist("up"), &["nothing to do"]);
+    assert_has(&lab.hoist("up"), &["nothing to change"]);
     kill_at("restoring volume", "-INT").exits(130);
     assert_nothing_is_left(&lab);
-    // The second call undoes the damage. Only a bit of the dump or of a folder would stop this restore.
     let damage = || packs.lines().for_each(|id| s3.damage(&format!("data/{id:.2}/{id}")));
     damage();
     lab.run(REPLACE).fails(9, &["restic cannot restore"]);
@@ -235,7 +235,7 @@ fn folders_files_and_mount_points_go_back_in_time() {
     let proxy = host.running("proxy");
     let said = lab.hoist(replace);
     assert_ne!(host.running("proxy"), proxy);
-    assert_has(&lab.hoist("up"), &["nothing to do"]);
+    assert_has(&lab.hoist("up"), &["nothing to change"]);
     assert_eq!(state(), saved);
     for back in commands(&said, "backup restore") {
         lab.hoist(back);
@@ -256,5 +256,13 @@ fn folders_files_and_mount_points_go_back_in_time() {
         &format!("{}-sftp", lab.project.name),
         "find /srv/backups/index -type f -delete",
     );
-    lab.run("backup now").fails(32, &["cannot read the snapshot before it"]);
+    assert_has(
+        &lab.run("backup now").exits(32).stderr,
+        &["cannot read the snapshot before it"],
+    );
+    inside(&format!("{}-sftp", lab.project.name), "rm -r /srv/backups/*");
+    assert_has(
+        &lab.run("backup now").exits(32).stderr,
+        &["the repository does not exist"],
+    );
 }

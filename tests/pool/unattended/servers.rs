@@ -152,7 +152,7 @@ impl S3 {
         s3
     }
 
-    /// Changes one bit in the middle of a file of the repository.
+    /// Changes one bit in each 100 bytes of a file of the repository. A second call undoes that.
     pub fn damage(&self, file: &str) {
         let (url, client) = (
             format!("{}/buckets/shop/{file}", self.filer),
@@ -167,8 +167,7 @@ impl S3 {
                 .bytes()
                 .await?
                 .to_vec();
-            let middle = content.len() / 2;
-            content[middle] ^= 1;
+            content.iter_mut().step_by(100).for_each(|byte| *byte ^= 1);
             client.put(&url).body(content).send().await?.error_for_status()
         };
         Runtime::new().unwrap().block_on(change).unwrap();
