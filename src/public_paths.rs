@@ -11,16 +11,16 @@ pub mod deploy {
     }
 
     pub mod commands {
-        pub use crate::commands::backup::{restoring as restore, saving as save};
         pub use crate::commands::doctor::run as doctor;
         pub use crate::commands::drill::run as drill;
         pub use crate::commands::patch::run as patch_hosts;
+        pub use crate::commands::save_file::{restoring as restore, saving as save};
         pub use crate::commands::survive::run as survive;
         pub use hoist_deploy::commands::*;
     }
 
     pub mod state {
-        pub use crate::commands::backup::file as backup_file;
+        pub use crate::commands::save_file::file as backup_file;
         pub use hoist_deploy::state::*;
     }
 }
@@ -36,16 +36,16 @@ pub mod plan {
     }
 
     pub mod operations {
-        pub use crate::commands::backup::inventory as backup;
         pub use crate::commands::patch::host_patches;
+        pub use crate::commands::save_file::inventory as backup;
         pub use hoist_plan::operations::*;
     }
 }
 
 pub mod ui {
-    pub use crate::commands::backup::output as backup;
     pub use crate::commands::doctor::output as doctor;
     pub use crate::commands::drill::output as drill;
     pub use crate::commands::patch::output as host_patches;
+    pub use crate::commands::save_file::output as backup;
     pub use crate::commands::survive::output as survival;
 }

@@ -20,14 +20,14 @@ pub const VARIABLE: &str = "HOIST_CREDENTIALS";
 const NOT_FOR_PIPELINES: [&str; 3] = ["ci", "context", "pki"];
 
 /// Dropping it deletes the keys.
-pub struct Pipeline {
+pub struct CiSession {
     name: String,
     _state: TempDir,
 }
 
-impl Pipeline {
+impl CiSession {
     /// Unpacks the value of the variable, and makes `settings` use it.
-    pub fn start(value: &str, command: &str, settings: &mut Settings) -> Result<Pipeline, CliError> {
+    pub fn start(value: &str, command: &str, settings: &mut Settings) -> Result<CiSession, CliError> {
         if NOT_FOR_PIPELINES.contains(&command) {
             return Err(CliError::Usage {
                 message: format!("`{command}` keeps keys on this machine, so it does not run with `{VARIABLE}`"),
@@ -43,7 +43,7 @@ impl Pipeline {
         let path = runtime.filter(|path| path.is_dir()).unwrap_or_else(std::env::temp_dir);
         let state = unpack(&credentials, &path).map_err(|source| CliError::FileUnwritable { path, source })?;
         settings.act_as_pipeline(&credentials.name, &credentials.pool, state.path());
-        Ok(Pipeline {
+        Ok(CiSession {
             name: credentials.name,
             _state: state,
         })

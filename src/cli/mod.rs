@@ -30,7 +30,7 @@ use crate::commands::{Command, carry_out};
 use crate::ui::Stream;
 use crate::ui::style::hint_line;
 use crate::ui::tables::TERMINAL_WIDTH;
-use credentials::Pipeline;
+use credentials::CiSession;
 pub use error::CliError;
 use options::global::GlobalArguments;
 use settings::Settings;
@@ -114,7 +114,7 @@ pub async fn run(mut arguments: Arguments) -> u8 {
     let started = completed.and_then(|()| {
         log::start(&arguments.global, &settings.environment, &output)?;
         secret
-            .map(|value| Pipeline::start(&value, &arguments.command.name(), &mut settings))
+            .map(|value| CiSession::start(&value, &arguments.command.name(), &mut settings))
             .transpose()
     });
     let pipeline = match started {

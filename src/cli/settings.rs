@@ -322,10 +322,7 @@ impl Settings {
     fn logins(&self, events: Events) -> Logins {
         let search_path = self.environment.get("PATH").map(Into::into);
         let warn = move |problem: LoginProblem| {
-            events.emit(Event::Warning {
-                message: problem.to_string(),
-                hint: Some(problem.hint()),
-            });
+            events.warn_with(problem.to_string(), problem.hint());
         };
         Logins::new(self.context.docker_config.join("config.json"), search_path, warn)
             .with_variable(self.environment.get("DOCKER_AUTH_CONFIG"))

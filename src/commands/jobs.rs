@@ -10,7 +10,7 @@ use crate::ui::jobs as shown;
 use crate::ui::logs::{LogPrinter, LogStyle, ReplicaLine};
 use crate::ui::output::Output;
 use hoist_deploy::commands::jobs::ScheduledJob;
-use hoist_deploy::commands::summary;
+use hoist_deploy::commands::status;
 use hoist_deploy::operator::Operator;
 use hoist_engine::LogLine;
 use hoist_engine::jobs::Run;
@@ -39,10 +39,10 @@ enum JobsCommand {
 pub async fn jobs(arguments: JobsArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let JobsCommand::Ls { format } = arguments.command;
     let (project, _) = project::load_running(&[], settings, output)?;
-    let all = summary::list_jobs(&project, &settings.read_only_operator(output)).await?;
+    let all = status::list_jobs(&project, &settings.read_only_operator(output)).await?;
     output.data(&format.choose(
         shown::table(&all),
-        crate::ui::tables::array(all.iter().map(summary::JobSummary::json)),
+        crate::ui::tables::array(all.iter().map(status::JobSummary::json)),
     )?);
     Ok(())
 }

@@ -44,10 +44,13 @@ pub mod push;
 pub mod rebalance;
 pub mod recover;
 pub mod restart;
+pub mod restore;
 pub mod resume;
 pub mod rm;
 pub mod rollback;
 pub mod run;
+pub mod save;
+pub mod save_file;
 pub mod scale;
 pub mod start;
 pub mod stats;
@@ -67,7 +70,6 @@ pub mod watch;
 
 use clap::Subcommand;
 
-use self::backup::{restore, save};
 use crate::cli::error::CliError;
 use crate::cli::settings::Settings;
 use crate::cli::{completion, plugin};
@@ -127,7 +129,7 @@ pub enum Command {
     Diff(diff::DiffArguments),
     Audit(audit::AuditArguments),
     Jobs(jobs::JobsArguments),
-    Backup(backup::repository::BackupArguments),
+    Backup(backup::BackupArguments),
     Notify(notify::NotifyArguments),
     Save(save::SaveArguments),
     Restore(restore::RestoreArguments),
@@ -200,7 +202,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Diff(arguments) => diff::diff(arguments, settings, output).await,
         Command::Audit(arguments) => audit::audit(arguments, settings, output).await,
         Command::Jobs(arguments) => Box::pin(jobs::jobs(arguments, settings, output)).await,
-        Command::Backup(arguments) => Box::pin(backup::repository::backup(arguments, settings, output)).await,
+        Command::Backup(arguments) => Box::pin(backup::backup(arguments, settings, output)).await,
         Command::Notify(arguments) => Box::pin(notify::notify(arguments, settings, output)).await,
         Command::Save(arguments) => save::save(arguments, settings, output).await,
         Command::Restore(arguments) => restore::restore(arguments, settings, output).await,

@@ -20,7 +20,7 @@ use hoist_deploy::commands::logs::Logs;
 use hoist_deploy::commands::monitor::Sampler;
 use hoist_deploy::commands::selection::Selection;
 use hoist_deploy::event::{Event, Events};
-use hoist_deploy::hosts::pool::Pool;
+use hoist_deploy::pool::Pool;
 use hoist_deploy::{DeployError, Operator};
 use hoist_engine::error::cause_chain;
 use hoist_engine::logs::LogOptions;

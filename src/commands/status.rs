@@ -8,7 +8,7 @@ use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::status as shown;
-use hoist_deploy::commands::summary::summary;
+use hoist_deploy::commands::status::summary;
 
 /// Show the state of the project on one screen, problems first.
 ///

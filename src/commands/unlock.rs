@@ -6,7 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
-use hoist_deploy::state::lock;
+use hoist_deploy::lock;
 
 /// Remove the project's lock and print its holder.
 ///

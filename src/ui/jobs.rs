@@ -6,8 +6,8 @@ use serde_json::json;
 
 use super::tables::{self, Table};
 use super::{measure, style, text};
-use hoist_deploy::commands::backups::{RestorePlan, Snapshot};
-use hoist_deploy::commands::summary::{BackupSummary, JobSummary};
+use hoist_deploy::commands::backup::{RestorePlan, Snapshot};
+use hoist_deploy::commands::status::{BackupSummary, JobSummary};
 use hoist_engine::jobs::time_text;
 
 /// Renders `hoist jobs ls`.

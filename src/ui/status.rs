@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::plural::count;
 use super::tables::{Table, host_state, terminal_width};
 use super::{style, text};
-use hoist_deploy::commands::summary::{BackupSummary, JobSummary, ServiceState, ServiceSummary, Summary};
+use hoist_deploy::commands::status::{BackupSummary, JobSummary, ServiceState, ServiceSummary, Summary};
 use hoist_plan::problem::{Problem, Severity};
 
 /// Of more hosts, only those that are not ready have a row, so that the summary fits a screen.

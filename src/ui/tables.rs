@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::{style, text};
-use hoist_deploy::commands::status::{HostStatus, VolumeStatus};
+use hoist_deploy::commands::lists::{HostStatus, VolumeStatus};
 use hoist_plan::operations::rebalance::ReplicaMove;
 
 tokio::task_local! {

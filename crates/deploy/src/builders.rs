@@ -1,6 +1,7 @@
 //! Finds the engines that `x-build` names, and the images that they have built.
 
 pub(crate) mod deployed;
+pub(crate) mod inputs;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

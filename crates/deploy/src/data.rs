@@ -6,17 +6,18 @@ pub mod on_host;
 pub mod paths;
 pub mod remembered;
 
+// Former paths.
+pub use crate::pool::lost_data::{lost, warn_of_lost};
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::event::Event;
-use crate::hosts::pool::PoolSurvey;
 use crate::operator::Operator;
 use crate::state::known_projects;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedVolume};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 use hoist_plan::data::location::{DELETED_NODE, Location};
-use hoist_plan::data::{self, DataSource, LostData, ReplicaCounts};
+use hoist_plan::data::{self, DataSource, ReplicaCounts};
 use hoist_plan::{DownPlanOptions, Intent};
 
 /// Adds to an observation what the planner must know about data. Once a project has its records,
@@ -82,43 +83,11 @@ async fn same_folder(
     Ok(found)
 }
 
-/// Returns the data of a project on hosts that are gone, or down although their provider has not
-/// stopped them. Without a cluster, `observed` is empty, and only missing machines count.
-pub fn lost(project: &Project, operator: &Operator, survey: &PoolSurvey, mut observed: Observation) -> Vec<LostData> {
-    remembered::add(project, operator, &mut observed);
-    let machine = |name: &str| survey.existing.iter().find(|host| host.name == name);
-    let is_missing =
-        |name: &str| machine(name).is_none() && survey.difference.create.iter().any(|new| new.name == name);
-    if let Some(cluster) = &mut observed.cluster {
-        cluster.nodes.retain(|node| !is_missing(node.host_name()));
-    }
-    let mut lost = data::lost(project, &observed);
-    lost.retain(|lost| match observed.cluster {
-        Some(_) => machine(&lost.host).is_none_or(|host| host.running),
-        None => is_missing(&lost.host),
-    });
-    lost
-}
-
 /// Returns the containers that mount a volume, a path or something in it, whether they run or not.
 pub(crate) async fn users(engine: &Engine, name: &str) -> Result<Vec<ObservedContainer>, EngineError> {
     let mut all = engine.containers(&[]).await?;
     all.retain(|found| !found.is_helper() && found.details.mounts.iter().any(|own| data::contains(name, own)));
     Ok(all)
-}
-
-/// Shows what [`lost`] returns, with the ways on.
-pub fn warn_of_lost(project: &Project, operator: &Operator, survey: &PoolSurvey, observed: Observation) {
-    for lost in lost(project, operator, survey, observed) {
-        warn(&lost, operator);
-    }
-}
-
-pub(crate) fn warn(lost: &LostData, operator: &Operator) {
-    operator.events.emit(Event::Warning {
-        message: lost.to_string(),
-        hint: Some(lost.hint()),
-    });
 }
 
 /// Records that an operator has deleted these volumes and paths with the machine of a node.

@@ -12,8 +12,8 @@ pub use patch::EngineRefusal;
 pub use step::{RestoredReplicas, StepError, StepFailure};
 pub use unattended::UnattendedError;
 
-use super::state::lock::holder::{Holder, locked_subject};
-use super::wait::polling::Interrupted;
+use crate::holder::{Holder, locked_subject};
+use crate::polling::Interrupted;
 use hoist_bootstrap::BootstrapError;
 use hoist_bootstrap::recovery::NoRecovery;
 use hoist_compose::{Place, Project};

@@ -287,7 +287,7 @@ impl Events {
     /// Returns a receiver for the warnings of providers and SSH connections.
     pub fn warnings(&self) -> hoist_hosts::Warn {
         let events = self.clone();
-        hoist_hosts::Warn::new(move |message| events.emit(Event::Warning { message, hint: None }))
+        hoist_hosts::Warn::new(move |message| events.warn(message))
     }
 
     /// Creates a handle for this reader.
@@ -352,10 +352,7 @@ impl Events {
     pub(super) fn add_to_error(&self, hint: String) {
         match &self.dialogue {
             Some(dialogue) => dialogue.add_to_error(hint),
-            None => self.emit(Event::Note {
-                message: hint,
-                place: None,
-            }),
+            None => self.note(hint),
         }
     }
 
@@ -393,6 +390,24 @@ impl Events {
             host: host.to_owned(),
             progress,
         });
+    }
+
+    #[doc(hidden)]
+    pub fn note(&self, message: impl Into<String>) {
+        let message = message.into();
+        self.emit(Event::Note { message, place: None });
+    }
+
+    #[doc(hidden)]
+    pub fn warn(&self, message: impl Into<String>) {
+        let message = message.into();
+        self.emit(Event::Warning { message, hint: None });
+    }
+
+    #[doc(hidden)]
+    pub fn warn_with(&self, message: impl Into<String>, hint: impl Into<String>) {
+        let (message, hint) = (message.into(), Some(hint.into()));
+        self.emit(Event::Warning { message, hint });
     }
 
     /// Passes an event to the reader.

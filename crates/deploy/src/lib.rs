@@ -5,15 +5,18 @@
 //! crate that awaits it, and its state becomes a part of the caller's, which fills the stack.
 
 mod builders;
-mod cloud_volumes;
 pub mod commands;
 mod controller_program;
 pub mod data;
 pub mod error;
 pub mod event;
+pub mod holder;
 pub mod hosts;
+pub mod lock;
 pub mod operator;
 pub mod pipeline;
+pub mod polling;
+pub mod pool;
 pub mod session;
 pub mod state;
 pub mod step_context;

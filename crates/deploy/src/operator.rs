@@ -2,16 +2,18 @@
 //!
 //! `cli::settings` resolves all values. Nothing in `deploy` reads the environment.
 
+pub(crate) mod running;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 
+use self::running::Audit;
 use super::error::DeployError;
 use super::event::{Event, Events, HostProgress, ImageProgress};
-use super::state::audit::Audit;
-use super::wait::polling::{Interrupted, Wait, interruptible};
+use crate::polling::{Interrupted, Wait, interruptible};
 use hoist_bootstrap::pki::{CaAccess, CertificateStore};
 use hoist_engine::error::cause_chain;
 use hoist_engine::read_ahead::ReadAhead;
@@ -146,7 +148,7 @@ impl Operator {
         subject: &str,
     ) -> Result<(), DeployError> {
         for message in warnings.iter().cloned() {
-            self.events.emit(Event::Warning { message, hint: None });
+            self.events.warn(message);
         }
         if warnings.is_empty() || self.unless_interrupted(subject, self.events.agrees(question)).await? {
             return Ok(());
@@ -158,7 +160,7 @@ impl Operator {
     pub(super) fn cloud_caller(&self) -> Caller {
         let events = self.events.clone();
         Caller {
-            report: Arc::new(move |message| events.emit(Event::Note { message, place: None })),
+            report: Arc::new(move |message| events.note(message)),
             interrupt: self.interrupt.clone(),
             warn: self.events.warnings(),
         }

@@ -19,6 +19,7 @@ mod port_rules;
 mod prepare;
 mod record;
 mod verify;
+pub(crate) mod volume_changes;
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -28,10 +29,10 @@ pub use planner::{Hosts, Locking, Planner};
 
 use crate::builders::Builders;
 use crate::error::{DeployError, HostFailure};
+use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::session::Session;
 use crate::state::brought_images::ImagesBefore;
-use crate::state::lock::{self, Lock};
 use hoist_compose::Project;
 use hoist_engine::ImageName;
 use hoist_plan::Plan;

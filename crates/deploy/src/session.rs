@@ -15,8 +15,6 @@ use futures_util::future::BoxFuture;
 
 use super::builders::Builders;
 use super::error::{DeployError, LocatedError};
-use super::event::Event;
-use super::hosts::pool::Pool;
 use super::hosts::preflight::Preflight;
 use super::operator::Operator;
 use super::state::contents::Contents;
@@ -24,7 +22,8 @@ use super::state::digest_key;
 use super::step_context::StepContext;
 use super::steps::execute;
 use super::steps::images::{aliases, keepers, origin};
-use super::steps::mirror;
+use crate::pool::Pool;
+use crate::steps::bind_copies;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::NEW_LEADER;
@@ -152,7 +151,7 @@ impl Session {
             };
             observed.pulled.clone_from(&self.pulled);
             observed.builds.extend(self.builders.observed(project));
-            mirror::observe(engines, &project.name, &self.contents, &mut observed).await?;
+            bind_copies::observe(engines, &project.name, &self.contents, &mut observed).await?;
             crate::data::observe(project, &self.operator, engines, self.intent.as_ref(), &mut observed).await?;
             if let Some(intent) = self.intent.as_ref().filter(|_| self.is_dry_run) {
                 self.foresee_builds(intent, &mut observed).await;
@@ -243,6 +242,6 @@ impl Session {
     }
 
     pub(super) fn note(&self, message: String) {
-        self.operator.events.emit(Event::Note { message, place: None });
+        self.operator.events.note(message);
     }
 }

@@ -1,9 +1,15 @@
 //! Holds the context that the steps of a plan share: engines, contents, events and the interrupt.
 
+pub(crate) mod container_watch;
+pub(crate) mod definitions;
+mod named_locks;
+pub(crate) mod task_watch;
+
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use super::builders::Builders;
@@ -12,9 +18,9 @@ use super::event::{Event, Events, ServiceProgress};
 use super::operator::Operator;
 use super::state::contents::Contents;
 use super::state::revisions::Revisions;
-use super::steps::hooks::definitions::Definitions;
-use super::wait::container_watch::ContainerWatch;
-use super::wait::polling::{Wait, interruptible};
+use crate::polling::{Wait, interruptible};
+use crate::step_context::container_watch::ContainerWatch;
+use crate::step_context::definitions::Definitions;
 use hoist_compose::{Project, Service};
 use hoist_engine::transfer::{BlockedRecord, TransferOptions};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
@@ -45,8 +51,8 @@ pub struct StepContext {
     /// that the Swarm service uses.
     pub(super) references: Arc<Mutex<HashMap<ImageName, ImageName>>>,
     /// For folders of secrets and for layers of images.
-    pub(super) locks: Arc<super::steps::named_locks::NamedLocks>,
-    pub(super) tasks: super::wait::task_watch::TaskWatch,
+    pub(super) locks: Arc<crate::step_context::named_locks::NamedLocks>,
+    pub(super) tasks: crate::step_context::task_watch::TaskWatch,
     pub(super) containers: Arc<ContainerWatch>,
     /// Cancelled when the step with this context no longer counts towards `parallel`.
     pub(super) working: CancellationToken,
@@ -64,7 +70,7 @@ impl StepContext {
         builder: Option<Engine>,
         contents: Arc<Contents>,
     ) -> Self {
-        let tasks = super::wait::task_watch::TaskWatch::new(engines.manager.clone(), &project.name);
+        let tasks = crate::step_context::task_watch::TaskWatch::new(engines.manager.clone(), &project.name);
         let revisions = Revisions::of(&project.name, operator, &engines);
         let definitions = Definitions::new(Arc::clone(&project), revisions, operator.events.clone());
         StepContext {
@@ -99,7 +105,7 @@ impl StepContext {
     /// Returns the same context for system services. They belong to no project and have this label.
     pub(super) fn for_system(&self, label: &str) -> Self {
         StepContext {
-            tasks: super::wait::task_watch::TaskWatch::of_label(self.engines.manager.clone(), label),
+            tasks: crate::step_context::task_watch::TaskWatch::of_label(self.engines.manager.clone(), label),
             // A project's own image named `haproxy` must not become that of the ingress.
             references: Arc::default(),
             builders: Arc::default(),

@@ -15,8 +15,8 @@ use hoist_deploy::commands::manage_hosts::needs_groups;
 use hoist_deploy::commands::selection::Selection;
 use hoist_deploy::error::DeployError;
 use hoist_deploy::hosts::restart_engine::restart_engine;
+use hoist_deploy::lock;
 use hoist_deploy::operator::Operator;
-use hoist_deploy::state::lock;
 
 /// The result of `hoist doctor`.
 #[derive(Debug)]

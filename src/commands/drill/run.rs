@@ -21,10 +21,9 @@ use super::verdict::Verdict;
 use futures_util::future::BoxFuture;
 use hoist_deploy::commands::up;
 use hoist_deploy::error::DeployError;
-use hoist_deploy::event::Event;
-use hoist_deploy::hosts::pool;
+use hoist_deploy::lock;
 use hoist_deploy::operator::Operator;
-use hoist_deploy::state::lock;
+use hoist_deploy::pool;
 use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::{Engine, SwarmState};
 use hoist_hosts::openstack::CloudInputs;
@@ -114,10 +113,10 @@ pub async fn drill(
             false => remove_twin(name, &engine, operator).await,
         };
         if let Err(error) = &removed {
-            operator.events.emit(Event::Warning {
-                message: format!("the twin `{name}` is not removed: {}", cause_chain(error)),
-                hint: Some("run `hoist drill --remove`".to_owned()),
-            });
+            operator.events.warn_with(
+                format!("the twin `{name}` is not removed: {}", cause_chain(error)),
+                "run `hoist drill --remove`",
+            );
         }
         outcome
     })
@@ -195,10 +194,7 @@ async fn remove_twin(name: &str, engine: &Engine, operator: &Operator) -> Result
                 source,
             })
         })?;
-        operator.events.emit(Event::Note {
-            message: format!("removed the twin `{name}`"),
-            place: None,
-        });
+        operator.events.note(format!("removed the twin `{name}`"));
     }
     Ok(())
 }

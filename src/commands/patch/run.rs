@@ -20,11 +20,11 @@ use hoist_deploy::error::{DeployError, HostFailure};
 use hoist_deploy::event::{Event, HostProgress};
 use hoist_deploy::hosts::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use hoist_deploy::hosts::patch_host::HostPatch;
-use hoist_deploy::hosts::pool::{Pool, PoolSurvey, survey};
-use hoist_deploy::hosts::settings::settings;
 use hoist_deploy::hosts::{engine_warnings, patch_host, update_hosts};
+use hoist_deploy::lock::{self, Lock};
 use hoist_deploy::operator::Operator;
-use hoist_deploy::state::lock::{self, Lock};
+use hoist_deploy::pool::settings::settings;
+use hoist_deploy::pool::{Pool, PoolSurvey, survey};
 use hoist_deploy::state::{audit, command_text};
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
@@ -335,10 +335,10 @@ async fn running_containers(pool: &Pool, hosts: &[Host]) -> Vec<(String, String)
 
 fn warn_of_stopped(operator: &Operator, before: &[(String, String)], now: &[(String, String)]) {
     for (host, name) in before.iter().filter(|container| !now.contains(container)) {
-        operator.events.emit(Event::Warning {
-            message: format!("container `{name}` on `{host}` does not run again"),
-            hint: Some("run `hoist up` for its project".to_owned()),
-        });
+        operator.events.warn_with(
+            format!("container `{name}` on `{host}` does not run again"),
+            "run `hoist up` for its project",
+        );
     }
 }
 
@@ -347,10 +347,10 @@ async fn warn_of_required_reboots(project: &Project, operator: &Operator, hosts:
     let required = statuses.iter().filter(|(_, status)| status.reboot_required);
     let names: Vec<&str> = required.map(|(host, _)| host.as_str()).collect();
     if !names.is_empty() {
-        operator.events.emit(Event::Warning {
-            message: format!("some updates take effect only after a reboot of {}", names.join(", ")),
-            hint: Some(format!("run `hoist hosts patch --reboot {}`", names.join(" "))),
-        });
+        operator.events.warn_with(
+            format!("some updates take effect only after a reboot of {}", names.join(", ")),
+            format!("run `hoist hosts patch --reboot {}`", names.join(" ")),
+        );
     }
     Ok(())
 }

@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 
 use super::{Builders, BuiltImage, PlatformBuild, PlatformBuilds, platform_of};
+use crate::builders::inputs;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::state::revisions::Revisions;
 use crate::state::{built_from, digest_key};
-use crate::steps::builds::inputs;
 use hoist_compose::model::{Build, PullPolicy};
 use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, Engines, Fingerprint, ImageName};

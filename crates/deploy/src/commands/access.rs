@@ -5,8 +5,8 @@
 
 use crate::commands::selection::{Replica, SelectedContainers, Selection, unless_failed};
 use crate::error::DeployError;
-use crate::hosts::pool::Pool;
 use crate::operator::Operator;
+use crate::pool::Pool;
 use crate::state::{audit, command_text};
 
 /// The connections to the hosts of a selection.

@@ -18,9 +18,9 @@ use tokio_util::sync::CancellationToken;
 
 use crate::commands::selection::{Replica, Selection, unless_failed};
 use crate::error::DeployError;
-use crate::event::{Event, Events, HookLine};
-use crate::hosts::pool::Pool;
+use crate::event::{Events, HookLine};
 use crate::operator::Operator;
+use crate::pool::Pool;
 use crate::steps::containers::final_name;
 use hoist_engine::activity::ContainerEvent;
 use hoist_engine::log_cursor::LogCursor;
@@ -300,10 +300,10 @@ impl Runs {
         let Some(known) = self.known.get_mut(id) else { return };
         match line {
             Ok(line) if known.cursor.pass(&line) => report(&known.replica.container, ContainerReport::Line(line)),
-            Err(error) if !error.is_not_found() && !error.is_conflict() => self.events.emit(Event::Warning {
-                message: format!("the output of `{}` is missing: {error}", known.replica.container.name),
-                hint: None,
-            }),
+            Err(error) if !error.is_not_found() && !error.is_conflict() => self.events.warn(format!(
+                "the output of `{}` is missing: {error}",
+                known.replica.container.name
+            )),
             _ => {}
         }
     }

@@ -2,8 +2,8 @@
 
 use super::manage_hosts::needs_groups;
 use crate::error::DeployError;
-use crate::hosts::pool;
 use crate::operator::Operator;
+use crate::pool;
 use crate::state::audit::chain::{AuditChain, Log};
 use hoist_compose::Project;
 

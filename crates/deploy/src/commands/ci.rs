@@ -11,11 +11,10 @@ use super::manage_hosts::finished;
 use super::pki::rotate::{self, Rotation};
 use super::pki::{known, log_in, refused};
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::pool::PoolSurvey;
-use crate::hosts::trust::{HostSessions, of_pool};
+use crate::lock;
 use crate::operator::Operator;
-use crate::state::lock;
+use crate::pool::PoolSurvey;
+use crate::pool::trust::{HostSessions, of_pool};
 use hoist_bootstrap::pipeline::ResolvedLogin;
 use hoist_bootstrap::pki::{Enrolment, HostLogin};
 use hoist_compose::Project;
@@ -58,7 +57,7 @@ pub async fn create(project: &Project, operator: &Operator, name: &str) -> Resul
                 let message = format!(
                     "the earlier credentials of `{name}` stay valid; `hoist ci revoke {name}` ends all of them"
                 );
-                operator.events.emit(Event::Note { message, place: None });
+                operator.events.note(message);
             }
             Credentials::new(name, store, files, key.private, logins).map_err(|error| unusable(name, &error))
         },
@@ -190,10 +189,10 @@ async fn admit(
         .map_err(DeployError::Cluster)?;
     let bastion = host.login.jump.as_ref().and_then(Jump::host);
     if bastion.is_some_and(|bastion| bastion.group.is_empty()) || hoist_bootstrap::route(host).await.is_indirect {
-        operator.events.emit(Event::Warning {
-            message: format!("the credentials have no login to the jump host of `{}`", host.name),
-            hint: Some("give the runner one in its `~/.ssh/config`".to_owned()),
-        });
+        operator.events.warn_with(
+            format!("the credentials have no login to the jump host of `{}`", host.name),
+            "give the runner one in its `~/.ssh/config`",
+        );
     }
     Ok(ResolvedLogin::of(host, host_keys).await)
 }

@@ -1,9 +1,8 @@
 //! Describes how the `docker` command reaches the hosts of a pool.
 
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::pool;
 use crate::operator::Operator;
+use crate::pool;
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
 use hoist_engine::context_store::DockerContext;
@@ -23,10 +22,10 @@ pub async fn contexts(project: &Project, operator: &Operator) -> Result<Vec<Dock
     }
     let api = project.pool.docker.api;
     if api == DockerApi::Ssh {
-        operator.events.emit(Event::Warning {
-            message: "`docker` logs in with your own SSH settings, not with those of the pool".to_owned(),
-            hint: Some("add the hosts to `~/.ssh/config` if `ssh` does not reach them yet".to_owned()),
-        });
+        operator.events.warn_with(
+            "`docker` logs in with your own SSH settings, not with those of the pool",
+            "add the hosts to `~/.ssh/config` if `ssh` does not reach them yet",
+        );
     }
     let certificates = (api == DockerApi::Tls).then(|| operator.certificate_store(name).folder().to_owned());
     let contexts = survey.existing.iter().filter_map(|host| {
@@ -34,10 +33,10 @@ pub async fn contexts(project: &Project, operator: &Operator) -> Result<Vec<Dock
             (DockerApi::Ssh, _) => ssh_address(&host.login),
             (_, Some(engine)) => engine.endpoint().to_owned(),
             (_, None) => {
-                operator.events.emit(Event::Warning {
-                    message: format!("host `{}` gets no context: it is not ready", host.name),
-                    hint: Some("run `hoist hosts up`, then export again".to_owned()),
-                });
+                operator.events.warn_with(
+                    format!("host `{}` gets no context: it is not ready", host.name),
+                    "run `hoist hosts up`, then export again",
+                );
                 return None;
             }
         };

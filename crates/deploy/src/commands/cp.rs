@@ -15,7 +15,6 @@ use tokio::task::JoinHandle;
 
 use self::paths::{CopySource, PathState};
 use crate::commands::selection::Replica;
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_engine::EngineError;
 use hoist_engine::archive::{CHUNK, ChunkReader, ChunkWriter, Packer, Unreadable, in_background, walk};
@@ -183,10 +182,10 @@ impl FileCopy<'_> {
     ) -> Result<(), EngineError> {
         let skipped = work.await.map_err(|error| self.failure(replica, &error.to_string()))?;
         for path in skipped.map_err(|error| self.failure(replica, &error.to_string()))? {
-            self.operator.events.emit(Event::Warning {
-                message: format!("{} is not copied: it is a device, socket or pipe", path.display()),
-                hint: None,
-            });
+            self.operator.events.warn(format!(
+                "{} is not copied: it is a device, socket or pipe",
+                path.display()
+            ));
         }
         Ok(())
     }

@@ -10,20 +10,21 @@ use std::time::Instant;
 pub use images::RemovedImages;
 
 use super::history;
-use crate::cloud_volumes::removal::VolumeRemoval;
 use crate::data;
 use crate::error::DeployError;
 use crate::event::Event;
-use crate::hosts::{pool, ports, remove_hosts, resources};
+use crate::hosts::cloud_volumes::removal::VolumeRemoval;
+use crate::hosts::{remove_hosts, resources};
+use crate::lock::{self, Lock};
 use crate::operator::Operator;
+use crate::pool::{self, ports};
 use crate::session::until_hosts_answer;
 use crate::state::command_text;
 use crate::state::contents::Contents;
-use crate::state::lock::{self, Lock};
 use crate::state::revisions::Revisions;
 use crate::step_context::StepContext;
 use crate::steps::execute;
-use crate::steps::{hooks, mirror, stop_timeout};
+use crate::steps::{bind_copies, hooks, stop_timeout};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -89,10 +90,10 @@ async fn remove(
                 .into_iter()
                 .filter(|_| !options.hosts)
             {
-                operator.events.emit(Event::Warning {
-                    message: format!("host `{host}` does not answer, so its containers and volumes stay"),
-                    hint: Some("repeat this command when the host answers".to_owned()),
-                });
+                operator.events.warn_with(
+                    format!("host `{host}` does not answer, so its containers and volumes stay"),
+                    "repeat this command when the host answers",
+                );
             }
             all_goes = removal.is_complete;
             ports = ports::usage(&removal.observed, ports::Ports::new());
@@ -133,7 +134,7 @@ async fn remove(
                     options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
                 };
                 let deleted: Vec<&str> = pool.hosts.iter().filter(is_deleted).map(|host| &*host.name).collect();
-                mirror::remove(&context, &removal.observed, &deleted).await?;
+                bind_copies::remove(&context, &removal.observed, &deleted).await?;
             }
             Box::pin(data::forget_removed(
                 project,

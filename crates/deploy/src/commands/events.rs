@@ -9,7 +9,6 @@ use jiff::Timestamp;
 
 use crate::commands::selection::{Selection, unless_failed};
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_engine::activity::ContainerEvent;
 use hoist_engine::error::cause_chain;
@@ -86,7 +85,7 @@ async fn read_host(
                             engine.name,
                             cause_chain(&error)
                         );
-                        operator.events.emit(Event::Warning { message, hint: None });
+                        operator.events.warn(message);
                     }
                     break;
                 }

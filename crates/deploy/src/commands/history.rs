@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use super::up::FromFile;
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::pool::{self, Pool};
+use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pipeline::{self, Command};
+use crate::pool::{self, Pool};
 use crate::state::contents::{Contents, in_cluster};
 use crate::state::digest_key;
-use crate::state::lock::{self, Lock};
 use crate::state::revisions::{self, Revisions};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::model::DeployMode;
@@ -178,10 +177,9 @@ pub(super) fn differences_to_file(
     let (configs, secrets) = match contents_now(project, operator) {
         Ok(names) => names,
         Err(error) => {
-            operator.events.emit(Event::Warning {
-                message: format!("contents of configs and secrets are not compared: {error}"),
-                hint: None,
-            });
+            operator
+                .events
+                .warn(format!("contents of configs and secrets are not compared: {error}"));
             (old.applied.configs.clone(), old.applied.secrets.clone())
         }
     };
@@ -406,10 +404,9 @@ fn warn_of_changed_contents(former: &Project, contents: &Contents, revision: &Re
     for (kind, now, then) in pairs {
         for (key, name) in now {
             if then.get(&key).is_some_and(|then| *then != name) {
-                operator.events.emit(Event::Warning {
-                    message: format!("{kind} `{key}` uses its current content: Hoist does not store former contents"),
-                    hint: None,
-                });
+                operator.events.warn(format!(
+                    "{kind} `{key}` uses its current content: Hoist does not store former contents"
+                ));
             }
         }
     }

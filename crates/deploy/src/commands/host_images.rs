@@ -9,9 +9,10 @@ pub use crate::steps::images::pruning::Pruned;
 
 use super::selection::{Selection, unless_failed};
 use crate::error::{DeployError, StepFailure};
-use crate::hosts::pool::Pool;
+use crate::lock;
 use crate::operator::Operator;
-use crate::state::{audit, brought_images, command_text, lock};
+use crate::pool::Pool;
+use crate::state::{audit, brought_images, command_text};
 use crate::step_context::{StepContext, engine_of};
 use crate::steps::images;
 use crate::steps::images::pruning::{self, NeededImages};

@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use super::history;
 use crate::error::{DeployError, StepError, StepFailure};
-use crate::hosts::pool::{self, Pool};
-use crate::hosts::ports;
+use crate::lock;
 use crate::operator::Operator;
 use crate::pipeline::{self, Command, Locking, Planned, Planner};
+use crate::pool::ports;
+use crate::pool::{self, Pool};
 use crate::session::{Session, until_hosts_answer};
 use crate::state::contents::Contents;
-use crate::state::lock;
 use crate::state::revisions::Revisions;
 use crate::step_context::StepContext;
 use crate::steps::{ingress, previous_containers, previous_version};

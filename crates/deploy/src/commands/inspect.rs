@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use crate::commands::selection::{Replica, SelectedContainers, Selection};
 use crate::error::DeployError;
-use crate::hosts::pool::Pool;
+use crate::pool::Pool;
 use hoist_engine::activity::{ContainerUsage, ProcessColumns};
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};

@@ -6,9 +6,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 
 use crate::error::{DeployError, LocatedError, UnattendedError};
-use crate::event::Event;
-use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::pool::{self, Pool};
 use crate::state::audit;
 use hoist_compose::Project;
 use hoist_engine::jobs::{self, Definition, JobState, Run};
@@ -71,10 +70,9 @@ impl ScheduledJob {
         let newest = |state: &JobState| state.current.as_ref().or(state.last.as_ref()).map(|run| run.started);
         let (before, title) = (self.change(|_| ()).await?, jobs::title(&self.name));
         if before.current.is_some() {
-            operator.events.emit(Event::Warning {
-                message: format!("{title} is running; the new run starts after it"),
-                hint: None,
-            });
+            operator
+                .events
+                .warn(format!("{title} is running; the new run starts after it"));
         }
         let mut wait = operator.wait(START_LIMIT, INTERVAL);
         let error = loop {
@@ -143,10 +141,7 @@ impl ScheduledJob {
                 loop {
                     match tokio::time::timeout(LOG_LIMIT, lines.next()).await {
                         Ok(Some(Ok(line))) => print(line),
-                        Ok(Some(Err(error))) => operator.events.emit(Event::Warning {
-                            message: format!("output is missing: {error}"),
-                            hint: None,
-                        }),
+                        Ok(Some(Err(error))) => operator.events.warn(format!("output is missing: {error}")),
                         Err(_) if !self.until(started, |_| true).await?.steps[index].has_ended => {}
                         Ok(None) | Err(_) => break,
                     }

@@ -25,8 +25,8 @@ use super::events::has_passed;
 use crate::commands::selection::{Selection, unless_failed};
 use crate::error::DeployError;
 use crate::event::Event;
-use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::pool::{self, Pool};
 use hoist_engine::error::cause_chain;
 use hoist_engine::log_cursor::LogCursor;
 use hoist_engine::logs::{LogLine, LogOptions, log_name};
@@ -470,13 +470,10 @@ impl<'a> Logs<'a> {
         }
         for (host, error) in &found.silent {
             if !self.silent.contains(host) {
-                self.operator.events.emit(Event::Warning {
-                    message: format!(
-                        "host `{host}` does not answer, so its logs are missing: {}",
-                        cause_chain(error)
-                    ),
-                    hint: None,
-                });
+                self.operator.events.warn(format!(
+                    "host `{host}` does not answer, so its logs are missing: {}",
+                    cause_chain(error)
+                ));
             }
         }
         self.silent = found.silent.iter().map(|(host, _)| host.clone()).collect();

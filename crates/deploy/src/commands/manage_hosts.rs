@@ -14,10 +14,11 @@ use crate::event::{Event, HostProgress};
 use crate::hosts::decommission::{ProviderRemoval, decommission, settle_managers};
 use crate::hosts::drain_host;
 use crate::hosts::make_ready::HostOptions;
-use crate::hosts::pool::{PoolSurvey, machines, survey};
-use crate::hosts::{firewall, make_ready, remove_hosts, serving};
+use crate::hosts::{make_ready, remove_hosts, serving};
+use crate::lock::{self, Lock};
 use crate::operator::Operator;
-use crate::state::lock::{self, Lock};
+use crate::pool::firewall;
+use crate::pool::{PoolSurvey, machines, survey};
 use futures_util::future::BoxFuture;
 use hoist_bootstrap as bootstrap;
 use hoist_compose::Project;
@@ -124,10 +125,7 @@ async fn remove_with_lock(
         return Err(survey.not_ready(project));
     }
     for (host, blocker) in objections {
-        operator.events.emit(Event::Warning {
-            message: format!("host `{host}`: {blocker}"),
-            hint: None,
-        });
+        operator.events.warn(format!("host `{host}`: {blocker}"));
     }
     let mut engines = survey.engines.clone();
     let failed = decommission(operator, &survey.providers, &named, &mut engines, ProviderRemoval::Host).await?;
@@ -169,7 +167,7 @@ fn warn_if_still_in_file(project: &Project, operator: &Operator, left: &[Host]) 
                 group.count, group.name, request.name
             ),
         };
-        operator.events.emit(Event::Note { message, place: None });
+        operator.events.note(message);
     }
 }
 

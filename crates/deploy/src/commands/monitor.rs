@@ -9,7 +9,7 @@ use super::inspect::ANSWER_LIMIT;
 use super::ps::{self, MeshPorts, ReplicaStatus};
 use crate::commands::selection::Selection;
 use crate::error::DeployError;
-use crate::hosts::pool::Pool;
+use crate::pool::Pool;
 use hoist_engine::activity::ContainerUsage;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedNode};
 use hoist_engine::{Observation, labels, observe};

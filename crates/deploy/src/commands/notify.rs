@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::manage_hosts::needs_groups;
 use crate::error::{DeployError, UnattendedError};
-use crate::hosts::pool;
 use crate::operator::Operator;
+use crate::pool;
 use hoist_compose::Project;
 use hoist_engine::alerts::{Alerts, Delivery, Message};
 use hoist_engine::jobs::time_text;

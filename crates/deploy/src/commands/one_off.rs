@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::attach::{AttachedProcess, is_removed_at_exit};
 use crate::error::{DeployError, StepError};
-use crate::event::Event;
 use crate::step_context::StepContext;
 use crate::steps::{container_files, hooks, networks};
 use hoist_bootstrap::Tunnel;
@@ -97,10 +96,9 @@ impl OneOffContainer {
         if let Some(mounts) = mounts
             && let Err(error) = container_files::delete_unused_secrets(&self.engine, mounts, Some(self.id())).await
         {
-            self.context.events.emit(Event::Warning {
-                message: format!("the secrets of the container stay on its host: {error}"),
-                hint: None,
-            });
+            self.context
+                .events
+                .warn(format!("the secrets of the container stay on its host: {error}"));
         }
     }
 

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use super::manage_hosts::needs_groups;
 use crate::error::DeployError;
-use crate::hosts::pool::{self, PoolSurvey};
-use crate::hosts::trust::{HostSessions, of_pool};
 use crate::operator::Operator;
+use crate::pool::trust::{HostSessions, of_pool};
+use crate::pool::{self, PoolSurvey};
 use hoist_bootstrap::pki::{Protection, Trust, TrustError};
 use hoist_compose::Project;
 

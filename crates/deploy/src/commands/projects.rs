@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::inspect::InspectReport;
 use crate::error::DeployError;
-use crate::hosts::pool;
 use crate::operator::Operator;
+use crate::pool;
 use hoist_compose::Project;
 use hoist_engine::{labels, observe};
 

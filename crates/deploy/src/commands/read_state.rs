@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::ps::{self, MeshPorts, ReplicaStatus};
-use super::status::{self, HostStatus, VolumeStatus};
+use crate::commands::lists::{self, HostStatus, VolumeStatus};
 use crate::commands::selection::Selection;
-use crate::data::{self, paths};
+use crate::data::paths;
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::pool::{self, PoolSurvey};
 use crate::operator::Operator;
+use crate::pool::lost_data;
+use crate::pool::{self, PoolSurvey};
 use crate::state::first_reads;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedNode, TaskState};
@@ -59,7 +59,7 @@ async fn read_replicas(
     } else {
         let survey = pool::survey(project, operator).await?;
         if survey.engines.manager.is_none() {
-            data::warn_of_lost(project, operator, &survey, Observation::default());
+            lost_data::warn_of_lost(project, operator, &survey, Observation::default());
         }
         if survey.quorum.is_leaderless() {
             let own = format!("{}={}", labels::PROJECT, project.name);
@@ -85,7 +85,7 @@ async fn read_replicas(
     let silent = (!silent.is_empty()).then_some(DeployError::Silent { silent });
     let rows = selected(ps::replicas(&observed, &without_aliases(&pool.hosts).await, &mesh));
     if let Some(survey) = &surveyed {
-        data::warn_of_lost(project, operator, survey, observed);
+        lost_data::warn_of_lost(project, operator, survey, observed);
     }
     Ok((rows, silent))
 }
@@ -137,10 +137,9 @@ pub(super) fn without_lost_hosts(mut survey: PoolSurvey, operator: &Operator) ->
 /// Warns about stopped hosts.
 fn warn_of_stopped(hosts: &[Host], operator: &Operator) {
     for host in hosts {
-        operator.events.emit(Event::Warning {
-            message: format!("host `{}` is stopped", host.name),
-            hint: Some("run `hoist up` to start it".to_owned()),
-        });
+        operator
+            .events
+            .warn_with(format!("host `{}` is stopped", host.name), "run `hoist up` to start it");
     }
 }
 
@@ -152,10 +151,10 @@ pub(crate) fn warn_of_unreachable(observed: &Observation, operator: &Operator) {
 }
 
 fn warn_of_lost_host(host: &str, reason: &str, operator: &Operator) {
-    operator.events.emit(Event::Warning {
-        message: format!("neither this machine nor the cluster can reach host `{host}`: {reason}"),
-        hint: Some("start the machine, then run `hoist up`".to_owned()),
-    });
+    operator.events.warn_with(
+        format!("neither this machine nor the cluster can reach host `{host}`: {reason}"),
+        "start the machine, then run `hoist up`",
+    );
 }
 
 /// Returns the named volumes of a project, its paths with data, and their hosts.
@@ -167,16 +166,16 @@ pub async fn volumes(project: &Project, operator: &Operator) -> Result<Vec<Volum
     let pool = pool::reached(project, operator).await?;
     pool.warn_of_left_out("volumes", |_| true, operator);
     let mut observed = observe::observe(&pool.engines, &project.name, &[], None).await?;
-    paths::examine(&status::paths(project, &observed), &pool.engines, &mut observed).await?;
+    paths::examine(&lists::paths(project, &observed), &pool.engines, &mut observed).await?;
     observed.volumes.retain(|found| {
         found.labels.get(labels::PROJECT) == Some(&project.name)
             || project.volumes.keys().any(|key| is_instance(project, key, found))
     });
     warn_of_unreachable(&observed, operator);
     for lost in hoist_plan::data::lost(project, &observed) {
-        data::warn(&lost, operator);
+        lost_data::warn(&lost, operator);
     }
-    Ok(status::volumes(project, &observed))
+    Ok(lists::volumes(project, &observed))
 }
 
 /// Returns the hosts of the project's pool, without changing anything. A cluster without a leader
@@ -207,15 +206,15 @@ pub async fn hosts(project: &Project, operator: &Operator) -> Result<Vec<HostSta
                 *running.entry(container.host).or_default() += 1;
             }
         }
-        operator.events.emit(Event::Warning {
-            message: format!(
+        operator.events.warn_with(
+            format!(
                 "{}; the numbers of replicas come from the engines of the hosts",
                 survey.not_ready(project)
             ),
-            hint: Some(survey.leader_loss().hint().to_owned()),
-        });
+            survey.leader_loss().hint().to_owned(),
+        );
     }
-    Ok(status::hosts(&survey.existing, &survey.nodes, &survey.quorum, &running))
+    Ok(lists::hosts(&survey.existing, &survey.nodes, &survey.quorum, &running))
 }
 
 /// Pings hosts that have not answered yet once more. Skips those that the cluster reports as down.

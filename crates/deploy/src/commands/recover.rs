@@ -11,10 +11,9 @@ use futures_util::future::{BoxFuture, LocalBoxFuture, join_all};
 use super::manage_hosts::needs_groups;
 use super::up::FromFile;
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::pool::{PoolSurvey, survey};
 use crate::operator::Operator;
 use crate::pipeline::Command;
+use crate::pool::{PoolSurvey, survey};
 use hoist_bootstrap::recovery::{HostClusterState, Recovery, StoredState, choose};
 use hoist_bootstrap::{self as bootstrap, known_cluster};
 use hoist_compose::Project;
@@ -124,7 +123,7 @@ pub fn recover<'a>(
         let Some(leaderless) = assess(&project, operator, &survey, from).await? else {
             return Ok(false);
         };
-        let report_progress = |message: String| operator.events.emit(Event::Note { message, place: None });
+        let report_progress = |message: String| operator.events.note(message);
         match &leaderless.recovery {
             Recovery::RestoreFrom { host, expired } => {
                 let found = survey.existing.iter().find(|found| found.name == *host);

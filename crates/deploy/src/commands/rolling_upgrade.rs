@@ -14,13 +14,13 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use super::up;
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
-use crate::hosts::ports;
 use crate::operator::Operator;
 use crate::pipeline::{self, Command, Planned, Planner};
+use crate::polling::interruptible;
+use crate::pool::ports;
 use crate::session::Session;
 use crate::state::contents::Contents;
 use crate::steps::{ingress, scale_running};
-use crate::wait::polling::interruptible;
 use crate::wait::routes;
 use hoist_compose::Project;
 use hoist_engine::jobs::BACKUP;
@@ -321,10 +321,10 @@ impl Upgrade<'_> {
         let stands = match action {
             OnBatchFailure::Continue => {
                 let detail = hoist_engine::error::cause_chain(&cause);
-                self.session.operator.events.emit(Event::Warning {
-                    message: format!("a batch of `{}` failed: {detail}", upgrade.new),
-                    hint: Some("the upgrade continues, because `failure_action` is `continue`".to_owned()),
-                });
+                self.session.operator.events.warn_with(
+                    format!("a batch of `{}` failed: {detail}", upgrade.new),
+                    "the upgrade continues, because `failure_action` is `continue`",
+                );
                 return Ok(());
             }
             // Remove a batch that is only partially up, because it does not serve reliably.

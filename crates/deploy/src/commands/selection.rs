@@ -6,8 +6,8 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use crate::error::DeployError;
-use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::pool::{self, Pool};
 use crate::step_context::engine_of;
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, SetAside};

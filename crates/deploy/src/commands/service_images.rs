@@ -8,16 +8,17 @@ use futures_util::{StreamExt, stream};
 
 use super::up::check_named;
 use crate::builders::Builders;
+use crate::builders::inputs;
 use crate::commands::selection::Selection;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{Event, ImageProgress};
-use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::pool::{self, Pool};
 use crate::state::brought_images::ImagesBefore;
 use crate::state::{audit, command_text};
 use crate::step_context::StepContext;
 use crate::steps;
-use crate::steps::builds::{self, inputs, per_platform};
+use crate::steps::builds::{self, per_platform};
 use hoist_compose::model::{Project, PullPolicy, Service};
 use hoist_engine::ImageName;
 use hoist_engine::error::cause_chain;
@@ -298,7 +299,7 @@ fn failure(operator: &Operator, image: &ImageName, error: StepError, is_ignored:
         },
     );
     if is_ignored {
-        operator.events.emit(Event::Warning { message, hint: None });
+        operator.events.warn(message);
     }
     (!is_ignored).then_some(failure)
 }

@@ -1,255 +1,285 @@
-//! Builds the rows of `hosts ls` and `volumes ls` from an observation. `ui` formats them.
+//! Sums up a project and its pool for `hoist status`. It needs the observation of `ps`, and the locks.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod jobs;
+mod problems;
+mod services;
 
-use hoist_compose::{Project, Service};
-use hoist_engine::observation::{ObservedNode, ObservedVolume};
+// Former paths.
+pub use super::lists::{HostStatus, VolumeStatus, hosts, volumes};
+
+use std::collections::BTreeMap;
+
+use futures_util::future::BoxFuture;
+use hoist_plan::ingress::automatic::{self, CertificateStatus};
+
+pub use self::jobs::{BackupSummary, EndedRun, JobSummary};
+pub use self::services::{ServiceState, ServiceSummary};
+use super::history::differences_to_file;
+use super::ps::{self, MeshPorts};
+use super::read_state::{without_aliases, without_lost_hosts};
+use crate::commands::lists;
+use crate::error::DeployError;
+use crate::event::Events;
+use crate::lock::{self, Holder};
+use crate::operator::Operator;
+use crate::pool::{self, Pool, PoolSurvey};
+use crate::state::first_reads;
+use crate::state::revisions::{self, Revisions};
+use crate::steps::images::keepers;
+use hoist_compose::Project;
 use hoist_engine::quorum::QuorumAnswer;
-use hoist_engine::{Observation, Quorum, labels};
-use hoist_hosts::Host;
-use hoist_plan::data::location::Location;
-use hoist_plan::data::{self, DataSource};
-use hoist_plan::resources::volumes::{is_instance, mounted};
+use hoist_engine::{Observation, labels, observe};
+use hoist_plan::operations::revision::Revision;
+use hoist_plan::problem::{Problem, Severity};
+use hoist_plan::resources::kept_images;
 
-/// One host of a pool.
-#[derive(Debug, Clone, PartialEq)]
-pub struct HostStatus {
-    pub name: String,
-    pub group: String,
-    pub provider: String,
-    pub address: String,
-    /// `manager (leader)`, `manager` or `worker`. Empty if the host is not in the cluster.
-    pub role: String,
-    /// The state of the host:
-    ///
-    /// - `ready`, `reconnecting`, `down`, `draining`, `drained`, `stopped`, `not joined` or
-    ///   `error`.
-    /// - `no answer` if the engine is silent but the cluster has not marked the host as down.
-    /// - `no leader`, `locked` or `certificate expired` if the cluster cannot be queried.
-    pub state: String,
-    pub engine_version: String,
-    pub labels: Vec<String>,
-    /// Number of running replicas of all projects.
-    pub replicas: u64,
+/// The state of a project at one time.
+#[derive(Debug, Clone, Default)]
+pub struct Summary {
+    pub project: String,
+    /// `None` on one engine.
+    pub pool: Option<String>,
+    /// The most urgent first.
+    pub problems: Vec<Problem>,
+    /// With the ready replicas of this project only.
+    pub hosts: Vec<HostStatus>,
+    /// Empty if no manager answers.
+    pub services: Vec<ServiceSummary>,
+    /// With the job of `x-backup`.
+    pub jobs: Vec<JobSummary>,
+    pub backups: Vec<BackupSummary>,
+    /// Those of `tls: auto`.
+    pub certificates: Vec<CertificateStatus>,
+    /// The command that changes the project or its hosts now.
+    pub change: Option<Holder>,
+    /// The last one. It has the values of the file, which may be secret.
+    pub revision: Option<Revision>,
+    /// The parts of the file that differ from it, such as `services.web`. `None` if one is missing.
+    pub differences: Option<Vec<String>>,
 }
 
-/// One named volume or path of a project on one host.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct VolumeStatus {
-    /// The volume's name on the engine, or the path on the host.
-    pub name: String,
-    /// The key in the Compose file. Empty if the engine does not know it.
-    pub volume: String,
-    pub host: String,
-    pub driver: String,
-    /// Services that mount the volume, in the Compose file or on its host.
-    pub services: Vec<String>,
-}
-
-/// Returns the paths that may have data on a pool: those of the file, and those of former versions
-/// of it.
-pub(super) fn paths(project: &Project, observed: &Observation) -> Vec<DataSource> {
-    let mut all = Vec::from_iter(data::of_project(project));
-    for record in observed.data_records.iter().filter(|record| !record.shared) {
-        if !all.iter().any(|source| source.name == record.name) {
-            all.push(DataSource::of_record(record));
-        }
-    }
-    all.retain(|source| source.is_path() && observed.target().is_cluster());
-    all
-}
-
-/// Returns the volumes of a project, sorted by name and host.
-pub fn volumes(project: &Project, observed: &Observation) -> Vec<VolumeStatus> {
-    let row = |found: &ObservedVolume| {
-        let is_it = |key: &&str| is_instance(project, key, found);
-        let mounting = project
-            .services
-            .values()
-            .filter(|service| mounted(service).iter().any(is_it));
-        let mut services: BTreeSet<String> = mounting.map(|service| service.name.clone()).collect();
-        for container in observed.containers.iter().chain(&observed.replicas) {
-            if container.host == found.host && container.volumes.iter().any(|volume| volume.name == found.name) {
-                services.insert(container.service().to_owned());
-            }
-        }
-        VolumeStatus {
-            name: found.name.clone(),
-            volume: found.labels.get(labels::VOLUME).cloned().unwrap_or_default(),
-            host: found.host.clone(),
-            driver: found.driver.clone(),
-            services: services.into_iter().collect(),
-        }
-    };
-    let mut rows: Vec<VolumeStatus> = observed.volumes.iter().map(row).collect();
-    for source in paths(project, observed) {
-        let location = Location::of(project, &source, observed);
-        let mut holders = location.holders();
-        let mounts = |service: &&Service| data::binds(project, service).iter().any(|(own, _)| *own == source);
-        let mut spread: BTreeSet<String> = project
-            .services
-            .values()
-            .filter(mounts)
-            .map(|own| own.name.clone())
-            .collect();
-        spread.retain(|name| !holders.values().any(|holder| holder.services.contains(name)));
-        rows.extend(location.copies().into_iter().map(|copy| {
-            VolumeStatus {
-                services: (&holders.remove(&copy.host).unwrap_or_default().services | &spread)
-                    .into_iter()
-                    .collect(),
-                name: copy.name,
-                volume: source.key.clone(),
-                host: copy.host,
-                driver: "bind".to_owned(),
-            }
-        }));
-    }
-    rows.sort_by(|one, other| (&one.name, &one.host).cmp(&(&other.name, &other.host)));
-    rows
-}
-
-/// Returns the hosts of a pool, in the pool's order.
+/// Returns the summary. Hosts that do not answer are among its problems.
 ///
-/// `replicas` contains the number of running replicas by host name. Shows all labels of the cluster
-/// node, or the labels from the Compose file for a host outside the cluster.
-pub fn hosts(
-    hosts: &[Host],
-    nodes: &[ObservedNode],
-    quorum: &Quorum,
-    replicas: &BTreeMap<String, u64>,
-) -> Vec<HostStatus> {
-    let row = |host: &Host| {
-        let node = ObservedNode::of_host(nodes, &host.name);
-        let answer = quorum.answers.get(&host.name);
-        let replicas = replicas.get(&host.name).filter(|_| host.running).copied().unwrap_or(0);
-        HostStatus {
-            name: host.name.clone(),
-            group: host.group.clone(),
-            provider: host.provider.as_str().to_owned(),
-            address: host.login.address.clone(),
-            role: host_role(node, answer).to_owned(),
-            state: host_state(host, node, answer, replicas).to_owned(),
-            engine_version: node.map(|node| node.engine_version.clone()).unwrap_or_default(),
-            labels: node
-                .map_or(&host.labels, |node| &node.labels)
-                .iter()
-                .filter(|(key, _)| !key.starts_with(labels::OWN))
-                .map(|(key, value)| format!("{key}={value}"))
-                .collect(),
-            replicas,
-        }
+/// # Errors
+///
+/// The provider or the only engine does not answer, or this machine may not use the pool.
+pub fn summary<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a, Result<Summary, DeployError>> {
+    Box::pin(async move {
+        let work = async |operator: &Operator| {
+            let survey = survey(project, operator).await?;
+            Ok(read(project, operator, survey.as_ref()).await?.summary)
+        };
+        first_reads::reading_ahead("status", project, operator, work).await
+    })
+}
+
+/// Returns only the jobs, and warns of their problems.
+///
+/// # Errors
+///
+/// No manager answers, or the only engine does not.
+pub async fn list_jobs(project: &Project, operator: &Operator) -> Result<Vec<JobSummary>, DeployError> {
+    let pool = pool_of(project, operator, survey(project, operator).await?.as_ref())?;
+    let (observed, _silent) = observe::observe_reachable(&pool.engines, &project.name).await?;
+    let all = jobs::all(project, &observed, &pool.engines).await;
+    for Problem { cause, command, .. } in jobs::problems(project, &all, &observed) {
+        operator.events.warn_with(cause, format!("run `{command}`"));
+    }
+    Ok(all)
+}
+
+/// A summary with the facts behind it.
+pub struct Details {
+    pub summary: Summary,
+    /// The file, with the services that only the last revision has. Its values may be secret.
+    pub defined: Project,
+    pub observed: Observation,
+    /// In any state.
+    pub rows: Vec<ps::ReplicaStatus>,
+}
+
+/// Connects to the hosts that answer. `None` without a pool.
+pub(super) async fn survey(project: &Project, operator: &Operator) -> Result<Option<PoolSurvey>, DeployError> {
+    if project.hosts.is_empty() {
+        return Ok(None);
+    }
+    let quiet = Operator {
+        events: Events::new(drop),
+        ..operator.clone()
     };
-    hosts.iter().map(row).collect()
+    Ok(Some(without_lost_hosts(pool::survey(project, operator).await?, &quiet)))
 }
 
-/// Returns the role that the cluster reports. Without a leader, uses the engine's own answer.
-fn host_role(node: Option<&ObservedNode>, answer: Option<&QuorumAnswer>) -> &'static str {
-    match (node, answer) {
-        (Some(node), _) if node.leader => "manager (leader)",
-        (Some(node), _) if node.manager => "manager",
-        (Some(_), _) | (None, Some(QuorumAnswer::Worker)) => "worker",
-        (None, Some(answer)) if answer.manages() => "manager",
-        (None, _) => "",
+pub(super) fn pool_of(
+    project: &Project,
+    operator: &Operator,
+    survey: Option<&PoolSurvey>,
+) -> Result<Pool, DeployError> {
+    match survey {
+        Some(survey) => survey.to_pool(project),
+        None => Ok(pool::without_hosts(operator.local_engine()?)),
     }
 }
 
-fn host_state(host: &Host, node: Option<&ObservedNode>, answer: Option<&QuorumAnswer>, replicas: u64) -> &'static str {
-    match (node, answer) {
-        _ if !host.running => "stopped",
-        (_, Some(QuorumAnswer::Locked)) => "locked",
-        (_, Some(QuorumAnswer::CertificateExpired)) => "certificate expired",
-        // A new leader has not heard from all hosts yet.
-        (Some(node), Some(answer)) if !node.ready && answer.is_member() => "reconnecting",
-        (Some(node), _) if !node.ready => "down",
-        (_, Some(answer)) if answer.is_tls_failure() => "TLS fails",
-        (Some(_), Some(QuorumAnswer::Silent(_))) => "no answer",
-        (Some(node), _) if !node.active && replicas > 0 => "draining",
-        (Some(node), _) if !node.active => "drained",
-        (Some(_), _) => "ready",
-        (None, Some(QuorumAnswer::Degraded(_))) => "error",
-        (None, Some(QuorumAnswer::Silent(_))) => "no answer",
-        (
-            None,
-            Some(QuorumAnswer::NoLeader | QuorumAnswer::Preparing | QuorumAnswer::Undecided | QuorumAnswer::Worker),
-        ) => "no leader",
-        (None, Some(QuorumAnswer::Nodes(_) | QuorumAnswer::Outside | QuorumAnswer::NoEngine) | None) => "not joined",
+pub(super) async fn read(
+    project: &Project,
+    operator: &Operator,
+    survey: Option<&PoolSurvey>,
+) -> Result<Details, DeployError> {
+    let mut details = Details {
+        summary: Summary {
+            project: project.name.clone(),
+            ..Summary::default()
+        },
+        defined: project.clone(),
+        observed: Observation::default(),
+        rows: Vec::new(),
+    };
+    if survey.is_none_or(|survey| survey.engines.manager.is_some()) {
+        (details.observed, details.rows) = details
+            .summary
+            .add_project(project, &mut details.defined, operator, survey)
+            .await?;
     }
+    if let Some(survey) = survey {
+        add_pool(&mut details, project, operator, survey);
+    }
+    details
+        .summary
+        .problems
+        .sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+    Ok(details)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn host(name: &str, running: bool) -> Host {
-        let login = hoist_hosts::Login {
-            jump: None,
-            address: "10.0.0.5".to_owned(),
-            port: None,
-            user: None,
-            identity_file: None,
-            host_key: hoist_hosts::HostKey::KnownHosts,
+fn add_pool(details: &mut Details, project: &Project, operator: &Operator, survey: &PoolSurvey) {
+    let (
+        Details {
+            summary,
+            observed,
+            rows,
+            ..
+        },
+        mut quorum,
+    ) = (details, survey.quorum.clone());
+    let mut replicas = BTreeMap::new();
+    for row in rows.iter().filter(|row| row.is_ready()) {
+        *replicas.entry(row.container.host.clone()).or_default() += 1;
+    }
+    // The survey does not wait for slow hosts, so the observation decides which ones answer.
+    for node in observed.nodes() {
+        let (host, answers) = (node.host_name().to_owned(), &mut quorum.answers);
+        match (observed.images.contains_key(&host), answers.get(&host)) {
+            (true, Some(QuorumAnswer::Silent(_))) => answers.insert(host, QuorumAnswer::Undecided),
+            (false, answer) if answer.is_none_or(QuorumAnswer::is_member) => {
+                answers.insert(host, QuorumAnswer::Silent("no answer".to_owned()))
+            }
+            _ => None,
         };
-        Host {
-            name: name.to_owned(),
-            group: "lab".to_owned(),
-            pool: "dev".to_owned(),
-            provider: hoist_hosts::ProviderKind::Local,
-            id: name.to_owned(),
-            login,
-            private_address: None,
-            labels: BTreeMap::new(),
-            creation_settings: BTreeMap::new(),
-            running,
-        }
     }
-
-    fn shown(existing: &[Host], nodes: &[ObservedNode], answers: &[(&str, QuorumAnswer)]) -> Vec<(String, String)> {
-        let answers = answers.iter().cloned().map(|(name, answer)| (name.to_owned(), answer));
-        let quorum = Quorum {
-            answers: answers.collect(),
-        };
-        let rows = hosts(existing, nodes, &quorum, &BTreeMap::new());
-        rows.into_iter().map(|row| (row.role, row.state)).collect()
+    summary.pool = Some(project.pool.name.clone());
+    summary.hosts = lists::hosts(&survey.existing, observed.nodes(), &quorum, &replicas);
+    // Causes come before their effects.
+    summary
+        .problems
+        .splice(..0, problems::of_pool(project, survey, &summary.hosts));
+    summary.problems.extend(kept_images::problems(observed));
+    summary.problems.extend(problems::of_ingress(observed));
+    summary.certificates = automatic::statuses(
+        &observed.services,
+        &observed.ingress,
+        jiff::Timestamp::now().as_second(),
+    );
+    summary.problems.extend(automatic::problems(
+        &summary.certificates,
+        &observed.ingress,
+        observed.nodes(),
+    ));
+    for lost in crate::pool::lost_data::lost(project, operator, survey, observed.clone()) {
+        summary.problems.retain(|problem| problem.subject != lost.service);
+        summary.problems.push(Problem::new(
+            Severity::Error,
+            &lost.service,
+            lost.to_string(),
+            lost.restore_command(),
+        ));
     }
+}
 
-    #[test]
-    fn hosts_show_no_leader_instead_of_not_joined() {
-        let all = [
-            host("lab-1", true),
-            host("lab-2", true),
-            host("lab-3", false),
-            host("lab-4", true),
-        ];
-        let silent = QuorumAnswer::Silent(String::new());
-        let answers = [
-            ("lab-1", QuorumAnswer::NoLeader),
-            ("lab-2", silent),
-            ("lab-4", QuorumAnswer::Worker),
-        ];
-        let row = |role: &str, state: &str| (role.to_owned(), state.to_owned());
-        assert_eq!(
-            shown(&all, &[], &answers),
-            [
-                row("manager", "no leader"),
-                row("", "no answer"),
-                row("", "stopped"),
-                row("worker", "no leader")
-            ]
+impl Summary {
+    /// Adds all that is not about hosts. Returns the observation, and the replicas.
+    async fn add_project(
+        &mut self,
+        project: &Project,
+        defined: &mut Project,
+        operator: &Operator,
+        survey: Option<&PoolSurvey>,
+    ) -> Result<(Observation, Vec<ps::ReplicaStatus>), DeployError> {
+        let pool = pool_of(project, operator, survey)?;
+        let engines = &pool.engines;
+        let (observed, of_project, of_pool, mut hosts) = tokio::join!(
+            observe::observe_reachable(engines, &project.name),
+            lock::peek(&project.name, operator, engines),
+            lock::peek(labels::LOCK_OF_POOL, operator, engines),
+            without_aliases(&pool.hosts),
         );
-    }
-
-    #[test]
-    fn silent_host_is_reported_before_its_node_is_down() {
-        let node = ObservedNode {
-            name: "lab-1".to_owned(),
-            ready: true,
-            active: true,
-            manager: true,
-            ..ObservedNode::default()
+        let (mut observed, _silent) = observed?;
+        let stopped = survey
+            .into_iter()
+            .flat_map(|survey| &survey.existing)
+            .filter(|host| !host.running);
+        for node in observed.cluster.iter_mut().flat_map(|cluster| &mut cluster.nodes) {
+            node.ready &= !stopped.clone().any(|host| host.name == node.host_name());
+        }
+        hosts.retain(|host| {
+            observed
+                .nodes()
+                .iter()
+                .any(|node| node.ready && node.host_name() == host.name)
+        });
+        let (of_project, of_pool) = (of_project?, of_pool?);
+        keepers::observe(engines, &mut observed).await;
+        let unlock = if of_project.is_some() {
+            "hoist unlock"
+        } else {
+            "hoist unlock --pool"
         };
-        let silent = [("lab-1", QuorumAnswer::Silent(String::new()))];
-        let rows = shown(&[host("lab-1", true)], &[node], &silent);
-        assert_eq!(rows, [("manager".to_owned(), "no answer".to_owned())]);
+        match of_project.or(of_pool) {
+            Some((holder, true)) => self.change = Some(holder),
+            Some((holder, false)) => self.problems.push(problems::of_interrupted(&holder, unlock)),
+            None => {}
+        }
+        self.revision = Revisions::of(&project.name, operator, engines).last(&observed).await?;
+        if let Some(revision) = &self.revision {
+            // A project that is known only by its name has no services.
+            if !project.services.is_empty() {
+                let sections = differences_to_file(project, operator, revision)?.into_iter();
+                let names = sections.flat_map(|section| match section.kind.as_str() {
+                    "" => Vec::from_iter(section.changes.into_iter().map(|change| change.attribute)),
+                    kind => vec![format!("{kind}.{}", section.name)],
+                });
+                self.differences = Some(Vec::from_iter(names.collect::<indexmap::IndexSet<String>>()));
+            }
+            if revision
+                .applied
+                .services
+                .keys()
+                .any(|name| !project.services.contains_key(name))
+            {
+                for (name, service) in revisions::load(project, revision)?.services {
+                    defined.services.entry(name).or_insert(service);
+                }
+            }
+        }
+        let rows = ps::replicas(&observed, &hosts, &MeshPorts::new());
+        self.services = services::all(defined, &observed, &rows, &hosts, self.revision.as_ref());
+        self.jobs = jobs::all(defined, &observed, engines).await;
+        self.backups = jobs::backups(project, &observed);
+        self.services
+            .retain(|service| self.jobs.iter().all(|job| job.name != service.name));
+        if !self.services.is_empty() || self.jobs.is_empty() {
+            self.problems.extend(problems::of_services(&self.services, &observed));
+        }
+        self.problems.extend(jobs::problems(project, &self.jobs, &observed));
+        Ok((observed, rows))
     }
 }

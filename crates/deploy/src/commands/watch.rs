@@ -22,10 +22,10 @@ use super::lifecycle::{self, RestartOptions};
 use super::up;
 use crate::commands::selection::Selection;
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::pool::{self, Pool};
+use crate::lock;
 use crate::operator::Operator;
-use crate::state::{audit, command_text, lock};
+use crate::pool::{self, Pool};
+use crate::state::{audit, command_text};
 use crate::step_context::StepContext;
 use crate::steps::images::remove_if_unnamed;
 use hoist_compose::model::{Hook, Project, Service, WatchAction};
@@ -167,11 +167,11 @@ impl ProjectWatch {
 
 impl WatchContext<'_> {
     fn note(&self, message: String) {
-        self.operator.events.emit(Event::Note { message, place: None });
+        self.operator.events.note(message);
     }
 
     fn warn(&self, message: String) {
-        self.operator.events.emit(Event::Warning { message, hint: None });
+        self.operator.events.warn(message);
     }
 
     /// Runs an action that locks the project, and shows its failure.

@@ -1,7 +1,6 @@
 //! Keeps changes of data apart from its backups.
 
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::step_context::StepContext;
 use crate::wait::jobs::until_idle;
 use hoist_engine::Observation;
@@ -17,7 +16,7 @@ pub(crate) async fn await_run(context: &StepContext, observed: &Observation) -> 
         return Ok(false);
     }
     let message = format!("waiting for the running backup; to end it, press Ctrl-C and run `hoist stop {BACKUP}`");
-    context.events.emit(Event::Note { message, place: None });
+    context.events.note(message);
     let waited = until_idle(context, BACKUP, |_| ()).await;
     waited.map(|()| true).map_err(|error| error.of_service(BACKUP))
 }

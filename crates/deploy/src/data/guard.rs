@@ -9,7 +9,6 @@ use futures_util::future::{BoxFuture, try_join_all};
 use tokio::time::Instant;
 
 use super::paths;
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_bootstrap::Admission;
 use hoist_engine::data_records::DataRecord;
@@ -212,14 +211,11 @@ pub(crate) async fn before_drain(
                 manager.modify_service(&service.id, pinned).await?;
                 break;
             }
-            operator.events.emit(Event::Warning {
-                message: format!(
-                    "the data of service {} in {} stays on `{host}`: other hosts have their own copy",
-                    service.name,
-                    data::shown(&path)
-                ),
-                hint: None,
-            });
+            operator.events.warn(format!(
+                "the data of service {} in {} stays on `{host}`: other hosts have their own copy",
+                service.name,
+                data::shown(&path)
+            ));
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::paths;
 use crate::operator::Operator;
 use crate::state::known_projects;
-use crate::steps::mirror::copied_files;
+use crate::steps::bind_copies::copied_files;
 use hoist_compose::Project;
 use hoist_engine::data_records::DataRecord;
 use hoist_engine::observation::{ObservedService, ObservedVolume, PathContent};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use crate::steps::mirror::copied_files::{self, CopiedFiles};
+use crate::steps::bind_copies::copied_files::{self, CopiedFiles};
 use hoist_engine::observation::PathContent;
 use hoist_engine::{Engine, EngineError, Engines, Observation};
 use hoist_plan::data::DataSource;

@@ -11,13 +11,15 @@ use hoist_plan::resources::encryption;
 use indexmap::IndexMap;
 use tracing::Instrument;
 
-use super::pool::{Pool, PoolSurvey};
-use super::settings::settings;
-use super::{engine_mix, firewall, paths, protection};
+use super::{engine_mix, paths};
 use crate::data::guard::DataAdmission;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
+use crate::pool::firewall;
+use crate::pool::protection;
+use crate::pool::settings::settings;
+use crate::pool::{Pool, PoolSurvey};
 use crate::state::signing;
 use hoist_bootstrap::{self as bootstrap, AbsentHosts, CertificateStore, Deferred, Prepared, ReadyHost, known_cluster};
 use hoist_compose::Project;
@@ -173,10 +175,7 @@ impl<'a> HostChangeContext<'a> {
             .map_err(DeployError::Cluster)?;
         if let Err(error) = known_cluster::remember_cluster(certificate_store.folder(), &cluster.id) {
             let folder = certificate_store.folder().display();
-            operator.events.emit(Event::Warning {
-                message: format!("{folder} cannot be written: {error}"),
-                hint: None,
-            });
+            operator.events.warn(format!("{folder} cannot be written: {error}"));
         }
         let labelled = |ready: &&ReadyHost| cluster.labelled.contains(&ready.host.name);
         // A host that this run changed is reported already.

@@ -6,11 +6,11 @@
 use std::time::Duration;
 
 use super::drain_host::{Purpose, activate, close, drain, plan_drain};
-use super::trust;
-use crate::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
+use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::operator::Operator;
+use crate::pool::trust;
 use futures_util::future::BoxFuture;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
 use hoist_engine::error::cause_chain;
@@ -154,7 +154,7 @@ async fn one(
         if let Some(engine) = remaining {
             // The node of a demoted manager may be removed while its engine reconnects.
             bootstrap::leave(host, engine, &operator.runtime).await?;
-            super::firewall::release(host, nodes, operator).await?;
+            crate::pool::firewall::release(host, nodes, operator).await?;
         }
         let provider = providers.of_host(host)?;
         match removal {

@@ -27,11 +27,11 @@ use tokio::time::Instant;
 
 use super::serving;
 use crate::error::HostFailureCause;
-use crate::event::{Event, HostProgress};
+use crate::event::HostProgress;
 use crate::operator::Operator;
+use crate::polling::interruptible;
+use crate::step_context::task_watch::TaskWatch;
 use crate::steps::images::from_hosts;
-use crate::wait::polling::interruptible;
-use crate::wait::task_watch::TaskWatch;
 use hoist_bootstrap::BootstrapError;
 use hoist_engine::models::ServiceSpec;
 use hoist_engine::nodes::{Availability, NodeChange};
@@ -281,20 +281,16 @@ pub(super) async fn plan_drain(
 fn announce(host: &str, found: &Draining, operator: &Operator) {
     for stay in &found.stays {
         let stops = if stay.stops { " and stops there" } else { "" };
-        operator.events.emit(Event::Warning {
-            message: format!("{} cannot leave `{host}`{stops}: {}", stay.what, stay.why),
-            hint: None,
-        });
+        operator
+            .events
+            .warn(format!("{} cannot leave `{host}`{stops}: {}", stay.what, stay.why));
     }
     for one in &found.moves {
         if let Some(paths) = &one.data {
-            operator.events.emit(Event::Warning {
-                message: format!(
+            operator.events.warn(format!(
                     "service {} loses its data at {paths} when it leaves `{host}`: anonymous volumes are deleted with the replicas",
                     one.service
-                ),
-                hint: None,
-            });
+                ));
         }
         if let Err(reason) = &one.overlap {
             warn_of_gap(host, &one.service, reason, operator);
@@ -305,10 +301,9 @@ fn announce(host: &str, found: &Draining, operator: &Operator) {
 }
 
 fn warn_of_gap(host: &str, service: &str, reason: &str, operator: &Operator) {
-    operator.events.emit(Event::Warning {
-        message: format!("service {service} stops on `{host}` before its replicas run on other hosts: {reason}"),
-        hint: None,
-    });
+    operator.events.warn(format!(
+        "service {service} stops on `{host}` before its replicas run on other hosts: {reason}"
+    ));
 }
 
 /// Copies images from this host to the other hosts. A new host lacks images that were sent from the
@@ -392,10 +387,10 @@ async fn wait_for_all_replicas(
         Ok(missing) => Ok(missing),
         Err(WaitError::Failed(error)) => Err(error),
         Err(timed_out @ WaitError::TimedOut { .. }) => {
-            operator.events.emit(Event::Warning {
-                message: format!("service {}: {timed_out}", one.service),
-                hint: Some("run `hoist ps` to see its replicas".to_owned()),
-            });
+            operator.events.warn_with(
+                format!("service {}: {timed_out}", one.service),
+                "run `hoist ps` to see its replicas",
+            );
             Ok(None)
         }
     }

@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 use super::connect::{Connected, HostChangeContext};
 use super::decommission::{ProviderRemoval, decommission, settle_managers};
 use super::drain_host;
-use super::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
-use super::{firewall, news, protection, resources, serving, trust, update_hosts};
-use crate::cloud_volumes::evacuation::{self, Evacuation, Stranded};
+use super::{news, resources, serving, update_hosts};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
+use crate::hosts::cloud_volumes::evacuation::{self, Evacuation, Stranded};
+use crate::lock::{self, Acquisition, Lock};
 use crate::operator::Operator;
-use crate::state::lock::{self, Acquisition, Lock};
+use crate::pool::firewall;
+use crate::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
+use crate::pool::{protection, trust};
 use futures_util::future::BoxFuture;
 use hoist_base::difference::Reason;
 use hoist_compose::Project;
@@ -223,7 +225,7 @@ fn report_differences(survey: &PoolSurvey, operator: &Operator, replace: bool) {
             true => note.message,
             false => format!("{} ({})", note.message, Reason::from(note.differences).in_full()),
         };
-        operator.events.emit(Event::Warning { message, hint: None });
+        operator.events.warn(message);
     }
     let replaced = survey
         .difference
@@ -253,10 +255,10 @@ async fn remove_surplus(
     }
     if !pool.failed.is_empty() {
         let names: Vec<&str> = surplus.iter().map(|host| host.name.as_str()).collect();
-        work.operator.events.emit(Event::Warning {
-            message: format!("surplus hosts stay until the others are ready: {}", names.join(", ")),
-            hint: None,
-        });
+        work.operator.events.warn(format!(
+            "surplus hosts stay until the others are ready: {}",
+            names.join(", ")
+        ));
         return Ok(());
     }
     if let Some(manager) = &pool.engines.manager {

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::engine_warnings;
-use super::pool::{Pool, PoolSurvey};
 use crate::event::Event;
 use crate::operator::Operator;
+use crate::pool::{Pool, PoolSurvey};
 use hoist_bootstrap::CertificateStore;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -48,6 +48,6 @@ pub(super) fn of_ca_key(operator: &Operator, store: &CertificateStore) {
             "the CA key of the pool is only in {}; make a backup of this folder: new hosts and operators need the key",
             store.folder().display()
         );
-        operator.events.emit(Event::Note { message, place: None });
+        operator.events.note(message);
     }
 }

@@ -1,10 +1,10 @@
 //! Does the work of one host's turn: its patch, if it has one, and its bootstrap.
 
 use super::connect::HostChangeContext;
-use super::settings::settings;
 use crate::error::{HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::operator::Operator;
+use crate::pool::settings::settings;
 use hoist_bootstrap::patch::HostAccess;
 use hoist_bootstrap::{BootstrapProgress, BootstrapSettings, OnBootstrapProgress, ReadyHost};
 use hoist_engine::Engine;

@@ -3,10 +3,9 @@
 
 use futures_util::future::join_all;
 
-use super::pool::Pool;
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
+use crate::pool::Pool;
 use hoist_bootstrap::ReadyHost;
 use hoist_bootstrap::paths::{self, End};
 use hoist_engine::SwarmState;
@@ -75,10 +74,10 @@ async fn check(
     );
     if let Some((_, reason)) = untested.first() {
         let names: Vec<&str> = untested.iter().map(|(host, _)| host.as_str()).collect();
-        operator.events.emit(Event::Warning {
-            message: format!("the paths to and from {} are not tested: {reason}", names.join(", ")),
-            hint: Some("remove the cause, and run `hoist doctor`".to_owned()),
-        });
+        operator.events.warn_with(
+            format!("the paths to and from {} are not tested: {reason}", names.join(", ")),
+            "remove the cause, and run `hoist doctor`",
+        );
     }
     Ok(())
 }

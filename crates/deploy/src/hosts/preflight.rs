@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use crate::controller_program::Program;
 use crate::error::{DeployError, LocatedError};
 use crate::operator::Operator;
-use crate::wait::polling::interruptible;
+use crate::polling::interruptible;
 use hoist_bootstrap::SshSession;
 use hoist_compose::Project;
 use hoist_engine::images::ImageProperties;

@@ -9,13 +9,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::decommission::{ProviderRemoval, decommission};
-use super::pool::{PoolSurvey, machines, survey_unchecked};
 use super::resources;
 use crate::data::remembered;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
-use crate::event::{Event, HostProgress};
+use crate::event::HostProgress;
+use crate::lock;
 use crate::operator::Operator;
-use crate::state::{audit, json_file, lock};
+use crate::pool::{PoolSurvey, machines, survey_unchecked};
+use crate::state::{audit, json_file};
 use hoist_bootstrap::known_cluster;
 use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
@@ -49,7 +50,7 @@ pub async fn remove_hosts(
         .into_iter()
         .partition(|host| project.hosts.contains_key(&host.group));
     for message in losses {
-        operator.events.emit(Event::Warning { message, hint: None });
+        operator.events.warn(message);
     }
     remember_checked(project, operator, &own);
     let total = own.len();
@@ -252,8 +253,8 @@ async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) 
             let login = HostLogin::open(host, &operator.runtime, operator.ssh_timeout).await?;
             let owned = login.report.check_owner(&survey.certificate_store, operator.adopt);
             owned.map_err(|error| error.of_pool(&host.pool))?;
-            super::trust::leave_pool(host, engine, operator).await?;
-            super::firewall::release(host, &survey.nodes, operator).await?;
+            crate::pool::trust::leave_pool(host, engine, operator).await?;
+            crate::pool::firewall::release(host, &survey.nodes, operator).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };

@@ -4,7 +4,6 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_compose::Project;
 use hoist_hosts::{HostChanges, PortUse, Providers, ResourceAction, ResourceChange};
@@ -79,8 +78,7 @@ fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
     // These reasons describe the state before the change.
     let why = Some(done.why.in_full()).filter(|why| !why.starts_with("missing") && !why.starts_with("not attached"));
     let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-    operator.events.emit(Event::Note {
-        message: format!("{} `{}` {what}{why}", done.kind, done.name),
-        place: None,
-    });
+    operator
+        .events
+        .note(format!("{} `{}` {what}{why}", done.kind, done.name));
 }

@@ -1,11 +1,11 @@
 //! Restarts the engine of one host without a change of its settings, by the rules of host updates.
 
 use super::connect::HostChangeContext;
-use super::pool::survey;
 use super::update_hosts;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::lock::{self, Lock};
 use crate::operator::Operator;
-use crate::state::lock::{self, Lock};
+use crate::pool::survey;
 use hoist_bootstrap::SshSession;
 use hoist_compose::Project;
 use hoist_plan::operations::host_updates;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::error::DeployError;
-use crate::event::{Event, HostProgress};
+use crate::event::HostProgress;
 use crate::operator::Operator;
 use crate::steps::images::from_hosts;
 use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum as PublishMode};
@@ -55,7 +55,7 @@ pub(crate) fn announce_ports(host: &str, ports: &BTreeSet<u16>, operator: &Opera
         [port] => format!("port {port} of `{host}` stops answering"),
         ports => format!("ports {} of `{host}` stop answering", ports.join(", ")),
     };
-    operator.events.emit(Event::Warning { message, hint: None });
+    operator.events.warn(message);
 }
 
 /// Reads the ports from the services, because the port list of a task is lost when the cluster
@@ -135,10 +135,10 @@ pub(crate) async fn wait(host: &str, node: &str, manager: &Engine, operator: &Op
         Ok(()) => Ok(()),
         Err(WaitError::Failed(error)) => Err(DeployError::Engine(error)),
         Err(WaitError::TimedOut { last, .. }) => {
-            operator.events.emit(Event::Warning {
-                message: format!("host `{host}` is active, but {last}"),
-                hint: Some("run `hoist ps` to see the reason".to_owned()),
-            });
+            operator.events.warn_with(
+                format!("host `{host}` is active, but {last}"),
+                "run `hoist ps` to see the reason",
+            );
             Ok(())
         }
     }

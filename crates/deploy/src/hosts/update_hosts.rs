@@ -15,15 +15,15 @@ use futures_util::future::join_all;
 use super::baseline::Baseline;
 use super::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use super::drain_host::{self, Purpose};
-use super::pool::Pool;
 use super::serving;
 use super::{engine_mix, outages, patch_host};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
-use crate::event::{Event, HostProgress};
+use crate::event::HostProgress;
 use crate::hosts::patch_host::HostPatch;
 use crate::operator::Operator;
+use crate::polling::interruptible;
+use crate::pool::Pool;
 use crate::state::signing;
-use crate::wait::polling::interruptible;
 use hoist_bootstrap::{ReadyHost, is_version};
 use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, ObservedService};
@@ -125,14 +125,14 @@ fn report_remaining_hosts(operator: &Operator, done: &[&str], left: &[&str]) {
         [] => "none".to_owned(),
         names => names.join(", "),
     };
-    operator.events.emit(Event::Warning {
-        message: format!(
+    operator.events.warn_with(
+        format!(
             "the update of the hosts stopped; updated: {}; not started: {}",
             list(done),
             list(left)
         ),
-        hint: Some("run the same command again to continue".to_owned()),
-    });
+        "run the same command again to continue",
+    );
 }
 
 /// Removes hosts whose engine no longer answers from the pool, so that later steps ignore them.

@@ -1,10 +1,10 @@
 //! The stage that changes a project.
 
 use super::{Planned, Planner, Run};
-use crate::cloud_volumes::of_project;
 use crate::data::backups;
 use crate::error::DeployError;
 use crate::hosts::paths;
+use crate::pipeline::volume_changes;
 use crate::session::Session;
 use crate::steps::execute::execute;
 use hoist_engine::Observation;
@@ -27,7 +27,7 @@ impl Run<'_> {
         self.waits = super::verify::waits(planner.intent(), &observed);
         let work = async {
             let opened = planned.port_rules.open(session).await?;
-            let attached = Box::pin(of_project::apply(session, &plan.cloud_volumes)).await?;
+            let attached = Box::pin(volume_changes::apply(session, &plan.cloud_volumes)).await?;
             let steps = execute(plan, &session.step_context()).await?;
             Ok::<_, DeployError>(
                 opened + attached + steps + planner.carry_out(session, &observed, &planned.sequence).await?,

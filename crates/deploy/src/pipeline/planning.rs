@@ -3,12 +3,12 @@
 use std::borrow::Cow;
 
 use super::{Hosts, Locking, Planned, Planner, Run};
-use crate::cloud_volumes::of_project::VolumeChanges;
 use crate::error::DeployError;
+use crate::pipeline::volume_changes::VolumeChanges;
 
 use super::port_rules::PortRules;
+use crate::lock::Acquisition;
 use crate::session::Session;
-use crate::state::lock::Acquisition;
 use crate::state::paused_for_save;
 use crate::steps::host_paths;
 use hoist_engine::Observation;

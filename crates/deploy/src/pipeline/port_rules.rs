@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use crate::error::DeployError;
-use crate::hosts::ports::{Ports, of_container, of_host_config, of_project, of_spec, usage};
 use crate::hosts::resources;
+use crate::pool::ports::{Ports, of_container, of_host_config, of_project, of_spec, usage};
 use crate::session::Session;
 use hoist_engine::{Observation, labels};
 use hoist_hosts::{PortUse, ResourceAction, ResourceChange};

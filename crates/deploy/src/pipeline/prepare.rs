@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::{Hosts, Locking, Planner, Run, builds};
 use crate::builders::{Builders, deployed};
-use crate::cloud_volumes::of_project;
-use crate::data;
 use crate::error::DeployError;
 use crate::hosts::make_ready::{self, HostOptions};
-use crate::hosts::pool::{self, Pool, PoolSurvey};
-use crate::hosts::settings::settings;
+use crate::pipeline::volume_changes;
+use crate::pool::lost_data;
+use crate::pool::settings::settings;
+use crate::pool::{self, Pool, PoolSurvey};
 use crate::session::Session;
 use crate::state::brought_images::ImagesBefore;
 use crate::state::contents::Contents;
@@ -174,7 +174,7 @@ impl Run<'_> {
         intent: Option<&Intent>,
     ) -> Result<Pool, DeployError> {
         let (project, operator, events) = (self.project, &self.operator, &self.operator.events);
-        Box::pin(of_project::check_before_hosts(project, operator, survey)).await?;
+        Box::pin(volume_changes::check_before_hosts(project, operator, survey)).await?;
         let preparing = make_ready::make_ready_from(project, operator, Some(survey), options);
         let (pool, built) = tokio::join!(events.phase("prepare hosts", preparing), self.build(builder, intent));
         let mut pool = pool.map_err(|error| match error {
@@ -226,7 +226,7 @@ impl Run<'_> {
         };
         self.repairs = steps.iter().filter(repairs).cloned().collect();
         if survey.engines.manager.is_none() && (has_cluster || survey.may_have_a_cluster()) {
-            data::warn_of_lost(project, operator, survey, Observation::default());
+            lost_data::warn_of_lost(project, operator, survey, Observation::default());
             // The running services are unknown, so the plan would create everything again.
             return Err(survey.not_ready(project));
         }

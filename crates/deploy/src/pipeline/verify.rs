@@ -12,7 +12,6 @@ use crate::step_context::StepContext;
 use crate::steps::images::private;
 use crate::wait::address_probe::ProbeOutcome;
 use crate::wait::{failure_log, routes, running};
-use hoist_engine::observation::ObservedService;
 use hoist_engine::{Observation, labels};
 use hoist_plan::Intent;
 
@@ -80,9 +79,8 @@ async fn all_serve(
     others: &BTreeSet<String>,
 ) -> Result<(), DeployError> {
     let own = services.iter().map(async |name| {
-        let is_named = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(name);
         let serves = async {
-            match observed.services.iter().find(is_named) {
+            match observed.service(name) {
                 Some(found) => {
                     running::replicas(context, name, found, observed).await?;
                     routes::until_served(context, name, found).await

@@ -33,10 +33,10 @@ impl Session {
     pub(crate) fn report_addresses(&self, outcomes: Vec<(String, ProbeOutcome)>) {
         for (service, outcome) in outcomes {
             for (reason, addresses) in &outcome.silent {
-                self.operator.events.emit(Event::Warning {
-                    message: format!("`{service}` does not answer on {}: {reason}", addresses.join(", ")),
-                    hint: Some(self.likely_cause(&service, reason)),
-                });
+                self.operator.events.warn_with(
+                    format!("`{service}` does not answer on {}: {reason}", addresses.join(", ")),
+                    self.likely_cause(&service, reason),
+                );
             }
             self.report_answering(vec![(service, outcome)]);
         }

@@ -10,7 +10,6 @@ use tokio::time::Instant;
 
 use super::Session;
 use crate::error::DeployError;
-use crate::event::Event;
 use hoist_engine::Observation;
 use hoist_plan::controller;
 use hoist_plan::ingress::NAME;
@@ -53,7 +52,7 @@ impl Session {
         };
         if is_pending(&observed) {
             let message = "waiting for certificates".to_owned();
-            self.operator.events.emit(Event::Note { message, place: None });
+            self.operator.events.note(message);
         }
         while is_pending(&observed) && Instant::now() < deadline {
             self.operator
@@ -75,10 +74,7 @@ impl Session {
                 false => format!("run `{}`", problem.command),
             };
             let message = format!("{}: {}", problem.subject, problem.cause);
-            self.operator.events.emit(Event::Warning {
-                message,
-                hint: Some(hint),
-            });
+            self.operator.events.warn_with(message, hint);
         }
     }
 

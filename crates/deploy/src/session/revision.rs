@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use super::Session;
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::state::format;
 use crate::state::revisions::{KEPT, Revisions};
 use hoist_compose::Service;
+use hoist_engine::Observation;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Observation, labels};
 use hoist_plan::operations::in_service;
 use hoist_plan::operations::revision::{self, Revision};
 
@@ -87,19 +86,16 @@ impl Session {
 
     fn warn_if_not_stored(&self, kept: Result<(), DeployError>) {
         if let Err(error) = kept {
-            self.operator.events.emit(Event::Warning {
-                message: format!(
-                    "this deployment cannot be stored as a revision: {}",
-                    cause_chain(&error)
-                ),
-                hint: None,
-            });
+            self.operator.events.warn(format!(
+                "this deployment cannot be stored as a revision: {}",
+                cause_chain(&error)
+            ));
         }
     }
 
     /// Returns a host that has gone down during this command, unless all services are Swarm services.
     fn lost_host<'a>(&self, observed: &'a Observation) -> Option<&'a str> {
-        let in_swarm = |name| (observed.services.iter()).any(|found| found.labels.get(labels::SERVICE) == Some(name));
+        let in_swarm = |name: &String| observed.service(name).is_some();
         if self.project.services.keys().all(in_swarm) {
             return None;
         }

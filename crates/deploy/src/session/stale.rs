@@ -2,8 +2,8 @@
 
 use super::Session;
 use crate::builders::deployed;
+use crate::builders::inputs;
 use crate::state::built_from;
-use crate::steps::builds::inputs;
 use hoist_compose::Service;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{ImageName, Observation, labels};

@@ -3,20 +3,17 @@
 //! A command writes one record before it changes the cluster and one at its end, so that a killed
 //! command is recorded too. [`chain`] stores and verifies the records.
 
-mod running;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 
 use self::chain::AuditChain;
-pub use self::running::Audit;
-use self::running::AuditedCommand;
 use super::digest_key;
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
+pub use crate::operator::running::Audit;
+use crate::operator::running::AuditedCommand;
 use hoist_bootstrap::Tunnel;
 use hoist_compose::Project;
 use hoist_engine::Engines;
@@ -51,7 +48,7 @@ pub async fn recorded<T>(
 }
 
 /// Does the same as [`recorded`], but only if `work` calls [`begin`] or fails.
-pub(super) async fn recorded_if_changing<T>(
+pub(crate) async fn recorded_if_changing<T>(
     project: &str,
     operator: &Operator,
     command: &str,
@@ -108,7 +105,7 @@ pub(crate) async fn begin(operator: &Operator) {
 }
 
 /// Returns the text of the running command, such as `hosts up`.
-pub(super) async fn command_text(operator: &Operator) -> Option<String> {
+pub(crate) async fn command_text(operator: &Operator) -> Option<String> {
     let running = operator.audit.0.lock().await;
     running.as_ref().map(|command| command.text.clone())
 }
@@ -170,10 +167,10 @@ impl AuditedCommand {
             Ok(Err(error)) => cause_chain(&error),
             Err(_) => format!("no answer within {} s", limit.as_secs()),
         };
-        operator.events.emit(Event::Warning {
-            message: format!("an audit record of this command cannot be written: {reason}"),
-            hint: Some("check the records with `hoist audit`".to_owned()),
-        });
+        operator.events.warn_with(
+            format!("an audit record of this command cannot be written: {reason}"),
+            "check the records with `hoist audit`",
+        );
     }
 }
 

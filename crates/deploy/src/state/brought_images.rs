@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
@@ -54,13 +53,13 @@ impl ImagesBefore {
             join_all(marked).await.into_iter().collect::<Result<(), EngineError>>()
         };
         if let Some(Err(error)) = operator.interrupt.run_until_cancelled(marking).await {
-            operator.events.emit(Event::Warning {
-                message: format!(
+            operator.events.warn_with(
+                format!(
                     "new images cannot be marked for `x-pool.prune`: {}",
                     cause_chain(&error)
                 ),
-                hint: Some("remove them with `hoist image rm` when they are no longer needed".to_owned()),
-            });
+                "remove them with `hoist image rm` when they are no longer needed",
+            );
         }
     }
 }

@@ -10,7 +10,9 @@ pub(crate) mod first_reads;
 pub(crate) mod format;
 pub(super) mod json_file;
 pub mod known_projects;
-pub mod lock;
 pub mod paused_for_save;
 pub mod revisions;
 pub(crate) mod signing;
+
+// Former paths.
+pub use crate::lock;

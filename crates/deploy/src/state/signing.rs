@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::{audit, digest_key, format};
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_bootstrap::Tunnel;
 use hoist_engine::{Engine, Engines, Signer};
@@ -49,10 +48,10 @@ pub(crate) fn verify<'a>(
     };
     let events = operator.events.clone();
     let signer = Signer::new(&key, move |object| {
-        events.emit(Event::Warning {
-            message: format!("{object} is ignored: it has no valid MAC of the pool"),
-            hint: Some(hint.to_owned()),
-        });
+        events.warn_with(
+            format!("{object} is ignored: it has no valid MAC of the pool"),
+            hint.to_owned(),
+        );
     });
     for engine in engines {
         engine.sign_with(&signer);

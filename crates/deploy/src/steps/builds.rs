@@ -1,6 +1,5 @@
 //! Builds the images of several services, base images first.
 
-pub(crate) mod inputs;
 pub(crate) mod per_platform;
 
 use std::sync::Arc;

@@ -7,7 +7,6 @@
 use std::path::Path;
 
 use crate::error::StepError;
-use crate::event::Event;
 use crate::step_context::StepContext;
 use hoist_engine::containers::mounted_volume;
 use hoist_engine::observation::MountedVolume;
@@ -64,13 +63,10 @@ struct Paths {
 /// removes them.
 pub(crate) fn report_left_volumes(context: &StepContext, planned: &ContainerPlan, left: &[MountedVolume]) {
     for volume in left {
-        context.events.emit(Event::Note {
-            message: format!(
-                "container `{}` no longer has an anonymous volume at `{}`; the data stays in volume `{}`",
-                planned.name, volume.target, volume.name
-            ),
-            place: None,
-        });
+        context.events.note(format!(
+            "container `{}` no longer has an anonymous volume at `{}`; the data stays in volume `{}`",
+            planned.name, volume.target, volume.name
+        ));
     }
 }
 

@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use super::{carried_volumes, container_files, container_request, endpoints, hooks, networks};
 use crate::error::StepError;
-use crate::event::{ContainerProgress, Event, ServiceProgress};
+use crate::event::{ContainerProgress, ServiceProgress};
 use crate::step_context::StepContext;
-use crate::wait::container_watch::POLL_INTERVAL;
+use crate::step_context::container_watch::POLL_INTERVAL;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
 use hoist_plan::{ContainerPlan, ContainerReplacement, Readiness};
@@ -277,10 +277,7 @@ pub(crate) async fn create_unstarted(
     // The engine ignores limits for which the kernel has no cgroup controller, and returns a
     // warning.
     for warning in &created.warnings {
-        context.events.emit(Event::Warning {
-            message: format!("container `{}`: {warning}", planned.name),
-            hint: None,
-        });
+        context.events.warn(format!("container `{}`: {warning}", planned.name));
     }
     for (network, settings) in networks {
         engine.connect_network(&network, &created.id, settings).await?;

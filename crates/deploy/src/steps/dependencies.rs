@@ -5,9 +5,9 @@ use tokio::time::Instant;
 use super::container_request;
 use super::containers::has_ended;
 use crate::error::StepError;
-use crate::event::{ContainerProgress, Event};
+use crate::event::ContainerProgress;
 use crate::step_context::StepContext;
-use crate::wait::container_watch::POLL_INTERVAL;
+use crate::step_context::container_watch::POLL_INTERVAL;
 use crate::wait::failure_log;
 use hoist_compose::model::{Dependency, DependencyCondition};
 use hoist_engine::observation::ObservedContainer;
@@ -53,10 +53,9 @@ pub(crate) async fn wait_for_containers(
 
 /// Reports that services start without a dependency that has `required: false`.
 pub(crate) fn warn_of_optional(context: &StepContext, service: &str, reason: &str) {
-    context.events.emit(Event::Warning {
-        message: format!("optional dependency \"{service}\" failed to start: {reason}"),
-        hint: None,
-    });
+    context
+        .events
+        .warn(format!("optional dependency \"{service}\" failed to start: {reason}"));
 }
 
 /// Returns the state in which a container meets the condition, or why it does not.

@@ -12,12 +12,12 @@ use futures_util::stream::FuturesUnordered;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use super::mirror;
 use super::remove_resource::{self, remove_when_unused};
 use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services, trial};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
 use crate::step_context::StepContext;
+use crate::steps::bind_copies;
 use hoist_plan::resources::project_files;
 use hoist_plan::{Action, ObjectKind, Plan, Step};
 
@@ -224,7 +224,7 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
             if is_new {
                 resource(ResourceKind::Path, &name, ResourceProgress::Creating);
             }
-            mirror::update(context, &source, &hosts).await?;
+            bind_copies::update(context, &source, &hosts).await?;
             resource(
                 ResourceKind::Path,
                 &name,

@@ -3,10 +3,6 @@
 //! If a `post_start` hook fails, the start of the service fails. A failing `pre_stop` hook does not
 //! prevent the stop.
 
-pub(crate) mod definitions;
-
-use std::sync::PoisonError;
-
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
 use crate::step_context::StepContext;
@@ -123,7 +119,7 @@ pub(crate) async fn pre_stop(context: &StepContext, engine: &Engine, id: &str) -
             Err(HookFailure::Ended { reason, output }) => {
                 let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
                 let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
-                let mut failed = context.failed_hooks.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut failed = context.failed_hooks.lock();
                 failed.push(format!("{service} {reason}"));
                 let name = container.name.as_deref().unwrap_or(id).trim_start_matches('/');
                 context.events.emit(Event::Warning {
@@ -139,11 +135,7 @@ pub(crate) async fn pre_stop(context: &StepContext, engine: &Engine, id: &str) -
 /// Fails if a `pre_stop` hook has failed. Commands whose purpose is the stop call this at their
 /// end.
 pub(crate) fn check_pre_stop(context: &StepContext) -> Result<(), DeployError> {
-    let hooks = context
-        .failed_hooks
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .clone();
+    let hooks = context.failed_hooks.lock().clone();
     match hooks.is_empty() {
         true => Ok(()),
         false => Err(DeployError::PreStopFailed { hooks }),

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures_util::future::try_join_all;
 
 use crate::error::{DeployError, LocatedError};
-use crate::event::Event;
 use crate::step_context::StepContext;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -49,13 +48,10 @@ pub(crate) async fn prepare(plan: &Plan, context: &StepContext) -> Result<(), De
             .iter()
             .map(|host| async { context.engine(host)?.make_folder(folder).await });
         try_join_all(creations).await?;
-        context.events.emit(Event::Note {
-            message: format!(
-                "created the empty folder `{folder}` on {} for a bind mount",
-                hosts.join(", ")
-            ),
-            place: None,
-        });
+        context.events.note(format!(
+            "created the empty folder `{folder}` on {} for a bind mount",
+            hosts.join(", ")
+        ));
     }
     Ok(())
 }

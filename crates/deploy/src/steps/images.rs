@@ -15,7 +15,7 @@ pub mod pruning;
 
 use futures_util::future::{join_all, try_join_all};
 
-use super::builds::inputs;
+use crate::builders::inputs;
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
 use crate::state::built_from;
@@ -50,7 +50,7 @@ pub(crate) async fn build(context: &StepContext, image: &ImageName, service: &st
         build.pull = false;
         let message =
             format!("image `{image}`: `pull` has no effect: the builder would try to pull its `service:` contexts");
-        context.events.emit(Event::Warning { message, hint: None });
+        context.events.warn(message);
     }
     // The labels change the id of an image. On a pool, that would replace replicas whenever another
     // project builds an image of the same name.
@@ -248,10 +248,10 @@ async fn pin(context: &StepContext, image: &ImageName, service: &str) -> Result<
             if let EngineError::Image { reason, .. } = &error
                 && let Some(hint) = hoist_engine::rate_limit::hint(reason)
             {
-                context.events.emit(Event::Warning {
-                    message: format!("`{image}` is not pinned to a digest; each host runs its own copy: {reason}"),
-                    hint: Some(hint),
-                });
+                context.events.warn_with(
+                    format!("`{image}` is not pinned to a digest; each host runs its own copy: {reason}"),
+                    hint,
+                );
             }
             Ok(())
         }
@@ -305,10 +305,7 @@ pub(crate) fn missing(image: &ImageName, service: &str, error: &EngineError) -> 
 }
 
 fn remember(context: &StepContext, image: &ImageName, reference: ImageName) {
-    let mut references = context
-        .references
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    let mut references = context.references.lock();
     references.insert(image.clone(), reference);
 }
 

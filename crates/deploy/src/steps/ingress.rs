@@ -189,7 +189,7 @@ fn note_kept(context: &StepContext, listener: &ServicePlan, what: &str) {
         "`{}` keeps {what}, because a replacement closes its port for a moment (`hoist up --pull --force-recreate` replaces it)",
         listener.service
     );
-    context.events.emit(Event::Note { message, place: None });
+    context.events.note(message);
 }
 
 /// Creates a config. Its name is predictable, so an existing one must have the same content.

@@ -1,6 +1,7 @@
 //! Carries out the steps of a plan, one module per kind of change.
 
 pub(crate) mod batches;
+pub mod bind_copies;
 pub(crate) mod builds;
 pub(crate) mod carried_volumes;
 pub(crate) mod container_files;
@@ -13,8 +14,6 @@ pub(crate) mod hooks;
 pub(crate) mod host_paths;
 pub mod images;
 pub(crate) mod ingress;
-pub mod mirror;
-pub(crate) mod named_locks;
 pub(crate) mod networks;
 pub(crate) mod object_ids;
 mod pre_start;
@@ -27,3 +26,6 @@ pub(crate) mod scale_running;
 pub(crate) mod services;
 pub(crate) mod stop_timeout;
 mod trial;
+
+// Former paths.
+pub use self::bind_copies as mirror;

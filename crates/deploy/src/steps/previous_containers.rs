@@ -13,7 +13,7 @@ use futures_util::FutureExt;
 use super::batches;
 use super::containers::{self, ExistingContainer, StartedContainer};
 use crate::error::{RestoredReplicas, StepError};
-use crate::event::{Event, ServiceProgress};
+use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{Health, ObservedContainer, SetAside};
@@ -266,12 +266,9 @@ fn pace(context: &StepContext, kept: &[&ObservedContainer]) -> UpdatePace {
         return UpdatePace::default();
     };
     serde_json::from_str(text).unwrap_or_else(|error| {
-        context.events.emit(Event::Warning {
-            message: format!(
-                "cannot read `rollback_config` of the previous version, rolling back one replica at a time: {error}"
-            ),
-            hint: None,
-        });
+        context.events.warn(format!(
+            "cannot read `rollback_config` of the previous version, rolling back one replica at a time: {error}"
+        ));
         UpdatePace::default()
     })
 }

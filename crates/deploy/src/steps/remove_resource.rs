@@ -149,10 +149,10 @@ async fn remove(
             report_progress(ResourceProgress::Kept {
                 reason: "its engine does not release it".to_owned(),
             });
-            context.events.emit(Event::Warning {
-                message: format!("{} does not remove `{name}`, although nothing uses it", engine.name),
-                hint: Some("restart this Docker Engine, and run the command again".to_owned()),
-            });
+            context.events.warn_with(
+                format!("{} does not remove `{name}`, although nothing uses it", engine.name),
+                "restart this Docker Engine, and run the command again",
+            );
         }
     }
     Ok(())

@@ -236,10 +236,7 @@ pub(crate) fn wait_for<'a>(
 /// Returns the specification with the exact image that an earlier step provided.
 pub(super) fn with_image(context: &StepContext, planned: &ServicePlan) -> models::ServiceSpec {
     let mut spec = planned.spec.clone();
-    let references = context
-        .references
-        .lock()
-        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    let references = context.references.lock();
     // The id of an earlier version may have got an alias.
     let exact = planned
         .exact_image

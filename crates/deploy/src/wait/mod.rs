@@ -3,14 +3,14 @@
 pub mod address_probe;
 mod blocked;
 pub(crate) mod condition;
-pub(crate) mod container_watch;
 pub(crate) mod converge;
 pub(crate) mod failure_log;
 pub(crate) mod failure_reason;
 pub(crate) mod jobs;
-pub mod polling;
 pub mod published;
 pub(crate) mod routes;
 pub(crate) mod running;
 pub(crate) mod swarm_update;
-pub(crate) mod task_watch;
+
+// Former paths.
+pub use crate::polling;

@@ -1,9 +1,9 @@
 //! Waits until routes answer, by asking from inside the pool: a router runs
 //! `provision/ingress/ask.sh`.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::failure_log;
@@ -96,8 +96,8 @@ impl<'a> RouteWatch<'a> {
         }
     }
 
-    fn seen(&self) -> std::sync::MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    fn seen(&self) -> parking_lot::MutexGuard<'_, Seen> {
+        self.seen.lock()
     }
 
     /// Returns whether a running replica has failed a check before it passed.

@@ -111,6 +111,14 @@ impl<'a> Target<'a> {
 }
 
 impl Observation {
+    /// Returns the Swarm service with this name in the Compose file.
+    #[doc(hidden)]
+    pub fn service(&self, name: &str) -> Option<&ObservedService> {
+        self.services
+            .iter()
+            .find(|found| found.labels.get(labels::SERVICE).is_some_and(|own| own == name))
+    }
+
     /// Returns what the project runs on.
     pub fn target(&self) -> Target<'_> {
         match &self.cluster {

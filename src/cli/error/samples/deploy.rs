@@ -8,7 +8,7 @@ use hoist_deploy::DeployError;
 use hoist_deploy::error::BackupError;
 use hoist_deploy::error::UnattendedError;
 use hoist_deploy::error::{HostFailure, HostFailureCause, LeaderLoss, LocatedError, StepError, StepFailure};
-use hoist_deploy::state::lock::holder::Holder;
+use hoist_deploy::holder::Holder;
 use hoist_plan::PlanError;
 use hoist_plan::operations::in_service::Decision;
 use hoist_plan::operations::in_service::UpgradeState;

@@ -14,10 +14,10 @@ use hoist_bootstrap::pki::{self, TrustError};
 use hoist_bootstrap::prober::Prober;
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;
-use hoist_deploy::data;
 use hoist_deploy::error::DeployError;
-use hoist_deploy::hosts::{pool, trust};
 use hoist_deploy::operator::Operator;
+use hoist_deploy::pool::lost_data;
+use hoist_deploy::pool::{self, trust};
 use hoist_deploy::state::paused_for_save;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels, observe_reachable};
@@ -42,7 +42,7 @@ pub(super) async fn examine(
     };
     let survey = pool::survey_unchecked(project, operator).await?;
     if survey.existing.is_empty() {
-        data::warn_of_lost(project, operator, &survey, Observation::default());
+        lost_data::warn_of_lost(project, operator, &survey, Observation::default());
         return Err(DeployError::NoHosts { pool: pool.clone() });
     }
     let refusal = match survey.check_access(operator).map_err(|_| survey.access.clone()) {
@@ -105,7 +105,7 @@ async fn lost_data(project: &Project, operator: &Operator, survey: &pool::PoolSu
         Some(_) => within(observe_reachable(&survey.engines, &project.name)).await?,
         None => Default::default(),
     };
-    Ok(data::lost(project, operator, survey, observed))
+    Ok(lost_data::lost(project, operator, survey, observed))
 }
 
 async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Result<T, String> {

@@ -18,9 +18,9 @@ use crate::commands::drill::verdict::{Measurements, Sample, Verdict};
 use hoist_compose::Project;
 use hoist_deploy::commands::{rebalance, up};
 use hoist_deploy::error::DeployError;
-use hoist_deploy::event::{Event, Events};
-use hoist_deploy::hosts::pool::{self, Pool};
+use hoist_deploy::event::Events;
 use hoist_deploy::operator::Operator;
+use hoist_deploy::pool::{self, Pool};
 use hoist_engine::error::cause_chain;
 use hoist_hosts::Host;
 use hoist_plan::UpOptions;
@@ -62,7 +62,7 @@ pub fn run_faults<'a>(
             let reason = "no replica runs in the twin, or one of its hosts does not answer".to_owned();
             return Err(DeployError::Drill { reason });
         }
-        let note = |message| operator.events.emit(Event::Note { message, place: None });
+        let note = |message| operator.events.note(message);
         for name in project.services.keys().filter(|name| baseline.of(name).is_empty()) {
             note(format!("service `{name}` has no running replica, and gets no verdict"));
         }
@@ -106,10 +106,10 @@ pub fn run_faults<'a>(
             was_overloaded |= is_overloaded();
         }
         if was_overloaded {
-            operator.events.emit(Event::Warning {
-                message: "this machine was overloaded during the drill, so the verdicts may be too bad".to_owned(),
-                hint: Some("stop other work, or use fewer hosts with `--max-hosts`".to_owned()),
-            });
+            operator.events.warn_with(
+                "this machine was overloaded during the drill, so the verdicts may be too bad",
+                "stop other work, or use fewer hosts with `--max-hosts`",
+            );
         }
         let Trial { load, mut measured, .. } = trial;
         for (service, samples) in load.end() {
@@ -221,17 +221,16 @@ impl Trial<'_> {
         for service in &missing {
             self.measured.entry(service.clone()).or_default().needed_up = true;
         }
-        self.operator.events.emit(Event::Note {
-            message: "the twin has not recovered by itself, so `up` runs".to_owned(),
-            place: None,
-        });
+        self.operator
+            .events
+            .note("the twin has not recovered by itself, so `up` runs");
         match up::up(Arc::clone(self.project), &self.quiet(), &UpOptions::default()).await {
             Ok(()) => {}
             Err(error @ DeployError::Interrupted { .. }) => return Err(error),
-            Err(error) => self.operator.events.emit(Event::Warning {
-                message: format!("`up` of the twin failed: {}", cause_chain(&error)),
-                hint: Some("run the drill with `--keep` to inspect the twin".to_owned()),
-            }),
+            Err(error) => self.operator.events.warn_with(
+                format!("`up` of the twin failed: {}", cause_chain(&error)),
+                "run the drill with `--keep` to inspect the twin",
+            ),
         }
         let Err(missing) = self.wait_until_whole().await else {
             return Ok(FaultRecovery::WithUp);

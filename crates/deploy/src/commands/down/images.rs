@@ -107,10 +107,9 @@ pub(super) async fn remove(
         for (host, outcome) in engines.hosts.keys().zip(join_all(on_hosts).await) {
             match outcome {
                 Ok(true) => removed = true,
-                Ok(false) => operator.events.emit(Event::Note {
-                    message: format!("image `{name}` is kept on {host}: it is still in use"),
-                    place: None,
-                }),
+                Ok(false) => operator
+                    .events
+                    .note(format!("image `{name}` is kept on {host}: it is still in use")),
                 Err(error) if error.is_not_found() => {}
                 Err(error) => failures.push(error),
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::targets::Targets;
 use crate::error::StepError;
-use crate::event::{ContainerProgress, Event, ServiceProgress};
+use crate::event::{ContainerProgress, ServiceProgress};
 use crate::steps::{services, stop_timeout};
 use crate::wait::condition::at_most;
 use crate::wait::swarm_update;
@@ -215,13 +215,13 @@ fn ending_replicas<'a>(targets: &'a Targets, service: &'a str) -> Vec<&'a Observ
         .flat_map(|found| &found.volumes)
         .find(|volume| volume.is_anonymous())
     {
-        targets.context.events.emit(Event::Warning {
-            message: format!(
+        targets.context.events.warn_with(
+            format!(
                 "service `{service}` loses its data at `{}`, which is in an anonymous volume",
                 volume.target
             ),
-            hint: Some("use a named volume to keep data".to_owned()),
-        });
+            "use a named volume to keep data",
+        );
     }
     running
 }

@@ -1,22 +1,23 @@
 //! Lists the targets of a lifecycle command, changes them in order, and collects the failures.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::commands::history;
 use crate::commands::selection::{Replica, Selection};
 use crate::error::{DeployError, StepError, StepFailure};
-use crate::event::{ContainerProgress, Event, ServiceProgress};
-use crate::hosts::pool::Pool;
+use crate::event::{ContainerProgress, ServiceProgress};
+use crate::lock::{self, Acquisition};
 use crate::operator::Operator;
+use crate::pool::Pool;
 use crate::session::Session;
 use crate::state::contents::Contents;
-use crate::state::lock::{self, Acquisition};
 use crate::state::{command_text, digest_key};
 use crate::step_context::StepContext;
 use crate::steps::hooks;
@@ -205,7 +206,7 @@ impl Targets {
                 && (existing.is_empty() || self.selection.services.contains(name))
         };
         // A host that does not answer may have the containers.
-        if !self.failed.lock().unwrap_or_else(PoisonError::into_inner).is_empty() {
+        if !self.failed.lock().is_empty() {
             return Ok(());
         }
         match services.iter().find(is_missing) {
@@ -239,10 +240,7 @@ impl Targets {
                 if self.selection.services.contains(service) {
                     return Err(error);
                 }
-                self.context.events.emit(Event::Warning {
-                    message: format!("{error}; it stays as it is"),
-                    hint: None,
-                });
+                self.context.events.warn(format!("{error}; it stays as it is"));
             }
         }
         Ok(())
@@ -371,14 +369,14 @@ impl Targets {
     /// Keeps a failure for [`Self::finish`].
     pub fn record(&self, subject: String, outcome: Result<(), StepError>) {
         if let Err(error) = outcome {
-            let mut failed = self.failed.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut failed = self.failed.lock();
             failed.push(StepFailure { subject, error });
         }
     }
 
     /// Ends the command with all failures, including hosts that did not answer.
     pub fn finish(&self, skipped: Vec<String>) -> Result<(), DeployError> {
-        let all = std::mem::take(&mut *self.failed.lock().unwrap_or_else(PoisonError::into_inner));
+        let all = std::mem::take(&mut *self.failed.lock());
         let is_interrupted = |failure: &StepFailure| matches!(failure.error, StepError::Interrupted);
         let (interrupted, failed): (Vec<_>, Vec<_>) = all.into_iter().partition(is_interrupted);
         if !failed.is_empty() {

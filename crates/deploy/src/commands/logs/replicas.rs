@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use crate::commands::selection::Selection;
-use crate::hosts::pool::{self, Pool};
 use crate::operator::Operator;
+use crate::pool::{self, Pool};
 use crate::steps::containers::final_name;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedContainer;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::cloud_volumes::of_project::VolumeChanges;
 use crate::error::DeployError;
 use crate::pipeline::Planned;
+use crate::pipeline::volume_changes::VolumeChanges;
 use crate::session::Session;
 use hoist_compose::Project;
 use hoist_compose::model::cinder;

@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::RunningMove;
 use crate::data::paths;
 use crate::error::DeployError;
-use crate::event::{Event, ResourceProgress};
-use crate::steps::mirror::copied_files;
-use crate::wait::polling::interruptible;
+use crate::event::ResourceProgress;
+use crate::polling::interruptible;
+use crate::steps::bind_copies::copied_files;
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Engine, labels, models, volume_copy};
 use hoist_plan::data;
@@ -81,13 +81,10 @@ impl RunningMove<'_> {
             }));
         }
         self.report_progress(moving_volume, ResourceProgress::Created);
-        self.session.operator.events.emit(Event::Note {
-            message: format!(
-                "the copy of volume `{}` on {} matches the data on {}: {} files and folders, {} bytes, compared by SHA-256",
-                moving_volume.name, target.name, source.name, sent.entries, sent.bytes
-            ),
-            place: None,
-        });
+        self.session.operator.events.note(format!(
+            "the copy of volume `{}` on {} matches the data on {}: {} files and folders, {} bytes, compared by SHA-256",
+            moving_volume.name, target.name, source.name, sent.entries, sent.bytes
+        ));
         Ok(())
     }
 }

@@ -17,8 +17,7 @@ impl RunningMove<'_> {
         let observed = self.session.observe().await?;
         self.provide_images(&observed, host).await?;
         for name in &self.planned.services {
-            let own = |service: &&ObservedService| service.labels.get(labels::SERVICE) == Some(name);
-            let started = match observed.services.iter().find(own) {
+            let started = match observed.service(name) {
                 Some(service) if has_ended(service, &observed) => Ok(()),
                 Some(service) => self.start_service(name, service, host).await,
                 None => self.start_containers(name, &observed, host).await,
@@ -84,9 +83,8 @@ impl RunningMove<'_> {
         };
         let onto = self.context.engine(host)?;
         for name in &self.planned.services {
-            let own = |service: &&ObservedService| service.labels.get(labels::SERVICE) == Some(name);
             let project = &self.session.project;
-            let image = match observed.services.iter().find(own).map(images::image_of) {
+            let image = match observed.service(name).map(images::image_of) {
                 Some(Some(image)) if image.is_id() => image,
                 Some(Some(alias)) if images::is_in_no_registry(&alias) => {
                     from_hosts::copy_among_hosts(&self.context.engines, &alias, &[host.to_owned()]).await?;

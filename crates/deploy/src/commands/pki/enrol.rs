@@ -2,9 +2,9 @@
 
 use super::{known, log_in, refused};
 use crate::error::DeployError;
-use crate::hosts::trust::of_pool;
+use crate::lock;
 use crate::operator::Operator;
-use crate::state::lock;
+use crate::pool::trust::of_pool;
 use hoist_bootstrap::pki::{CertificateStore, Enrolment, TrustError};
 use hoist_compose::Project;
 use hoist_compose::model::DockerApi;

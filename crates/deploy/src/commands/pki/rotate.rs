@@ -9,12 +9,11 @@ use std::time::Instant;
 use super::{known, log_in, refused};
 use crate::commands::manage_hosts::{ended, finished, named};
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::hosts::make_ready::{HostOptions, change_hosts};
-use crate::hosts::pool::PoolSurvey;
-use crate::hosts::trust::{HostSessions, of_pool};
+use crate::lock::{self, Lock};
 use crate::operator::Operator;
-use crate::state::lock::{self, Lock};
+use crate::pool::PoolSurvey;
+use crate::pool::trust::{HostSessions, of_pool};
 use futures_util::future::BoxFuture;
 use hoist_bootstrap::pki::{Enrolment, NodeTrust, Trust, TrustError, TrustRecord};
 use hoist_compose::Project;
@@ -74,12 +73,10 @@ pub fn rotate<'a>(
                     false => 0,
                 };
                 if let Rotation::Revoke(_) = rotation {
-                    operator.events.emit(Event::Warning {
-                        message: "SSH still gives a revoked operator root on the hosts".to_owned(),
-                        hint: Some(
-                            "remove the operator's SSH key: docs/manual/operators.md lists all steps".to_owned(),
-                        ),
-                    });
+                    operator.events.warn_with(
+                        "SSH still gives a revoked operator root on the hosts",
+                        "remove the operator's SSH key: docs/manual/operators.md lists all steps",
+                    );
                 }
                 finished(command, project, operator, changes, started);
                 Ok(())

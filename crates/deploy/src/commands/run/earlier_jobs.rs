@@ -7,7 +7,6 @@ use futures_util::future::LocalBoxFuture;
 use crate::commands::jobs::ScheduledJob;
 use crate::commands::one_off;
 use crate::error::{DeployError, LocatedError, UnattendedError};
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_compose::{Project, Service};
 use hoist_engine::jobs::exit_text;
@@ -74,10 +73,7 @@ impl<'a> EarlierJobs<'a> {
                 if required.iter().any(|other| other.name == job.name) {
                     return Err(error.into());
                 }
-                operator.events.emit(Event::Warning {
-                    message: format!("optional {error}"),
-                    hint: None,
-                });
+                operator.events.warn(format!("optional {error}"));
                 failed.push(&job.name);
             }
             Ok(())

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::{ANSWER_LIMIT, INTERVAL};
 use crate::error::HostFailureCause;
-use crate::hosts::pool::Pool;
 use crate::operator::Operator;
+use crate::pool::Pool;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, Progress, labels};

@@ -7,7 +7,6 @@ use futures_util::future::join_all;
 
 use crate::builders::{self, Builders, PlatformBuild};
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
 use crate::steps::builds;
 use hoist_compose::{Project, Service};
@@ -43,10 +42,9 @@ pub(crate) async fn build(
                 names: BTreeMap::new(),
             });
             batch.names.insert(&service.name, &part.name);
-            operator.events.emit(Event::Note {
-                message: format!("building `{image}` for {} on {}", part.platform, engine.name),
-                place: None,
-            });
+            operator
+                .events
+                .note(format!("building `{image}` for {} on {}", part.platform, engine.name));
         }
         if !built.contains(&image) {
             built.push(image);

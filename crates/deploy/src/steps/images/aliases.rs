@@ -12,7 +12,7 @@ use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedBuild, ObservedNode};
 use hoist_engine::transfer::has_same_store;
-use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, labels};
+use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation};
 use hoist_plan::placement;
 use hoist_plan::resources::{images, own_names};
 
@@ -89,7 +89,7 @@ pub(crate) async fn observe(
             continue;
         };
         let alias = own_names::of_builds(&project.name, &image, &[&id]);
-        let running = (observed.services.iter()).find(|own| own.labels.get(labels::SERVICE) == Some(&service.name));
+        let running = observed.service(&service.name);
         let is_needed = match running.zip(running.and_then(images::image_of)) {
             Some((running, runs)) if runs.is_id() && runs.as_str() == id => {
                 // A host with the other store has joined the pool.

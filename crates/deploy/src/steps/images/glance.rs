@@ -163,13 +163,10 @@ impl Loader<'_> {
             Download::Loaded(output) => Ok(Some(output)),
             Download::Mismatch => Err(self.mismatch(name)),
             Download::Unreachable(reason) => {
-                self.context.events.emit(Event::Note {
-                    message: format!(
-                        "{name} gets `{}` through this machine, because it cannot download it: {reason}",
-                        self.written
-                    ),
-                    place: None,
-                });
+                self.context.events.note(format!(
+                    "{name} gets `{}` through this machine, because it cannot download it: {reason}",
+                    self.written
+                ));
                 Ok(None)
             }
         }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::error::StepError;
-use crate::event::Event;
 use crate::step_context::StepContext;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
@@ -27,13 +26,13 @@ pub(crate) async fn settle(context: &StepContext) -> Result<(), StepError> {
     };
     let failures = context.unless_interrupted(join_all(nodes.iter().map(on_host))).await?;
     for error in failures.into_iter().flatten() {
-        context.events.emit(Event::Warning {
-            message: format!(
+        context.events.warn_with(
+            format!(
                 "copied images are not safe from `docker system prune`: {}",
                 cause_chain(&error)
             ),
-            hint: Some("the next `hoist up` tries again".to_owned()),
-        });
+            "the next `hoist up` tries again",
+        );
     }
     Ok(())
 }

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 
-use crate::event::Event;
 use crate::step_context::StepContext;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Credentials, Engine, ImageName, Observation, labels};
@@ -53,13 +52,13 @@ async fn pull_if_missing(context: &StepContext, image: &ImageName, engine: &Engi
     if !matches!(engine.image(image.as_str()).await, Ok(Some(_)))
         && let Err(error) = super::pull(context, image, None, engine).await
     {
-        context.events.emit(Event::Warning {
-            message: format!(
+        context.events.warn_with(
+            format!(
                 "replicas cannot move to host `{}` once the login of the registry has expired: {}",
                 engine.name,
                 cause_chain(&error)
             ),
-            hint: Some("remove the cause, and run `hoist pull`".to_owned()),
-        });
+            "remove the cause, and run `hoist pull`",
+        );
     }
 }

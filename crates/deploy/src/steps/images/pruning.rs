@@ -7,7 +7,6 @@ use futures_util::future::{join_all, try_join_all};
 use jiff::Timestamp;
 
 use crate::error::DeployError;
-use crate::event::Event;
 use crate::operator::Operator;
 use crate::state::revisions::Revisions;
 use crate::steps::previous_version;
@@ -151,19 +150,18 @@ pub(crate) async fn after_deployment(project: &Project, operator: &Operator, eng
     let reasons = match Box::pin(prune(project, operator, engines, rule, false)).await {
         Ok(pruned) => {
             for (host, image) in &pruned.removed {
-                operator.events.emit(Event::Note {
-                    message: format!("removed old image {} from {host}", images::short_id(&image.id)),
-                    place: None,
-                });
+                operator
+                    .events
+                    .note(format!("removed old image {} from {host}", images::short_id(&image.id)));
             }
             pruned.failures.iter().map(|error| cause_chain(error)).collect()
         }
         Err(error) => vec![cause_chain(&error)],
     };
     for reason in reasons {
-        operator.events.emit(Event::Warning {
-            message: format!("old images are not removed: {reason}"),
-            hint: Some("the next deployment or `hoist image prune` removes them".to_owned()),
-        });
+        operator.events.warn_with(
+            format!("old images are not removed: {reason}"),
+            "the next deployment or `hoist image prune` removes them",
+        );
     }
 }

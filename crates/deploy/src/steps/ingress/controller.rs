@@ -6,7 +6,6 @@ use super::automatic::failed;
 use super::{bring_up_service, claimed};
 use crate::controller_program::Program;
 use crate::error::StepError;
-use crate::event::Event;
 use crate::state::format;
 use crate::step_context::StepContext;
 use crate::steps::images::{keepers, of_system};
@@ -94,10 +93,10 @@ pub(super) async fn bring_up(
     match start(context, planned, found, nodes).await {
         Err(error) if !is_needed && !matches!(error, StepError::Interrupted) => {
             let message = format!("the controller of other projects does not start: {error}");
-            context.events.emit(Event::Warning {
+            context.events.warn_with(
                 message,
-                hint: Some("run `hoist up` in a project with `tls: auto`, a schedule or alerts".to_owned()),
-            });
+                "run `hoist up` in a project with `tls: auto`, a schedule or alerts",
+            );
             Ok(())
         }
         outcome => outcome,

@@ -1,7 +1,6 @@
 //! Does without the listener for redirects if something else has port 80.
 
 use crate::error::StepError;
-use crate::event::Event;
 use crate::step_context::StepContext;
 use crate::steps::services;
 use hoist_engine::Engine;
@@ -35,7 +34,7 @@ pub(super) async fn give_up(context: &StepContext, system: &mut System, error: &
         "`http://` does not redirect to HTTPS, until routes change again and port 80 is free: {}",
         error.reason()
     );
-    context.events.emit(Event::Note { message, place: None });
+    context.events.note(message);
     mark_as_taken(manager, system).await
 }
 

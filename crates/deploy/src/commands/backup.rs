@@ -1,0 +1,178 @@
+//! Reads the repository of `x-backup`. restic runs in containers on the hosts, with the secrets of the
+//! file, so a new pool can restore what a lost one has saved. Data reaches this machine only by `backup cp`.
+
+mod copying;
+mod isolated;
+mod replacing;
+mod restoring;
+mod scratch;
+mod snapshots;
+mod swap;
+mod verifying;
+
+use std::sync::Arc;
+
+use serde_json::Value;
+
+pub use self::restoring::write;
+use self::scratch::Scratch;
+pub use self::snapshots::{Snapshot, SnapshotChoice, newest};
+pub use self::verifying::verify;
+#[doc(hidden)]
+pub use self::{
+    copying::{SnapshotPart, copy_out},
+    replacing::{RestorePlan, replace},
+    swap::RestoredCopy,
+};
+use crate::error::{DeployError, UnattendedError};
+use crate::lock::Lock;
+use crate::operator::Operator;
+use crate::pipeline::{Command, Locking, Planned, Planner};
+use crate::pool::{self, Pool, PoolSurvey};
+use crate::session::Session;
+use crate::state::contents::Contents;
+use hoist_compose::Project;
+use hoist_engine::backups::NO_REPOSITORY;
+use hoist_engine::jobs::{self, BACKUP, JobState};
+use hoist_engine::observation::{Observation, ObservedNode};
+use hoist_plan::Plan;
+use hoist_plan::data::{self, DataSource};
+
+/// Returns the error of a project without backups.
+pub fn not_set_up(project: &Project) -> DeployError {
+    UnattendedError::NotSetUp {
+        project: project.name.clone(),
+        key: "x-backup",
+    }
+    .into()
+}
+
+/// Fails unless the file has `x-backup` and hosts.
+pub fn check_file(project: &Project) -> Result<(), DeployError> {
+    project
+        .backup
+        .as_ref()
+        .and(project.services.get(BACKUP))
+        .map(drop)
+        .ok_or_else(|| not_set_up(project))
+}
+
+/// Returns the volume or path that an operator means.
+#[doc(hidden)]
+pub fn named_source(project: &Project, word: &str) -> Result<DataSource, DeployError> {
+    check_file(project)?;
+    let all = &data::of_project(project) | &hoist_plan::backups::sources(project);
+    let found = all.iter().find(|source| source.is_called(word)).cloned();
+    let (volume, known) = (word.to_owned(), all.into_iter().map(|source| source.key).collect());
+    Ok(found.ok_or(UnattendedError::NotLocal { volume, known })?)
+}
+
+/// Returns the pool without the hosts that are down.
+pub fn usable_hosts(project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
+    let mut pool = survey.to_pool(project)?;
+    let may_answer = |node: &ObservedNode| node.ready || node.unknown;
+    (pool.engines.hosts).retain(|host, _| ObservedNode::of_host(&pool.nodes, host).is_some_and(may_answer));
+    Ok(pool)
+}
+
+/// Changes nothing of the project, and gives a session.
+struct Access(Locking);
+
+impl Planner for Access {
+    type Sequence = ();
+
+    fn locking(&self) -> Locking {
+        self.0
+    }
+
+    fn sends_images(&self) -> bool {
+        true
+    }
+
+    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
+        usable_hosts(project, survey)
+    }
+
+    async fn plan(&self, _: &Session, _: &Observation) -> Result<Planned<()>, DeployError> {
+        Ok(Planned::new(Plan::default(), ()))
+    }
+
+    fn reports_addresses(&self) -> bool {
+        false
+    }
+}
+
+/// Lists the snapshots of the project, the oldest first. Takes no lock, and leaves no record.
+///
+/// # Errors
+///
+/// No host can open the repository. Before the first backup, a missing one is only a warning.
+pub async fn list(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
+    let session = reading_session(project, operator).await?;
+    match Box::pin(list_on_spare_host(&session)).await {
+        Err(DeployError::Unattended(error @ UnattendedError::NoRepository { is_expected: false, .. })) => {
+            operator.events.warn_with(error.to_string(), error.hint());
+            Ok(Vec::new())
+        }
+        listed => listed,
+    }
+}
+
+/// Lists the snapshots as a part of another command, which needs the repository.
+pub async fn list_in(command: Command<'_>, lock: &Lock) -> Result<Vec<Snapshot>, DeployError> {
+    list_on_spare_host(&command.change_with(&Access(Locking::Never), lock).await?.session).await
+}
+
+async fn reading_session(project: &Arc<Project>, operator: &Operator) -> Result<Session, DeployError> {
+    check_file(project)?;
+    let (survey, builder) = tokio::join!(pool::survey(project, operator), operator.builder());
+    Session::new(
+        project,
+        operator,
+        usable_hosts(project, &survey?)?,
+        builder,
+        Contents::read(project)?,
+    )
+}
+
+async fn on_spare_host(session: &Session) -> Result<(Scratch<'_>, Observation), DeployError> {
+    let observed = session.observe().await?;
+    let scratch = Scratch::on(session, &verifying::spare_host(&session.project, &observed)?)?;
+    Ok((scratch.without_lock(), observed))
+}
+
+async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployError> {
+    let (scratch, observed) = on_spare_host(session).await?;
+    snapshots(&scratch, &observed).await
+}
+
+async fn snapshots(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {
+    let project = &scratch.context.project;
+    let (action, tag) = ("list the backups", jobs::tag("project", &project.name));
+    let ended = scratch.run_script(&["hoist-list", &tag], Vec::new()).await?;
+    if let (NO_REPOSITORY, Some(backup)) = (ended.code, &project.backup) {
+        let state = JobState::of_backups(&observed.unattended.states, &project.name);
+        let (repository, is_expected) = (
+            backup.repository.clone(),
+            state.is_some_and(JobState::expects_repository),
+        );
+        return Err(UnattendedError::NoRepository {
+            repository,
+            is_expected,
+        }
+        .into());
+    }
+    let listed = ended.output(action)?;
+    let unreadable = |error: serde_json::Error| UnattendedError::Restic {
+        action: action.to_owned(),
+        output: error.to_string(),
+    };
+    let listed: Vec<Value> = serde_json::from_slice(&listed).map_err(unreadable)?;
+    let mut all = Vec::from_iter(
+        listed
+            .iter()
+            .filter_map(|one| Snapshot::read(one, observed.cluster.as_ref()?)),
+    );
+    all.sort_by_key(|one| one.time);
+    Ok(all)
+}

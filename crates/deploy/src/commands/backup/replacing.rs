@@ -1,0 +1,265 @@
+//! Runs `backup restore --replace`:
+//!
+//! 1. Restore next to the live data, while the services run.
+//! 2. Stop the services, [swap](super::swap), and start them.
+//! 3. Move the replaced data to the repository.
+//!
+//! The hosts know how far each swap is, so the same command completes an interrupted one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+
+use super::isolated::Places;
+use super::scratch::between_cleanups;
+use super::swap::{RestoredCopy, Swap, SwapState};
+use super::{SnapshotChoice, list_on_spare_host, named_source, usable_hosts};
+use crate::commands::lifecycle::Targets;
+use crate::data::{self, paths};
+use crate::error::{DeployError, UnattendedError};
+use crate::operator::Operator;
+use crate::pipeline::{self, Command, Planned, Planner};
+use crate::pool::{Pool, PoolSurvey};
+use crate::session::Session;
+use crate::step_context::engine_of;
+use hoist_compose::Project;
+use hoist_engine::{Observation, labels};
+use hoist_plan::Plan;
+use hoist_plan::backups::replacement::{self, Affected};
+use hoist_plan::data::DataSource;
+
+/// What a restore does.
+#[derive(Debug, Default)]
+pub struct RestorePlan {
+    pub copies: Vec<RestoredCopy>,
+    pub services: Affected,
+}
+
+/// Replaces the data of some volumes or paths, and waits for their services. A dry run only plans it.
+///
+/// # Errors
+///
+/// Before the swap, a failure leaves the data and the services as they are.
+pub async fn replace(
+    project: &Arc<Project>,
+    operator: &Operator,
+    volumes: &[String],
+    choice: &SnapshotChoice,
+    is_dry_run: bool,
+) -> Result<RestorePlan, DeployError> {
+    let sources = volumes
+        .iter()
+        .map(|word| named_source(project, word))
+        .collect::<Result<_, _>>()?;
+    let planner = Replacing { sources, choice };
+    if is_dry_run {
+        return Ok(pipeline::dry_run(project, operator, &planner, &mut Plan::default())
+            .await?
+            .sequence);
+    }
+    let command = Command {
+        project,
+        operator,
+        name: Some("backup restore"),
+        words: &format!("backup restore --replace {}", volumes.join(" ")),
+    };
+    command.change(&planner).await.map(|()| RestorePlan::default())
+}
+
+struct Replacing<'a> {
+    sources: BTreeSet<DataSource>,
+    choice: &'a SnapshotChoice,
+}
+
+impl Planner for Replacing<'_> {
+    type Sequence = RestorePlan;
+
+    fn sends_images(&self) -> bool {
+        true
+    }
+
+    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
+        usable_hosts(project, survey)
+    }
+
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
+        let mut observed = session.observe().await?;
+        paths::examine(&self.sources, &session.pool.engines, &mut observed).await?;
+        Ok(observed)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<RestorePlan>, DeployError> {
+        let (project, all) = (&*session.project, list_on_spare_host(session).await?);
+        let keys = Vec::from_iter(self.sources.iter().map(|own| own.key.as_str()));
+        let (chosen, warnings) = self.choice.among(&all, &keys)?;
+        warnings.into_iter().for_each(|own| session.operator.events.emit(own));
+        let (mut copies, services) = (Vec::new(), Affected::by(project, observed, &self.sources));
+        for source in &self.sources {
+            let own = Vec::from_iter(chosen.iter().filter(|own| own.volume == source.key));
+            let saved_on = Vec::from_iter(own.iter().map(|one| one.host.as_str()));
+            let targets = replacement::targets(project, observed, source, &saved_on);
+            if targets.is_empty() {
+                return Err(UnattendedError::NothingToReplace {
+                    volume: source.key.clone(),
+                }
+                .into());
+            }
+            for (index, host) in targets {
+                let copy = RestoredCopy {
+                    source: source.clone(),
+                    snapshot: (*own[index]).clone(),
+                    host,
+                };
+                if let Some(outer) = self
+                    .sources
+                    .iter()
+                    .find(|other| *other != source && other.overlaps(&source.name))
+                {
+                    return Err(copy.refusal(format!("it overlaps `{}`; name only one of them", outer.key)));
+                }
+                check_users(session, &copy, &services.users).await?;
+                copies.push(copy);
+            }
+        }
+        let mut planned = Planned::new(Plan::default(), RestorePlan { copies, services });
+        let Affected {
+            users,
+            restarting,
+            routed,
+        } = &planned.sequence.services;
+        planned.outages = users
+            .iter()
+            .map(|name| format!("service `{name}` stops while its data is swapped"))
+            .collect();
+        (planned.services, planned.routes) = (users | restarting, routed.values().cloned().collect());
+        Ok(planned)
+    }
+
+    async fn carry_out(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        planned: &RestorePlan,
+    ) -> Result<usize, DeployError> {
+        data::backups::await_run(&session.step_context(), observed).await?;
+        between_cleanups(session, Box::pin(run(session, planned))).await?;
+        Ok(planned.copies.len())
+    }
+
+    fn reports_addresses(&self) -> bool {
+        false
+    }
+}
+
+/// Fails if a container would continue with the replaced data. Those of `stopping` do not count.
+async fn check_users(session: &Session, copy: &RestoredCopy, stopping: &BTreeSet<String>) -> Result<(), DeployError> {
+    let mut users = data::users(engine_of(&session.pool.engines, &copy.host)?, &copy.source.name).await?;
+    users.retain(|user| {
+        let is_own = user.labels.get(labels::PROJECT) == Some(&session.project.name);
+        // A backup is awaited, and a job may have ended by then.
+        let ends =
+            user.is_run() && !stopping.is_empty() || is_own && !user.is_one_off() && stopping.contains(user.service());
+        user.is_running() && !ends && !user.labels.contains_key(labels::SCRATCH)
+    });
+    users.first().map_or(Ok(()), |user| {
+        Err(copy.refusal(format!("container `{}` uses it", user.name)))
+    })
+}
+
+async fn run(session: &Session, planned: &RestorePlan) -> Result<(), DeployError> {
+    let (mut swaps, mut states) = (Vec::new(), Vec::new());
+    for copy in &planned.copies {
+        let swap = Swap::open(session, copy).await?;
+        states.push(swap.reset().await?);
+        swaps.push(swap);
+    }
+    if states.iter().any(|state| *state != SwapState::NotBegun) {
+        session.note("completing a restore that has begun earlier".to_owned());
+    }
+    let new = swaps
+        .iter()
+        .zip(&states)
+        .filter(|(_, state)| **state == SwapState::NotBegun);
+    let new = Vec::from_iter(new.map(|(swap, _)| swap));
+    if let Err(error) = session
+        .operator
+        .unless_interrupted("the restore", fetch(&new))
+        .await
+        .flatten()
+    {
+        is_untouched(&swaps).await;
+        return Err(error);
+    }
+    // Ctrl-C must not leave the services stopped.
+    let operator = &Operator {
+        interrupt: CancellationToken::new(),
+        ..session.operator.clone()
+    };
+    let Affected { users, restarting, .. } = &planned.services;
+    let swapping = async {
+        if states.iter().any(|state| *state != SwapState::Swapped) {
+            Targets::of_project(session, operator).await?.stop(users, None).await?;
+            for swap in &swaps {
+                check_users(session, swap.copy, &BTreeSet::new()).await?;
+            }
+        }
+        for swap in &swaps {
+            session.note(format!("swapping `{}` on {}", swap.copy.source.key, swap.copy.host));
+            swap.swap().await?;
+        }
+        Ok::<_, DeployError>(())
+    };
+    let swapped = swapping.await;
+    // Volumes that are used together are valid only together.
+    if swapped.is_err() && !is_untouched(&swaps).await {
+        operator
+            .events
+            .add_to_error("the services stay stopped until the same command completes the swap".to_owned());
+        return swapped;
+    }
+    let starting = async {
+        let targets = Targets::of_project(session, operator).await?;
+        targets.start(users).await?;
+        targets.restart(restarting, None).await
+    };
+    let started = starting.await;
+    swapped?;
+    // If the services fail with the backup, the way back matters most.
+    let mut kept = Ok(());
+    for swap in &swaps {
+        kept = kept.and(swap.keep_replaced().await);
+    }
+    started.and(kept)
+}
+
+/// Writes the copies. A service that loads a dump sees only these, and none of the live data.
+async fn fetch(swaps: &[&Swap<'_>]) -> Result<(), DeployError> {
+    let (mut places, mut loads) = (BTreeMap::<&str, Places>::new(), Vec::new());
+    for swap in swaps {
+        let (place, load) = swap.fetch().await?;
+        loads.extend(load.map(|load| (swap, load, place.clone())));
+        places
+            .entry(&swap.copy.host)
+            .or_default()
+            .insert(swap.copy.source.name.clone(), place);
+    }
+    for (swap, load, place) in loads {
+        swap.scratch
+            .load(&load, &places[swap.copy.host.as_str()], Some(&place))
+            .await?;
+    }
+    for swap in swaps {
+        swap.flush().await?;
+    }
+    Ok(())
+}
+
+/// After a failure: removes the unused copies, and returns whether all data is known to be as before.
+async fn is_untouched(swaps: &[Swap<'_>]) -> bool {
+    let mut is_untouched = true;
+    for swap in swaps {
+        is_untouched &= matches!(swap.reset().await, Ok(SwapState::NotBegun));
+    }
+    is_untouched
+}

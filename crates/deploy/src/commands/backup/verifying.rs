@@ -1,0 +1,135 @@
+//! Runs `backup verify`: reads the whole repository, restores the newest snapshots to scratch volumes
+//! of one host, and starts their services there on a network without a way out.
+
+use std::sync::Arc;
+
+use super::isolated::Places;
+use super::scratch::{Scratch, interruptibly};
+use super::{Access, Snapshot, check_file, newest, snapshots};
+use crate::data::backups::await_run;
+use crate::error::{DeployError, LocatedError};
+use crate::lock::{self, Lock};
+use crate::operator::Operator;
+use crate::pipeline::{Command, Locking};
+use hoist_compose::Project;
+use hoist_engine::jobs::VERIFY;
+use hoist_engine::{Observation, models};
+use hoist_plan::backups::{self, isolation};
+use hoist_plan::placement;
+
+/// Returns the snapshots on which the services have started.
+///
+/// # Errors
+///
+/// The repository is damaged, a volume has no backup, or a service does not become healthy.
+pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
+    check_file(project)?;
+    let work = async |lock: &Lock, operator: &Operator| {
+        let command = Command {
+            project,
+            operator,
+            name: None,
+            words: VERIFY,
+        };
+        let session = command.change_with(&Access(Locking::First), lock).await?.session;
+        let observed = session.observe().await?;
+        let scratch = Scratch::on(&session, &spare_host(project, &observed)?)?;
+        interruptibly(&session, run(&scratch, &observed)).await
+    };
+    Box::pin(lock::while_holding(&project.name, operator, VERIFY, work)).await
+}
+
+/// Returns a host that the most services with data may use. Its disk should not be the one of that data.
+pub(super) fn spare_host(project: &Project, observed: &Observation) -> Result<String, DeployError> {
+    let services = isolation::to_verify(project).unwrap_or_default();
+    let usable = observed
+        .nodes()
+        .iter()
+        .filter(|node| node.ready && observed.images.contains_key(node.host_name()));
+    let best = usable.min_by_key(|node| {
+        let excluded = services
+            .iter()
+            .filter(|service| placement::broken(&service.deploy.constraints, node).is_some());
+        let held = observed
+            .data_records
+            .iter()
+            .filter(|record| record.holders.contains_key(node.host_name()));
+        (!node.active, excluded.count(), held.count(), node.host_name())
+    });
+    best.map(|node| node.host_name().to_owned())
+        .ok_or_else(|| DeployError::NoHosts {
+            pool: project.pool.name.clone(),
+        })
+}
+
+/// Warns of snapshots that restore, but may lack data.
+async fn warn_of_gaps(scratch: &Scratch<'_>, snapshot: &Snapshot, all: &[Snapshot]) -> Result<(), DeployError> {
+    let mut words = vec!["hoist-judge", &snapshot.id];
+    words.extend(snapshot.previous(all).map(|own| own.id.as_str()));
+    let (ended, events) = (scratch.run_script(&words, Vec::new()).await?, &scratch.context.events);
+    snapshot.foreign_warning().into_iter().for_each(|own| events.emit(own));
+    let Some(what) = hoist_engine::backups::warning(ended.code) else {
+        return ended.output("measure the snapshot").map(drop);
+    };
+    events.warn_with(
+        format!("the snapshot of volume `{}` {what}", snapshot.volume),
+        "check that the service has its data there; `hoist backup ls` shows earlier sizes",
+    );
+    Ok(())
+}
+
+async fn run(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {
+    let (session, project) = (scratch.session, &*scratch.session.project);
+    // A backup that began before the lock may delete what is being read.
+    await_run(&scratch.context, observed).await?;
+    for service in project.services.values() {
+        if let Some(text) = backups::unsaved_of_image(service, observed) {
+            let message = format!("service `{}` {text}", service.name);
+            session.operator.events.warn(message);
+        }
+    }
+    let (all, mut chosen) = (snapshots(scratch, observed).await?, Vec::new());
+    for source in backups::sources(project) {
+        chosen.push((newest(&all, &source.key, None)?[0].clone(), source));
+    }
+    session.note(format!("reading the whole repository on {}", scratch.engine.name));
+    scratch
+        .restic(
+            "confirm that the repository is whole",
+            &["--no-lock", "check", "--read-data"],
+            Vec::new(),
+        )
+        .await?;
+    let (mut places, mut loads) = (Places::new(), Vec::new());
+    for (snapshot, source) in &chosen {
+        let place = if source.is_path() {
+            format!("{}/{}", scratch.folder(), places.len())
+        } else {
+            scratch.volume(&source.name, None).await?
+        };
+        warn_of_gaps(scratch, snapshot, &all).await?;
+        let load = scratch.fetch(snapshot, source, &place).await?;
+        loads.extend(load.map(|load| (load, place.clone())));
+        places.insert(source.name.clone(), place);
+    }
+    for (load, place) in &loads {
+        scratch.load(load, &places, Some(place)).await?;
+    }
+    let network = scratch.name("");
+    scratch
+        .engine
+        .create_network(models::NetworkCreateRequest {
+            name: network.clone(),
+            internal: Some(true),
+            // Through an address of the host, containers would reach the ports that the project publishes.
+            options: Some([("com.docker.network.bridge.inhibit_ipv4".to_owned(), "true".to_owned())].into()),
+            labels: Some(scratch.labels()),
+            ..Default::default()
+        })
+        .await?;
+    for service in isolation::to_verify(project).map_err(|error| LocatedError::all(project, vec![error]))? {
+        let (_, state) = scratch.start(service, &places, &network, None).await?;
+        session.note(format!("on the backup, service `{}` {state}", service.name));
+    }
+    Ok(chosen.into_iter().map(|(snapshot, _)| snapshot).collect())
+}

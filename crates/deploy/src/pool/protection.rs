@@ -1,0 +1,109 @@
+//! Checks that hosts can protect their traffic as the file requires, and replaces exposed SSH host
+//! keys.
+
+use futures_util::future::try_join_all;
+
+use crate::error::{DeployError, HostFailureCause};
+use crate::event::HostProgress;
+use crate::operator::Operator;
+use crate::pool::firewall::{self, DesiredRules};
+use hoist_base::difference::Reason;
+use hoist_bootstrap::{BootstrapError, BootstrapProgress, SshSession, esp, host_key};
+use hoist_compose::Project;
+use hoist_engine::observation::ObservedNode;
+use hoist_hosts::{Host, HostKey, HostRequest, ProviderKind, Providers};
+use hoist_plan::resources::encryption::hosts_without_esp;
+
+/// Adds the `hosts` whose protection is outdated to those that need a bootstrap.
+pub(crate) fn add_unready(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+    hosts: &[Host],
+    nodes: &[ObservedNode],
+    unready: &mut Vec<(Host, Reason)>,
+) {
+    let rules = DesiredRules::new(project, operator, hosts, nodes);
+    let without_esp = hosts_without_esp(nodes);
+    for host in hosts {
+        let reason = if unready.iter().any(|(other, _)| other.name == host.name) {
+            continue;
+        } else if providers
+            .of_host(host)
+            .is_ok_and(|provider| provider.exposed_host_key(host).is_some())
+        {
+            "still has the SSH host key from `user_data`"
+        } else if ObservedNode::of_host(nodes, &host.name).is_some_and(|node| rules.differs(host.provider, node)) {
+            "its firewall rules change"
+        } else if project.pool.encrypt == Some(true) && without_esp.contains(&host.name) {
+            "had no ESP when it was last checked"
+        } else {
+            continue;
+        };
+        unready.push((host.clone(), reason.into()));
+    }
+}
+
+/// Fails before the first change if the pool is known to end up less protected than requested.
+pub(crate) async fn check(
+    project: &Project,
+    operator: &Operator,
+    nodes: &[ObservedNode],
+    new: &[HostRequest],
+    unready: &[(Host, Reason)],
+) -> Result<(), DeployError> {
+    firewall::check_mentioned(project, nodes)?;
+    if project.pool.encrypt != Some(true) {
+        return Ok(());
+    }
+    for request in new {
+        if ProviderKind::of(&request.settings) == ProviderKind::Local {
+            esp::check_local(&request.name).map_err(DeployError::Cluster)?;
+        }
+    }
+    let asked = unready.iter().map(|(host, _)| async move {
+        match connect(host, operator).await {
+            Ok(session) => esp::check(&session).await,
+            // `before_bootstrap` tries again, and reports the reason.
+            Err(_) => Ok(()),
+        }
+    });
+    let checked = operator.unless_interrupted("the hosts", try_join_all(asked)).await?;
+    checked.map(drop).map_err(DeployError::Cluster)
+}
+
+/// Replaces an exposed host key and checks the kernel, before the host gets any secret. Returns the
+/// host with its current key.
+pub(crate) async fn before_bootstrap(
+    project: &Project,
+    operator: &Operator,
+    providers: &Providers,
+    mut host: Host,
+) -> Result<Host, HostFailureCause> {
+    let provider = providers.of_host(&host)?;
+    if let Some(exposed) = provider.exposed_host_key(&host) {
+        let session = connect(&host, operator).await?;
+        let next = host_key::prepare(&session, &exposed).await?;
+        // Both keys are valid meanwhile, so an interruption locks no one out.
+        provider.pin_host_keys(&host, &exposed, &next).await?;
+        host_key::activate(&session, &exposed).await?;
+        host.login.host_key = HostKey::Pinned(next.clone());
+        connect(&host, operator).await?;
+        provider.pin_host_keys(&host, &next, &next).await?;
+    }
+    if project.pool.encrypt == Some(true) {
+        esp::check(&connect(&host, operator).await?).await?;
+    }
+    Ok(host)
+}
+
+async fn connect(host: &Host, operator: &Operator) -> Result<SshSession, BootstrapError> {
+    let on_try = |reason: &str| {
+        let reason = Some(reason.to_owned());
+        operator.report_host(
+            &host.name,
+            HostProgress::Bootstrap(BootstrapProgress::WaitingForSsh { reason }),
+        );
+    };
+    SshSession::connect(host, &operator.runtime, operator.ssh_timeout, &on_try).await
+}

@@ -1,0 +1,176 @@
+//! Implements `hoist backup`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+use jiff::Timestamp;
+
+use crate::cli::error::CliError;
+use crate::cli::options::format::TableFormat;
+use crate::cli::options::scope::parse_time;
+use crate::cli::options::waiting::WaitFlags;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::commands::jobs;
+use crate::commands::save_file::restoring::restore_chosen;
+use crate::ui::jobs as shown;
+use crate::ui::output::Output;
+use hoist_deploy::commands::backup::{self, SnapshotChoice, SnapshotPart};
+use hoist_deploy::commands::jobs::ScheduledJob;
+use hoist_engine::jobs::BACKUP;
+
+/// List, start, restore and verify the backups of `x-backup`.
+///
+/// The pool makes them by itself, with restic. For a whole pool in one file, see `hoist save`.
+#[derive(Debug, Args)]
+pub struct BackupArguments {
+    #[command(subcommand)]
+    command: BackupCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum BackupCommand {
+    /// List the backups in the repository
+    Ls {
+        /// Output format; can also be a Go template
+        #[arg(long, default_value = "table", value_name = "FORMAT")]
+        format: TableFormat,
+    },
+    /// Make a backup with the deployed settings, and wait for its end
+    Now,
+    /// Restore volumes or paths, and start their services.
+    ///
+    /// Writes only data that is lost, unless you add `--replace`.
+    /// After an interruption, run the same command again.
+    Restore {
+        /// Volume or path, as the Compose file names it
+        #[arg(value_name = "VOLUME", required = true)]
+        volumes: Vec<String>,
+        #[command(flatten)]
+        choice: ChoiceFlags,
+        /// Take existing data back in time. Services stop only for the swap, and the replaced data
+        /// becomes a snapshot
+        #[arg(long, conflicts_with = "to")]
+        replace: bool,
+        /// Restore onto this host [default: one that fits the services]
+        #[arg(long, value_name = "HOST")]
+        to: Option<String>,
+        #[command(flatten)]
+        waiting: WaitFlags,
+    },
+    /// Copy a file, a folder or the dump from a backup to this machine.
+    ///
+    /// Takes no lock, changes no service, and overwrites nothing.
+    Cp {
+        /// Volume or path as the Compose file names it, and a file or folder in it
+        #[arg(value_name = "VOLUME[:PATH]")]
+        source: String,
+        /// New path, or an existing folder
+        destination: PathBuf,
+        /// Copy the output of `x-backup.dump`
+        #[arg(long)]
+        dump: bool,
+        #[command(flatten)]
+        choice: ChoiceFlags,
+    },
+    /// Check that services start on the newest backup.
+    ///
+    /// Reads the whole repository, restores all volumes to scratch volumes of one host, and starts their
+    /// services there in isolation. The project keeps running.
+    Verify {
+        #[command(flatten)]
+        waiting: WaitFlags,
+    },
+}
+
+#[derive(Debug, Args)]
+struct ChoiceFlags {
+    /// Use the last backup up to a timestamp or a relative time, such as 24h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    at: Option<Timestamp>,
+    /// Use this snapshot of `backup ls` for its volume, also one of another pool; one for each volume
+    #[arg(long, value_name = "ID")]
+    snapshot: Vec<String>,
+}
+
+impl From<ChoiceFlags> for SnapshotChoice {
+    fn from(ChoiceFlags { at, snapshot }: ChoiceFlags) -> Self {
+        SnapshotChoice { at, ids: snapshot }
+    }
+}
+
+/// Loads the project, and runs one of the commands.
+pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let project = project::load_to_deploy(settings, output)?;
+    match arguments.command {
+        BackupCommand::Ls { format } => {
+            let all = settings
+                .with_progress(output, None, async |operator| backup::list(&project, operator).await)
+                .await?;
+            output.data(&format.choose(shown::snapshots(&all), shown::snapshots_json(&all))?);
+        }
+        BackupCommand::Now => {
+            let operator = jobs::operator(settings, output);
+            let job = ScheduledJob::find(&project, BACKUP, &operator)
+                .await?
+                .ok_or_else(|| backup::not_set_up(&project))?;
+            let started = job.start("backup now".to_owned(), &operator).await?;
+            let run = jobs::follow(&job, started, &operator, output).await?;
+            if let Some(message) = run.warning() {
+                operator.events.warn(message);
+            }
+            if let Some(reason) = run.error() {
+                return Err(job.failure(reason).into());
+            }
+            output.remark("The backup is complete.");
+        }
+        BackupCommand::Restore {
+            volumes,
+            choice,
+            replace,
+            to,
+            waiting,
+        } => {
+            let progress = settings.progress(output);
+            let operator = waiting.operator(settings, progress.events());
+            let (choice, is_dry_run) = (&choice.into(), settings.dry_run);
+            let outcome = if replace {
+                Box::pin(backup::replace(&project, &operator, &volumes, choice, is_dry_run)).await
+            } else {
+                restore_chosen(&project, &operator, &volumes, choice, to.as_deref(), is_dry_run).await
+            };
+            progress.finish();
+            let planned = outcome?;
+            if is_dry_run {
+                output.data(&shown::restore(&planned, replace));
+            }
+        }
+        BackupCommand::Cp {
+            source,
+            destination,
+            dump,
+            choice,
+        } => {
+            let (volume, path) = source.split_once(':').unwrap_or((&source, ""));
+            let part = if dump {
+                (&*source, SnapshotPart::Dump)
+            } else {
+                (volume, SnapshotPart::Path(path))
+            };
+            let (choice, destination) = (&choice.into(), &settings.environment.directory.join(destination));
+            let copy = async |operator: &_| backup::copy_out(&project, operator, part, choice, destination).await;
+            settings.with_progress(output, None, copy).await?;
+        }
+        BackupCommand::Verify { waiting } => {
+            let progress = settings.progress(output);
+            let outcome = backup::verify(&project, &waiting.operator(settings, progress.events())).await;
+            progress.finish();
+            output.data(&shown::snapshots(&outcome?));
+            output.remark(
+                "These backups restore: the repository is whole, and the services start on them. \
+                 Nothing was compared with the live data.",
+            );
+        }
+    }
+    Ok(())
+}

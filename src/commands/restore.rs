@@ -1,0 +1,87 @@
+//! Implements `hoist restore`.
+
+use std::path::{Path, PathBuf};
+
+use clap::{ArgGroup, Args};
+
+use crate::cli::error::CliError;
+use crate::cli::options::format::TableFormat;
+use crate::cli::options::waiting::WaitFlags;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::commands::save_file::file::Identities;
+use crate::commands::save_file::output as shown;
+use crate::commands::save_file::passphrase;
+use crate::commands::save_file::restoring;
+use crate::ui::output::Output;
+
+/// Restore all projects of a file from `hoist save` onto the hosts of a Compose file.
+///
+/// Without `--volume`, only `x-hosts`, `x-pool` and `x-openstack` of the Compose file apply. Hoist
+/// verifies the whole backup first, and never replaces existing projects or data. After an
+/// interruption, run the same command again.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("key").required(true)), after_help = "\
+Examples:
+  hoist restore pool.age --identity backup.key --check
+  hoist restore pool.age --identity backup.key --file other-hosts.yaml
+  hoist restore pool.age --identity backup.key --volume ./data")]
+pub struct RestoreArguments {
+    /// File that `hoist save` has written
+    #[arg(value_name = "FILE")]
+    backup: PathBuf,
+    /// Decrypt with the keys in this file of `age-keygen`
+    #[arg(short, long, value_name = "FILE", group = "key")]
+    identity: Option<PathBuf>,
+    /// Decrypt with the passphrase in the first line of this file
+    #[arg(long, value_name = "FILE", group = "key")]
+    passphrase_file: Option<PathBuf>,
+    /// Only verify the file and list its content; needs no hosts
+    #[arg(long)]
+    check: bool,
+    /// Restore only this lost volume or path into the running project, and start its services
+    #[arg(long, value_name = "VOLUME", conflicts_with = "check")]
+    volume: Vec<String>,
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
+    #[command(flatten)]
+    waiting: WaitFlags,
+}
+
+/// Verifies the backup, and restores it unless `--check` is given.
+pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let identities = match &arguments.passphrase_file {
+        Some(path) => Identities::of_passphrase(&passphrase::read(path)?),
+        None => identities(&arguments.identity.unwrap_or_default())?,
+    };
+    let inventory = if arguments.check {
+        restoring::check(&arguments.backup, &identities).await?
+    } else if !arguments.volume.is_empty() {
+        let project = project::load_to_deploy(settings, output)?;
+        let progress = settings.progress(output);
+        let operator = arguments.waiting.operator(settings, progress.events());
+        let outcome =
+            restoring::restore_volumes(&project, &operator, &arguments.backup, &identities, &arguments.volume).await;
+        progress.finish();
+        outcome?
+    } else {
+        let target = project::load_with(&[], settings, output)?;
+        let progress = settings.progress(output);
+        let operator = arguments.waiting.operator(settings, progress.events());
+        let outcome = restoring::restore(&target, &operator, &arguments.backup, &identities).await;
+        progress.finish();
+        outcome?
+    };
+    output.data(&(arguments.format).choose(shown::table(&inventory), shown::json(&inventory))?);
+    Ok(())
+}
+
+fn identities(path: &Path) -> Result<Identities, CliError> {
+    let invalid = |reason| std::io::Error::new(std::io::ErrorKind::InvalidData, reason);
+    let read = std::fs::read_to_string(path).and_then(|text| Identities::of_file(&text).map_err(invalid));
+    read.map_err(|source| CliError::FileUnreadable {
+        path: path.to_owned(),
+        source,
+    })
+}

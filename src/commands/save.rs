@@ -1,0 +1,73 @@
+//! Implements `hoist save`.
+
+use std::path::PathBuf;
+
+use clap::{ArgGroup, Args};
+
+use crate::cli::error::CliError;
+use crate::cli::options::format::TableFormat;
+use crate::cli::options::lock::LockArguments;
+use crate::cli::project;
+use crate::cli::settings::Settings;
+use crate::commands::save_file::file::Recipients;
+use crate::commands::save_file::output as shown;
+use crate::commands::save_file::passphrase;
+use crate::commands::save_file::saving::{self, SaveOptions};
+use crate::ui::output::Output;
+
+/// Save all projects of the pool, with their data, in one encrypted file.
+///
+/// The file has the revisions, configs, secrets, certificates, local volumes, writable bind mounts,
+/// mounted project files and images. Containers are paused while their data is read. The output
+/// lists what is not saved, such as NFS volumes.
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("key").required(true)), after_help = "\
+Examples:
+  age-keygen -o backup.key                       create a key, and print its recipient
+  hoist save pool.age --recipient age1…
+  hoist save pool.age --passphrase-file passphrase.txt")]
+pub struct SaveArguments {
+    /// File to write; it replaces an existing one only when it is complete
+    #[arg(value_name = "FILE")]
+    backup: PathBuf,
+    /// Encrypt for this public key of age; can be repeated
+    #[arg(short, long, value_name = "KEY", group = "key")]
+    recipient: Vec<String>,
+    /// Encrypt with the passphrase in the first line of this file
+    #[arg(long, value_name = "FILE", group = "key")]
+    passphrase_file: Option<PathBuf>,
+    /// Do not pause containers; files that change meanwhile may be inconsistent
+    #[arg(long)]
+    live: bool,
+    /// Leave out the data of hosts that are down
+    #[arg(long)]
+    skip_unreachable: bool,
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
+    #[command(flatten)]
+    lock: LockArguments,
+}
+
+/// Finds the pool by a project's name or Compose file, and saves it.
+pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let recipients = match &arguments.passphrase_file {
+        Some(path) => Recipients::of_passphrase(&passphrase::read(path)?),
+        None => Recipients::of_keys(&arguments.recipient).map_err(|position| CliError::Usage {
+            message: format!("`--recipient` number {position} is not a public key of age"),
+            hint: Some("`age-keygen -y KEY_FILE` prints it; it begins with `age1`".to_owned()),
+        })?,
+    };
+    let project = project::load_or_recall(settings, output)?;
+    let options = SaveOptions {
+        live: arguments.live,
+        skip_unreachable: arguments.skip_unreachable,
+    };
+    let progress = settings.progress(output);
+    let operator = arguments.lock.apply(settings.operator(progress.events(), None));
+    let outcome = saving::save(&project, &operator, &arguments.backup, recipients, options).await;
+    progress.finish();
+    let inventory = outcome?;
+    output.data(&(arguments.format).choose(shown::table(&inventory), shown::json(&inventory))?);
+    Ok(())
+}
