@@ -44,7 +44,7 @@ const KEEP_LIMIT: Duration = Duration::from_secs(5);
 
 /// Runs `work`, a command that changes a project, with the project's lock.
 ///
-/// `work` takes the lock with [`Lock::reach`], `Lock::take_if_reachable` or [`Lock::take`]. It
+/// `work` takes the lock with [`Lock::reach`] or [`Lock::take`]. It
 /// does so as soon as it knows the engines and before it changes the project. The [`Operator`] that
 /// it receives is interrupted if the lock is lost. The lock is released in any case. The command
 /// gets audit records if it takes the lock or fails.
@@ -204,30 +204,7 @@ impl Lock {
         }
     }
 
-    /// Takes the lock if a manager of the surveyed pool answers. Without a pool, takes the lock of
-    /// the single engine.
-    ///
-    /// Returns the same survey, or a new one if another command held the lock in the meantime.
-    ///
-    /// # Errors
-    ///
-    /// The same as [`pool::survey`] and [`Lock::take`].
-    pub(crate) async fn take_if_reachable(
-        &self,
-        survey: Option<PoolSurvey>,
-        project: &Project,
-        operator: &Operator,
-    ) -> Result<Option<PoolSurvey>, DeployError> {
-        match survey {
-            Some(survey) => self.take_with_survey(survey, project, operator).await.map(Some),
-            None => {
-                self.take(&pool::without_hosts(operator.local_engine()?)).await?;
-                Ok(None)
-            }
-        }
-    }
-
-    /// Does the same as `Lock::take_if_reachable` for a project that has a pool.
+    /// Takes the lock if a manager answers. Returns a new survey if another command has held it first.
     pub(crate) async fn take_with_survey(
         &self,
         survey: PoolSurvey,

@@ -114,6 +114,12 @@ impl Operator {
         Operator { events, ..self.clone() }
     }
 
+    /// Returns an operator that reports nothing.
+    pub(crate) fn quiet(&self) -> Operator {
+        let events = Events::new(drop);
+        Operator { events, ..self.clone() }
+    }
+
     /// Runs `work` until the operator interrupts. `subject` names it in the error.
     pub async fn unless_interrupted<T>(&self, subject: &str, work: impl Future<Output = T>) -> Result<T, DeployError> {
         interruptible(&self.interrupt, work)

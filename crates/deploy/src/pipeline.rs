@@ -21,6 +21,7 @@ mod record;
 mod verify;
 pub(crate) mod volume_changes;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -29,9 +30,11 @@ pub use planner::{Hosts, Locking, Planner};
 
 use crate::builders::Builders;
 use crate::error::{DeployError, HostFailure};
-use crate::lock::{self, Lock};
+use crate::lock::{self, Acquisition, Lock};
 use crate::operator::Operator;
+use crate::pool::{self, Pool};
 use crate::session::Session;
+use crate::state::audit;
 use crate::state::brought_images::ImagesBefore;
 use hoist_compose::Project;
 use hoist_engine::ImageName;
@@ -48,25 +51,108 @@ pub struct Command<'a> {
     pub words: &'a str,
 }
 
-impl Command<'_> {
+impl<'a> Command<'a> {
+    pub(crate) fn new(
+        project: &'a Arc<Project>,
+        operator: &'a Operator,
+        name: Option<&'static str>,
+        words: &'a str,
+    ) -> Self {
+        Command {
+            project,
+            operator,
+            name,
+            words,
+        }
+    }
+
     /// Makes the planner's change.
     pub(crate) async fn change(self, planner: &impl Planner) -> Result<(), DeployError> {
+        let (name, operator, words) = (&self.project.name, self.operator, self.words);
         let work = async |lock: &Lock, operator: &Operator| {
             Command { operator, ..self }.change_with(planner, lock).await.map(drop)
         };
-        lock::while_holding(&self.project.name, self.operator, self.words, work).await
+        match planner.locking() {
+            Locking::Never => Box::pin(work(&Lock::new(name, operator, words), operator)).await,
+            Locking::Pool => lock::while_holding_pool(operator, work).await,
+            Locking::First | Locking::IfChanging => lock::while_holding(name, operator, words, work).await,
+        }
     }
 
     /// Does the same as `change` for a caller that has more to do under the lock.
     pub async fn change_with<P: Planner>(self, planner: &P, lock: &Lock) -> Result<Done<P>, DeployError> {
-        let mut run = Run::new(self, planner.intent(), Some(lock));
+        let images = planner.intent().map(hoist_plan::Intent::images).unwrap_or_default();
+        let operator = &self.operator.with_image_progress(images);
+        let (command, mut run) = (Command { operator, ..self }, Run::default());
+        (run.lock, run.started) = (Some(lock), Some(Instant::now()));
         loop {
-            match Box::pin(run.stages(planner)).await {
-                Ok(Some(done)) => return Ok(done),
-                Ok(None) => {}
-                Err(error) => return Err(Box::pin(run.record_failure(error)).await),
+            match Box::pin(command.stages(&mut run, planner)).await {
+                Ok(Next::Done(done)) => return Ok(*done),
+                Ok(Next::StartAgain) => {}
+                Ok(Next::CheckRemovals) => {
+                    let planned = dry_run(self.project, &operator.quiet(), planner, &mut Plan::default()).await?;
+                    operator.announce_outages(&planned.outages).await?;
+                    run.checked = Some(CheckedRemovals {
+                        outages: planned.outages,
+                        routes: planned.routes,
+                    });
+                }
+                Err(error) => return Err(Box::pin(command.record_failure(&mut run, planner, error)).await),
             }
         }
+    }
+
+    async fn stages<P: Planner>(self, run: &mut Run<'_>, planner: &P) -> Result<Next<P>, DeployError> {
+        let survey = self.survey(planner).await?;
+        run.locks_late = self.may_lock_late(planner, &survey);
+        let pool = match &survey.pool {
+            Some(pool) => pool.as_it_is(),
+            None => pool::without_hosts(self.operator.local_engine()?),
+        };
+        if self.lock(run, planner, &pool).await? == Acquisition::AfterWaiting {
+            return Ok(Next::StartAgain);
+        }
+        let Some(session) = self.prepare(run, planner, survey).await? else {
+            return Ok(Next::CheckRemovals);
+        };
+        let (planned, observed) = loop {
+            // The cluster may be new, or the first plan has steps.
+            if self.lock(run, planner, &session.pool).await? == Acquisition::AfterWaiting {
+                return Ok(Next::StartAgain);
+            }
+            let observed = self.observe(run, planner, &session).await?;
+            let planning = self.plan(planner, &session, &observed);
+            let planned = self.operator.events.phase("plan", planning).await?;
+            if !std::mem::take(&mut run.locks_late) || planned.changes_nothing() && !run.is_paused {
+                break (self.check(run, planner, &session, &observed, planned).await?, observed);
+            }
+        };
+        if !run.is_dry_run() {
+            let observed = self.execute(run, planner, &session, &planned, observed).await?;
+            let verified = self.verify(run, planner, &session, &planned, observed).await?;
+            self.record(run, planner, &session, &planned, verified).await?;
+        }
+        let changes = run.changes;
+        Ok(Next::Done(Box::new(Done {
+            session,
+            planned,
+            changes,
+        })))
+    }
+
+    /// Takes the lock if it is due, and the pool has a cluster to hold it.
+    async fn lock(self, run: &mut Run<'_>, planner: &impl Planner, pool: &Pool) -> Result<Acquisition, DeployError> {
+        match run.lock {
+            None => run.locks_late = false,
+            Some(_) if planner.locking() == Locking::Never => audit::begin(self.operator).await,
+            Some(lock) => {
+                run.locks_late &= !lock.is_held().await;
+                if !run.locks_late && (pool.engines.manager.is_some() || self.project.hosts.is_empty()) {
+                    return self.operator.events.phase("lock", lock.take(pool)).await;
+                }
+            }
+        }
+        Ok(Acquisition::AtOnce)
     }
 }
 
@@ -79,17 +165,12 @@ pub async fn dry_run<P: Planner>(
     planner: &P,
     repairs: &mut Plan,
 ) -> Result<Planned<P::Sequence>, DeployError> {
-    let command = Command {
-        project: &Arc::new(project.clone()),
-        operator,
-        name: None,
-        words: "",
-    };
-    let mut run = Run::new(command, planner.intent(), None);
+    let project = &Arc::new(project.clone());
+    let (command, mut run) = (Command::new(project, operator, None, ""), Run::default());
     loop {
-        let outcome = Box::pin(run.stages(planner)).await;
+        let outcome = Box::pin(command.stages(&mut run, planner)).await;
         repairs.steps = std::mem::take(&mut run.repairs);
-        if let Some(done) = outcome? {
+        if let Next::Done(done) = outcome? {
             return Ok(done.planned);
         }
     }
@@ -99,16 +180,29 @@ pub async fn dry_run<P: Planner>(
 pub struct Done<P: Planner> {
     pub session: Arc<Session>,
     pub planned: Planned<P::Sequence>,
+    pub(crate) changes: usize,
+}
+
+enum Next<P: Planner> {
+    Done(Box<Done<P>>),
+    /// Another command has had its turn, and may have changed anything.
+    StartAgain,
+    /// No host goes before a dry run has passed, and the operator knows its outages.
+    CheckRemovals,
+}
+
+struct CheckedRemovals {
+    outages: Vec<String>,
+    routes: BTreeSet<String>,
 }
 
 /// What the stages of one command pass on.
+#[derive(Default)]
 struct Run<'a> {
-    project: &'a Arc<Project>,
-    operator: Operator,
-    name: Option<&'static str>,
     /// `None` in a dry run.
     lock: Option<&'a Lock>,
-    started: Instant,
+    started: Option<Instant>,
+    checked: Option<CheckedRemovals>,
     /// The lock is taken only if the plan has steps.
     locks_late: bool,
     /// A killed `save` has paused containers of the project.
@@ -131,48 +225,7 @@ struct Run<'a> {
     changes: usize,
 }
 
-impl<'a> Run<'a> {
-    fn new(command: Command<'a>, intent: Option<&hoist_plan::Intent>, lock: Option<&'a Lock>) -> Self {
-        let images = intent.map(hoist_plan::Intent::images).unwrap_or_default();
-        Run {
-            project: command.project,
-            operator: command.operator.with_image_progress(images),
-            name: command.name,
-            lock,
-            started: Instant::now(),
-            locks_late: false,
-            is_paused: false,
-            has_begun: false,
-            waits: false,
-            session: None,
-            foreseen: None,
-            repairs: Vec::new(),
-            failed_hosts: Vec::new(),
-            host_count: 0,
-            images_before: None,
-            built: Vec::new(),
-            deployed_builds: None,
-            changes: 0,
-        }
-    }
-
-    /// Returns `None` if the stages must start again, because another command has had its turn.
-    async fn stages<P: Planner>(&mut self, planner: &P) -> Result<Option<Done<P>>, DeployError> {
-        let survey = self.survey(planner).await?;
-        let survey = self.lock(planner, survey).await?;
-        let session = self.prepare(planner, survey).await?;
-        let observed = self.observe(planner, &session).await?;
-        let Some((planned, observed)) = self.plan(planner, &session, observed).await? else {
-            return Ok(None);
-        };
-        if !self.is_dry_run() {
-            let observed = self.execute(planner, &session, &planned, observed).await?;
-            let verified = self.verify(planner, &session, &planned, observed).await?;
-            self.record(planner, &session, &planned, verified).await?;
-        }
-        Ok(Some(Done { session, planned }))
-    }
-
+impl Run<'_> {
     fn is_dry_run(&self) -> bool {
         self.lock.is_none()
     }

@@ -177,6 +177,13 @@ impl PoolSurvey {
         }
     }
 
+    /// Returns the names of the hosts to remove, and of those to replace.
+    pub(crate) fn leaving(&self, replace: bool) -> [Vec<String>; 2] {
+        let changes = self.host_changes(replace);
+        let removed = changes.remove.into_iter().map(|host| host.name).collect();
+        [removed, changes.replace.into_iter().map(|host| host.name).collect()]
+    }
+
     /// Returns whether all hosts exist and need no change. With `replace`, hosts with changed
     /// creation settings count as a change.
     pub fn is_settled(&self, replace: bool) -> bool {

@@ -73,6 +73,8 @@ pub struct Session {
     pub builder: Option<Engine>,
     /// `None` without a pool.
     pub providers: Option<Arc<Providers>>,
+    /// The hosts before the command.
+    pub(crate) survey: Option<crate::pool::PoolSurvey>,
     /// Nothing is built, and no host is waited for.
     pub is_dry_run: bool,
     builders: Arc<Builders>,
@@ -106,6 +108,7 @@ impl Session {
             pool,
             builder,
             providers: None,
+            survey: None,
             is_dry_run: false,
             builders: Arc::default(),
             contents,
@@ -158,6 +161,27 @@ impl Session {
             }
             Ok(observed)
         })
+    }
+
+    /// Observes only what the managers know, so that no silent host is in the way.
+    pub(crate) async fn observe_cluster(&self) -> Result<Observation, DeployError> {
+        let (manager, hosts) = (self.pool.engines.manager.clone(), [].into());
+        if manager.is_none() {
+            return Ok(Observation::default());
+        }
+        Ok(Box::pin(observe::observe(
+            &Engines { manager, hosts },
+            &self.project.name,
+            &[],
+            None,
+        ))
+        .await?)
+    }
+
+    /// Observes what exists, without the images and files that only a deployment needs.
+    pub(crate) async fn observe_existing(&self) -> Result<Observation, DeployError> {
+        let observe = || observe::observe(&self.pool.engines, &self.project.name, &[], None);
+        Ok(Box::pin(until_hosts_answer(&self.pool.engines, observe)).await?)
     }
 
     async fn ask_engines(&self) -> Result<Observation, EngineError> {

@@ -5,22 +5,23 @@ mod question;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 pub use images::RemovedImages;
 
 use super::history;
+use super::manage_hosts::finished;
 use crate::data;
 use crate::error::DeployError;
-use crate::event::Event;
-use crate::hosts::cloud_volumes::removal::VolumeRemoval;
+use crate::hosts::cloud_volumes::removal::{self, VolumeRemoval};
 use crate::hosts::{remove_hosts, resources};
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
+use crate::pipeline::{self, Command, Planned, Planner};
 use crate::pool::{self, ports};
-use crate::session::until_hosts_answer;
+use crate::session::Session;
 use crate::state::command_text;
-use crate::state::contents::Contents;
 use crate::state::revisions::Revisions;
 use crate::step_context::StepContext;
 use crate::steps::execute;
@@ -28,9 +29,9 @@ use crate::steps::{bind_copies, hooks, stop_timeout};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engines, Observation, labels, observe};
-use hoist_hosts::{Host, ProviderKind};
-use hoist_plan::{self as plan, Action, Note, Plan, Step};
+use hoist_engine::{Engines, Observation, labels};
+use hoist_hosts::{Host, ProviderKind, ResourceChange};
+use hoist_plan::{self as plan, Note, Plan, Step};
 
 /// Options of `down`.
 #[derive(Debug, Clone, Default)]
@@ -72,118 +73,45 @@ pub fn down(
     })
 }
 
+/// The hosts go after the pipeline, whose last stages need the cluster.
 async fn remove(
     project: &Arc<Project>,
     operator: &Operator,
     options: DownOptions,
     lock: &Lock,
 ) -> Result<(), DeployError> {
-    let started = Instant::now();
-    let mut all_goes = true;
-    let mut ports = ports::usage(&Observation::default(), ports::Ports::new());
-    let mut hooks_outcome = Ok(());
-    let mut volumes = VolumeRemoval::of(project, &Observation::default(), &options.what);
-    let mut changes = match lock.reach(project, operator).await {
-        Ok(pool) => {
-            let removal = prepare(project, operator, &pool, &options).await?;
-            for host in silent_hosts(&pool, &removal.observed)
-                .into_iter()
-                .filter(|_| !options.hosts)
-            {
-                operator.events.warn_with(
-                    format!("host `{host}` does not answer, so its containers and volumes stay"),
-                    "repeat this command when the host answers",
-                );
-            }
-            all_goes = removal.is_complete;
-            ports = ports::usage(&removal.observed, ports::Ports::new());
-            let context = StepContext::new(
-                Arc::clone(project),
-                operator,
-                pool.engines.clone(),
-                None,
-                Arc::new(Contents::default()),
-            );
-            volumes = VolumeRemoval::of(project, &removal.observed, &options.what);
-            if options.what.volumes && pool.engines.manager.is_some() && operator.events.can_ask() {
-                let in_cloud = match &volumes {
-                    Some(volumes) => Box::pin(volumes.run(operator, &pool.engines, true)).await?,
-                    None => Vec::new(),
-                };
-                Box::pin(question::ask(
-                    &context,
-                    &removal.observed,
-                    &removal.plan,
-                    &in_cloud,
-                    &removal.losses,
-                ))
-                .await?;
-            }
-            Box::pin(data::backups::before(&removal.plan, &context, &removal.observed)).await?;
-            let steps = execute::execute(&removal.plan, &context);
-            let mut replicas: Vec<_> = removal.observed.replicas.iter().collect();
-            replicas.retain(|replica| options.what.is_chosen(replica.service()));
-            let mut changes = stop_timeout::during(&context, replicas, options.what.timeout, steps).await?;
-            // Hosts that are deleted give up their volumes also if they do not answer.
-            if let Some(volumes) = volumes.take_if(|_| !(options.hosts && options.force)) {
-                changes += Box::pin(volumes.run(operator, &pool.engines, false)).await?.len();
-            }
-            hooks_outcome = hooks::check_pre_stop(&context);
-            if all_goes {
-                let is_deleted = |host: &&Host| {
-                    options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
-                };
-                let deleted: Vec<&str> = pool.hosts.iter().filter(is_deleted).map(|host| &*host.name).collect();
-                bind_copies::remove(&context, &removal.observed, &deleted).await?;
-            }
-            Box::pin(data::forget_removed(
-                project,
-                operator,
-                &pool.engines,
-                removal.observed,
-                &options.what,
-            ))
-            .await?;
-            // After an interruption here, only the last revision has the digests of the images.
-            let images = images::remove(&removal.images, &pool.engines, operator).await?;
-            if all_goes {
-                // The revisions are of no use without the configs and secrets that they refer to.
-                Revisions::of(&project.name, operator, &pool.engines).forget().await?;
-            }
-            changes + images
+    let (started, planner) = (Instant::now(), Down::new(project, &options));
+    let (mut changes, volumes, hooks_outcome) = match Command::new(project, operator, None, "")
+        .change_with(&planner, lock)
+        .await
+    {
+        Ok(done) => {
+            let ProjectRemoval { volumes, context, .. } = done.planned.sequence;
+            (
+                done.changes,
+                volumes.filter(|_| planner.forces_hosts()),
+                hooks::check_pre_stop(&context),
+            )
         }
-        // Without hosts, nothing runs.
-        Err(DeployError::NoHosts { .. }) => {
-            if options.what.volumes && options.what.services.is_empty() {
+        Err(error) => {
+            if matches!(error, DeployError::NoHosts { .. }) && options.what.volumes && options.what.services.is_empty()
+            {
                 data::remembered::store(project, operator, &[]);
             }
-            0
+            (0, planner.without_cluster(error)?, Ok(()))
         }
-        // Partially created hosts never answer. Their removal checks whether they may have data.
-        Err(
-            DeployError::NotReady { .. }
-            | DeployError::NoLeader { .. }
-            | DeployError::Cluster(_)
-            | DeployError::Engine(_),
-        ) if options.hosts => 0,
-        Err(error) => return Err(error),
     };
-    if all_goes && !options.hosts && !project.hosts.is_empty() {
-        changes += resources::update_ports(operator, &pool::providers(project, operator)?, &ports).await?;
-    }
-    if options.hosts && !project.hosts.is_empty() {
+    if planner.removes_hosts() {
         lock.leave_to_the_cluster().await;
         changes += remove_hosts::remove_hosts(project, operator, options.force, Some(&project.name)).await?;
+    } else if !planner.has_cluster.load(Ordering::Relaxed) {
+        let unused = ports::usage(&Observation::default(), ports::Ports::new());
+        changes += resources::update_ports(operator, &pool::providers(project, operator)?, &unused).await?;
     }
-    if let Some(volumes) = volumes {
-        changes += Box::pin(volumes.run(operator, &no_engines(), false)).await?.len();
-    }
-    operator.events.emit(Event::Finished {
-        command: "down",
-        project: project.name.clone(),
-        changes,
-        took: started.elapsed(),
-    });
+    changes += removal::run(volumes.as_ref(), operator, &no_engines(), false)
+        .await?
+        .len();
+    finished("down", project, operator, changes, started);
     hooks_outcome
 }
 
@@ -198,49 +126,25 @@ pub fn plan<'a>(
     options: &'a DownOptions,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
-        let of_volumes = |observed: &Observation, engines: Engines| {
-            let volumes = VolumeRemoval::of(project, observed, &options.what);
-            async move {
-                let Some(volumes) = volumes else { return Ok(Vec::new()) };
-                let changes = Box::pin(volumes.run(operator, &engines, true)).await?;
-                Ok::<_, DeployError>(changes.into_iter().map(|(change, _)| Step::from(change)).collect())
+        let planner = Down::new(project, options);
+        let (mut plan, volumes) = match pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await {
+            Ok(planned) => (planned.plan, planned.sequence.shown_volumes),
+            Err(error) => {
+                let volumes = planner.without_cluster(error)?;
+                (
+                    Plan::default(),
+                    removal::run(volumes.as_ref(), operator, &no_engines(), true).await?,
+                )
             }
         };
-        let pool = match pool::reached(project, operator).await {
-            Err(DeployError::NoHosts { .. }) => {
-                let steps = of_volumes(&Observation::default(), no_engines()).await?;
-                return Ok(Plan {
-                    steps,
-                    ..Plan::default()
-                });
-            }
-            other => other?,
-        };
-        let ProjectRemoval {
-            mut plan,
-            images,
-            losses,
-            observed,
-            ..
-        } = prepare(project, operator, &pool, options).await?;
-        plan.steps.extend(of_volumes(&observed, pool.engines.clone()).await?);
-        let images = images
-            .iter()
-            .map(|image| format!("image `{image}` is removed, unless it is still in use"));
-        plan.notes.extend(images.chain(losses).map(|message| Note {
-            message,
-            path: None,
-            place: None,
-            differences: Vec::new(),
-        }));
-        plan.steps
-            .extend(pool.hosts.iter().filter(|_| options.hosts).map(|host| Step {
-                action: Action::RemoveHost {
-                    host: host.name.clone(),
-                },
-                after: Vec::new(),
-                reason: "requested".into(),
-            }));
+        let hosts = planner.plan_hosts(operator).await?;
+        plan.steps.extend(
+            volumes
+                .into_iter()
+                .map(|(change, _)| Step::from(change))
+                .chain(hosts.steps),
+        );
+        plan.notes.extend(hosts.notes);
         Ok(plan)
     })
 }
@@ -252,71 +156,176 @@ fn no_engines() -> Engines {
     }
 }
 
-/// The resources that `down` removes.
-struct ProjectRemoval {
-    plan: Plan,
+struct Down<'a> {
+    project: &'a Project,
+    options: &'a DownOptions,
+    has_cluster: AtomicBool,
+}
+
+/// What `down` removes after its steps.
+struct ProjectRemoval<'a> {
+    context: StepContext,
     images: BTreeSet<String>,
-    /// The data that is lost with the hosts.
-    losses: Vec<String>,
-    observed: Observation,
+    volumes: Option<VolumeRemoval<'a>>,
+    /// Only for a dry run or a question.
+    shown_volumes: Vec<(ResourceChange, u64)>,
     /// No service of the project remains.
     is_complete: bool,
 }
 
-async fn prepare(
-    project: &Project,
-    operator: &Operator,
-    pool: &pool::Pool,
-    options: &DownOptions,
-) -> Result<ProjectRemoval, DeployError> {
-    let mut losses = Vec::new();
-    if options.hosts && !project.hosts.is_empty() {
+impl<'a> Down<'a> {
+    fn new(project: &'a Project, options: &'a DownOptions) -> Self {
+        Down {
+            project,
+            options,
+            has_cluster: project.hosts.is_empty().into(),
+        }
+    }
+
+    fn removes_hosts(&self) -> bool {
+        self.options.hosts && !self.project.hosts.is_empty()
+    }
+
+    /// Hosts that are deleted give up their Cinder volumes also if they do not answer.
+    fn forces_hosts(&self) -> bool {
+        self.options.hosts && self.options.force
+    }
+
+    async fn plan_hosts(&self, operator: &Operator) -> Result<Plan, DeployError> {
+        if !self.removes_hosts() {
+            return Ok(Plan::default());
+        }
+        remove_hosts::planned(self.project, operator, self.options.force, Some(&self.project.name)).await
+    }
+
+    /// Returns the volumes to delete if the command continues after this error of the pipeline.
+    fn without_cluster(&self, error: DeployError) -> Result<Option<VolumeRemoval<'a>>, DeployError> {
+        use DeployError::{Cluster, Engine, NoHosts, NoLeader, NotReady};
+        match error {
+            _ if self.has_cluster.load(Ordering::Relaxed) => return Err(error),
+            NoHosts { .. } => {}
+            // Partially created hosts never answer. Their removal checks whether they may have data.
+            NotReady { .. } | NoLeader { .. } | Cluster(_) | Engine(_) if self.options.hosts => {}
+            _ => return Err(error),
+        }
+        Ok(VolumeRemoval::of(
+            self.project,
+            &Observation::default(),
+            &self.options.what,
+        ))
+    }
+}
+
+impl<'a> Planner for Down<'a> {
+    type Sequence = ProjectRemoval<'a>;
+
+    fn deploys(&self) -> bool {
+        false
+    }
+
+    fn changes_definitions(&self) -> bool {
+        !self.options.hosts
+    }
+
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
+        self.has_cluster.store(true, Ordering::Relaxed);
+        session.observe_existing().await
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
+        let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
         // Check this before anything stops, so that a refused command changes nothing.
-        let survey = pool::survey(project, operator).await?;
-        losses = Box::pin(remove_hosts::check(
+        let hosts = self.plan_hosts(operator).await?;
+        if options.what.volumes && !options.hosts && !options.force {
+            check_all_answer(pool, observed)?;
+        }
+        // Without a Compose file, the last revision defines the services and the order in which
+        // they stop.
+        let applied = match options.what.whole && project.services.is_empty() {
+            true => history::last_applied(project, operator, pool).await,
+            false => None,
+        };
+        let applied = applied.as_ref().unwrap_or(project);
+        check_named(applied, observed, &options.what)?;
+        let left = plan::left_running(applied, observed, &options.what);
+        if options.hosts && !options.force && !left.is_empty() {
+            return Err(DeployError::ServicesLeft {
+                project: project.name.clone(),
+                services: left.into_iter().map(str::to_owned).collect(),
+            });
+        }
+        let is_complete = left.is_empty();
+        let mut images = BTreeSet::new();
+        if let Some(which) = options.images {
+            let revisions = Revisions::of(&project.name, operator, &pool.engines);
+            // An unreadable revision must not keep a project from being removed.
+            let last = revisions.last_services(observed).await.ok().flatten();
+            images = images::select(applied, observed, &last.unwrap_or_default(), &options.what, which);
+        }
+        for host in silent_hosts(pool, observed).into_iter().filter(|_| !options.hosts) {
+            operator.events.warn_with(
+                format!("host `{host}` does not answer, so its containers and volumes stay"),
+                "repeat this command when the host answers",
+            );
+        }
+        let (mut plan, context) = (plan::down(applied, observed, &options.what), session.step_context());
+        let volumes = VolumeRemoval::of(project, observed, &options.what);
+        let asks = options.what.volumes && observed.target().is_cluster() && operator.events.can_ask();
+        let shown = volumes.as_ref().filter(|_| asks || session.is_dry_run);
+        let shown_volumes = removal::run(shown, operator, &pool.engines, true).await?;
+        if session.is_dry_run {
+            let note = |image| Note::of(format!("image `{image}` is removed, unless it is still in use"));
+            plan.notes.extend(images.iter().map(note));
+        } else if asks {
+            Box::pin(question::ask(&context, observed, &plan, &shown_volumes, &hosts.notes)).await?;
+        }
+        let removal = ProjectRemoval {
+            context,
+            images,
+            volumes,
+            shown_volumes,
+            is_complete,
+        };
+        Ok(Planned::new(plan, removal))
+    }
+
+    async fn run_steps(
+        &self,
+        session: &Session,
+        observed: &Observation,
+        planned: &Planned<Self::Sequence>,
+    ) -> Result<usize, DeployError> {
+        let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
+        let (own, context, what) = (&planned.sequence, &planned.sequence.context, &options.what);
+        let mut replicas = Vec::from_iter(&observed.replicas);
+        replicas.retain(|replica| what.is_chosen(replica.service()));
+        let steps = execute::execute(&planned.plan, context);
+        let mut changes = stop_timeout::during(context, replicas, what.timeout, steps).await?;
+        let volumes = own.volumes.as_ref().filter(|_| !self.forces_hosts());
+        changes += removal::run(volumes, operator, &pool.engines, false).await?.len();
+        if own.is_complete {
+            let is_deleted = |host: &&Host| {
+                options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
+            };
+            let deleted: Vec<&str> = pool.hosts.iter().filter(is_deleted).map(|host| &*host.name).collect();
+            bind_copies::remove(context, observed, &deleted).await?;
+        }
+        Box::pin(data::forget_removed(
             project,
             operator,
-            &survey,
-            options.force,
-            Some(&project.name),
+            &pool.engines,
+            observed.clone(),
+            what,
         ))
         .await?;
+        // After an interruption here, only the last revision has the digests of the images.
+        let images = images::remove(&own.images, &pool.engines, operator).await?;
+        if own.is_complete {
+            // The revisions are of no use without the configs and secrets that they refer to.
+            Revisions::of(&project.name, operator, &pool.engines).forget().await?;
+        }
+        Ok(changes + images)
     }
-    let observe = || observe::observe(&pool.engines, &project.name, &[], None);
-    let observed = until_hosts_answer(&pool.engines, observe).await?;
-    if options.what.volumes && !options.hosts && !options.force {
-        check_all_answer(pool, &observed)?;
-    }
-    // Without a Compose file, the last revision defines the services and the order in which
-    // they stop.
-    let applied = match options.what.whole && project.services.is_empty() {
-        true => history::last_applied(project, operator, pool).await,
-        false => None,
-    };
-    let applied = applied.as_ref().unwrap_or(project);
-    check_named(applied, &observed, &options.what)?;
-    let left = plan::left_running(applied, &observed, &options.what);
-    if options.hosts && !options.force && !left.is_empty() {
-        return Err(DeployError::ServicesLeft {
-            project: project.name.clone(),
-            services: left.into_iter().map(str::to_owned).collect(),
-        });
-    }
-    let is_complete = left.is_empty();
-    let mut images = BTreeSet::new();
-    if let Some(which) = options.images {
-        let revisions = Revisions::of(&project.name, operator, &pool.engines);
-        // An unreadable revision must not keep a project from being removed.
-        let last = revisions.last_services(&observed).await.ok().flatten();
-        images = images::select(applied, &observed, &last.unwrap_or_default(), &options.what, which);
-    }
-    Ok(ProjectRemoval {
-        plan: plan::down(applied, &observed, &options.what),
-        images,
-        losses,
-        observed,
-        is_complete,
-    })
 }
 
 /// Returns the hosts that an observation lacks, including stopped ones.

@@ -56,12 +56,7 @@ pub fn decide<'a>(
                     return history::restore(&project, operator, &pool, number, &words, lock).await;
                 }
             }
-            let command = Command {
-                project: &project,
-                operator,
-                name: Some(decision.as_str()),
-                words: &words,
-            };
+            let command = Command::new(&project, operator, Some(decision.as_str()), &words);
             command
                 .change_with(&Deciding { decision, services }, lock)
                 .await

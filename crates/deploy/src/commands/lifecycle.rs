@@ -18,10 +18,15 @@ use self::targets::Order;
 pub(super) use self::targets::Targets;
 use crate::commands::selection::Selection;
 use crate::error::{DeployError, StepError};
+use crate::event::ServiceProgress;
 use crate::operator::Operator;
+use crate::pipeline::{self, Command, Planned, Planner};
+use crate::session::Session;
 use crate::steps::dependencies;
 use futures_util::future::BoxFuture;
 use hoist_compose::model::{Dependency, DependencyCondition};
+use hoist_engine::Observation;
+use hoist_plan::{Action, Plan};
 
 /// Options of `stop`.
 #[derive(Debug, Clone, Default)]
@@ -51,19 +56,7 @@ pub fn start<'a>(
     operator: &'a Operator,
     dry_run: bool,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        Targets::change("start", selection, operator, dry_run, async |mut targets| {
-            let mut services = targets.selected();
-            for service in services.clone() {
-                services.extend(targets.dependencies.reachable(&service, |_| true));
-            }
-            targets.check_created(&services)?;
-            targets.leave_out_swarm_services(&mut services, |_| true)?;
-            targets.read_secrets(operator);
-            targets.start(&services).await
-        })
-        .await
-    })
+    Change::Start.run(selection, operator, dry_run)
 }
 
 /// Stops services, each before its dependencies.
@@ -76,14 +69,7 @@ pub fn stop<'a>(
     operator: &'a Operator,
     options: &'a StopOptions,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        Targets::change("stop", selection, operator, options.dry_run, async |targets| {
-            let mut services = targets.selected();
-            targets.leave_out_swarm_services(&mut services, |_| true)?;
-            targets.stop(&services, options.timeout).await
-        })
-        .await
-    })
+    Change::Stop(options).run(selection, operator, options.dry_run)
 }
 
 /// Restarts services, and those that restart with them. On a pool, follows their `update_config`.
@@ -96,20 +82,128 @@ pub fn restart<'a>(
     operator: &'a Operator,
     options: &'a RestartOptions,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        Targets::change("restart", selection, operator, options.dry_run, async |mut targets| {
-            let named = targets.selected();
-            let mut services = targets.existing();
-            services.retain(|service| {
-                let follows = targets.dependencies.reachable(service, |entry| entry.restart);
-                named.contains(service) || !(options.no_deps || follows.is_disjoint(&named))
-            });
-            targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
-            targets.read_secrets(operator);
-            targets.restart(&services, options.timeout).await
+    Change::Restart(options).run(selection, operator, options.dry_run)
+}
+
+#[derive(Clone, Copy)]
+enum Change<'a> {
+    Start,
+    Stop(&'a StopOptions),
+    Restart(&'a RestartOptions),
+    Pause(bool),
+    /// With the names that the operator has confirmed.
+    Remove(&'a [String], &'a RemoveOptions),
+}
+
+impl<'a> Change<'a> {
+    fn run(
+        self,
+        selection: &'a Selection,
+        operator: &'a Operator,
+        dry_run: bool,
+    ) -> BoxFuture<'a, Result<(), DeployError>> {
+        let name = match self {
+            Change::Start => "start",
+            Change::Stop(_) => "stop",
+            Change::Restart(_) => "restart",
+            Change::Pause(true) => "pause",
+            Change::Pause(false) => "unpause",
+            Change::Remove(_, options) if options.volumes => "rm --volumes",
+            Change::Remove(..) => "rm",
+        };
+        Box::pin(async move {
+            let (project, words, planner) = (
+                &selection.project,
+                targets::words(name, selection),
+                Lifecycle(self, selection),
+            );
+            if !dry_run {
+                return Command::new(project, operator, None, &words).change(&planner).await;
+            }
+            let Planned { plan, sequence, .. } =
+                pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await?;
+            for step in &plan.steps {
+                if let Action::RemoveService { service, .. } = &step.action {
+                    sequence.0.context.report_progress(service, ServiceProgress::Removed);
+                }
+            }
+            self.apply(&sequence).await
         })
-        .await
-    })
+    }
+
+    async fn apply(self, (targets, chosen): &(Targets, BTreeSet<String>)) -> Result<(), DeployError> {
+        match self {
+            Change::Start => targets.start(chosen).await,
+            Change::Stop(options) => targets.stop(chosen, options.timeout).await,
+            Change::Restart(options) => targets.restart(chosen, options.timeout).await,
+            Change::Pause(paused) => signals::pause_all(targets, paused).await,
+            Change::Remove(_, options) => remove::remove_all(targets, chosen, options).await,
+        }
+    }
+}
+
+struct Lifecycle<'a>(Change<'a>, &'a Selection);
+
+impl Planner for Lifecycle<'_> {
+    type Sequence = (Targets, BTreeSet<String>);
+
+    fn deploys(&self) -> bool {
+        false
+    }
+
+    fn changes_definitions(&self) -> bool {
+        matches!(self.0, Change::Remove(..))
+    }
+
+    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
+        match self.0 {
+            Change::Remove(..) if session.providers.iter().any(|own| own.filter_ports()) => {
+                session.observe_existing().await
+            }
+            Change::Start | Change::Restart(_) | Change::Remove(..) => session.observe_cluster().await,
+            Change::Stop(_) | Change::Pause(_) => Ok(Observation::default()),
+        }
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
+        let (Lifecycle(change, selection), operator) = (self, &session.operator);
+        selection.check_hosts(&session.pool)?;
+        let targets = Box::pin(Targets::list(selection, operator, &session.pool, session.is_dry_run)).await?;
+        let mut services = targets.selected();
+        match change {
+            Change::Start => {
+                for service in services.clone() {
+                    services.extend(targets.dependencies.reachable(&service, |_| true));
+                }
+                targets.check_created(&services)?;
+                targets.leave_out_swarm_services(&mut services, |_| true)?;
+            }
+            Change::Stop(_) => targets.leave_out_swarm_services(&mut services, |_| true)?,
+            Change::Restart(options) => {
+                let named = std::mem::replace(&mut services, targets.existing());
+                services.retain(|service| {
+                    let follows = targets.dependencies.reachable(service, |entry| entry.restart);
+                    named.contains(service) || !(options.no_deps || follows.is_disjoint(&named))
+                });
+                targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
+            }
+            Change::Pause(_) => {}
+            Change::Remove(confirmed, options) => return remove::plan(targets, observed, confirmed, options).await,
+        }
+        let mut planned = Planned::new(Plan::default(), (targets, services));
+        if let (Change::Start | Change::Restart(_), (targets, services)) = (change, &mut planned.sequence) {
+            targets.read_secrets(operator);
+            planned.routes = services
+                .iter()
+                .filter_map(|name| Some(observed.service(name)?.id.clone()))
+                .collect();
+        }
+        Ok(planned)
+    }
+
+    async fn carry_out(&self, _: &Session, _: &Observation, own: &Self::Sequence) -> Result<usize, DeployError> {
+        Box::pin(self.0.apply(own)).await.map(|()| own.1.len())
+    }
 }
 
 impl Targets {

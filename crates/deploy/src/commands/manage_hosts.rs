@@ -4,30 +4,35 @@
 //! `drain_host` drains single hosts and `decommission` decommissions them.
 
 mod drain;
+mod rm;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
 
 pub use self::drain::{drain, planned_drain};
+#[doc(hidden)]
+pub use self::rm::Removing;
+pub use self::rm::remove;
 use crate::error::{DeployError, HostFailure};
 use crate::event::{Event, HostProgress};
-use crate::hosts::decommission::{ProviderRemoval, decommission, settle_managers};
 use crate::hosts::drain_host;
 use crate::hosts::make_ready::HostOptions;
-use crate::hosts::{make_ready, remove_hosts, serving};
-use crate::lock::{self, Lock};
+#[doc(hidden)]
+pub use crate::hosts::remove_hosts::planned as planned_down;
+use crate::hosts::{remove_hosts, serving};
 use crate::operator::Operator;
-use crate::pool::firewall;
-use crate::pool::{PoolSurvey, machines, survey};
+use crate::pipeline::{Command, Hosts, Locking, Planned, Planner};
+use crate::pool::{PoolSurvey, survey};
+use crate::session::Session;
 use futures_util::future::BoxFuture;
-use hoist_bootstrap as bootstrap;
 use hoist_compose::Project;
+use hoist_engine::Observation;
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, labels};
-use hoist_hosts::groups::difference;
-use hoist_hosts::{Host, ProviderKind};
-use hoist_plan::resources::host_data::HostData;
+use hoist_hosts::Host;
+use hoist_plan::Plan;
 
 /// Makes the pool match the Compose file, without changing services.
 ///
@@ -40,14 +45,32 @@ pub fn up<'a>(
     options: HostOptions,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
-        let started = Instant::now();
         needs_groups(project)?;
-        let pool = make_ready::make_ready(project, operator, options).await?;
-        let total = pool.host_count();
-        ended(pool.failed, total)?;
-        finished("hosts up", project, operator, pool.changed, started);
-        Ok(())
+        let project = &Arc::new(project.clone());
+        Command::new(project, operator, Some("hosts up"), "")
+            .change(&options)
+            .await
     })
+}
+
+impl Planner for HostOptions {
+    type Sequence = ();
+
+    fn deploys(&self) -> bool {
+        false
+    }
+
+    fn hosts(&self, _: &Project) -> Hosts {
+        Hosts::AsInFile(self.clone())
+    }
+
+    fn locking(&self) -> Locking {
+        Locking::Never
+    }
+
+    async fn plan(&self, _: &Session, _: &Observation) -> Result<Planned<()>, DeployError> {
+        Ok(Planned::new(Plan::default(), ()))
+    }
 }
 
 /// Removes the whole pool. Without `force`, only if no project runs on it.
@@ -63,112 +86,6 @@ pub fn down<'a>(project: &'a Project, operator: &'a Operator, force: bool) -> Bo
         finished("hosts down", project, operator, removed, started);
         Ok(())
     })
-}
-
-/// Decommissions single hosts, one after another. Without `force`, only if they hold no data.
-///
-/// # Errors
-///
-/// [`DeployError::NoSuchHost`], [`DeployError::WholePool`] and [`DeployError::HostsHoldData`],
-/// before anything is changed; later, the failures of single hosts.
-pub fn remove<'a>(
-    project: &'a Project,
-    operator: &'a Operator,
-    names: &'a [String],
-    force: bool,
-) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        let started = Instant::now();
-        needs_groups(project)?;
-        let work =
-            async |lock: &Lock, operator: &Operator| remove_with_lock(project, operator, names, force, lock).await;
-        let removed = lock::while_holding_pool(operator, work).await?;
-        finished("hosts rm", project, operator, removed, started);
-        Ok(())
-    })
-}
-
-/// Returns the number of removed hosts.
-async fn remove_with_lock(
-    project: &Project,
-    operator: &Operator,
-    names: &[String],
-    force: bool,
-    lock: &Lock,
-) -> Result<usize, DeployError> {
-    let survey = survey(project, operator).await?;
-    let survey = lock.take_with_survey(survey, project, operator).await?;
-    let all = survey.existing.clone();
-    let named = named(project, &all, names)?;
-    if named.len() == all.len() {
-        return Err(DeployError::WholePool {
-            pool: project.pool.name.clone(),
-        });
-    }
-    if let Some(host) = hoist_hosts::groups::bastion(&project.hosts).filter(|own| names.contains(own)) {
-        return Err(DeployError::Cluster(bootstrap::BootstrapError::Obstacle {
-            host,
-            reason: "it is the bastion, through which the other hosts are reached".to_owned(),
-            hint: "set another `bastion` first".to_owned(),
-        }));
-    }
-    firewall::check_mentioned(project, &survey.nodes)?;
-    let data = survey.data(project, operator).of(&named).await;
-    let objections: Vec<(String, String)> = (named.iter())
-        .filter_map(|host| Some((host.name.clone(), data.get(&host.name)?.blocker(host.provider)?)))
-        .collect();
-    if !objections.is_empty() && !force {
-        return Err(DeployError::HostsHoldData { hosts: objections });
-    }
-    // Without a manager, the data on a host is unknown, and the host cannot leave the cluster.
-    if survey.engines.manager.is_none() && !force {
-        return Err(survey.not_ready(project));
-    }
-    for (host, blocker) in objections {
-        operator.events.warn(format!("host `{host}`: {blocker}"));
-    }
-    let mut engines = survey.engines.clone();
-    let failed = decommission(operator, &survey.providers, &named, &mut engines, ProviderRemoval::Host).await?;
-    let removed = named.len() - failed.len();
-    let gone = |host: &&Host| !names.contains(&host.name) || failed.iter().any(|failure| failure.host == host.name);
-    let left: Vec<Host> = all.iter().filter(gone).cloned().collect();
-    let requested = project.pool.managers.and_then(|count| usize::try_from(count).ok());
-    let managers = requested.unwrap_or_else(|| bootstrap::usual_managers(left.len()));
-    settle_managers(&project.pool.name, &mut engines, managers).await?;
-    lock.take_if_led(&engines, &[]).await?;
-    machines::remember(project, operator, &left);
-    // Data that nobody could see, or that stays on the machine of an SSH host, counts as lost.
-    for host in named.iter().filter(|host| host.provider != ProviderKind::Ssh) {
-        if let (Some(manager), Some(HostData::Volumes(names))) = (&engines.manager, data.get(&host.name))
-            && let Some(node) = ObservedNode::of_host(&survey.nodes, &host.name)
-            && !left.iter().any(|other| other.name == host.name)
-        {
-            crate::data::record_deletion(manager, node, names).await?;
-        }
-    }
-    Box::pin(firewall::update(project, operator, &left, &survey.nodes, &engines)).await?;
-    warn_if_still_in_file(project, operator, &left);
-    ended(failed, named.len())?;
-    Ok(removed)
-}
-
-/// Reports which of the removed hosts the next `up` would add again, because the Compose file still
-/// defines them.
-fn warn_if_still_in_file(project: &Project, operator: &Operator, left: &[Host]) {
-    for request in difference(&project.hosts, &project.pool, left).create {
-        let group = &project.hosts[&request.group];
-        let message = match ProviderKind::of(&request.settings) {
-            ProviderKind::Ssh => format!(
-                "the file still lists the machine of `{}` in group `{}`: remove it there, or the next `hoist up` adds it again",
-                request.name, group.name
-            ),
-            ProviderKind::Local | ProviderKind::Openstack => format!(
-                "the file sets `count: {}` for group `{}`: lower it, or the next `hoist up` creates `{}` again",
-                group.count, group.name, request.name
-            ),
-        };
-        operator.events.note(message);
-    }
 }
 
 /// Activates hosts, so that they take replicas again.

@@ -52,12 +52,7 @@ pub fn rebalance<'a>(
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         check(&project, services)?;
-        let command = Command {
-            project: &project,
-            operator,
-            name: Some("rebalance"),
-            words: "rebalance",
-        };
+        let command = Command::new(&project, operator, Some("rebalance"), "rebalance");
         command.change(&Spreading { services }).await
     })
 }

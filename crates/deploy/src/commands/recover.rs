@@ -155,12 +155,7 @@ pub fn recover<'a>(
             }
         }
         // The final message is about the services, because the recovery is already reported.
-        let command = Command {
-            project: &project,
-            operator,
-            name: Some("up"),
-            words: "recover",
-        };
+        let command = Command::new(&project, operator, Some("up"), "recover");
         let intent = Intent::Apply(UpOptions {
             rejoin: true,
             ..UpOptions::default()

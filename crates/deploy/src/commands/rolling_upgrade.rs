@@ -68,12 +68,7 @@ pub fn rolling_upgrade<'a>(
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         let planner = UpgradePlanner::new(request);
-        let command = Command {
-            project: &project,
-            operator,
-            name: Some("upgrade"),
-            words: &planner.words,
-        };
+        let command = Command::new(&project, operator, Some("upgrade"), &planner.words);
         command.change(&planner).await
     })
 }
@@ -111,7 +106,7 @@ pub fn steps<'a>(
             cleanup: false,
         };
         let begun = planned(project, operator, &request).await?.sequence;
-        Ok(begun.now.steps(begun.last, upgrade.batch).collect())
+        Ok(begun.steps(upgrade.batch))
     })
 }
 
@@ -157,7 +152,7 @@ impl Planner for UpgradePlanner<'_> {
         let begun =
             rolling::begin(&session.project, service, observed, &request.upgrade).map_err(DeployError::Upgrade)?;
         let upgrade = Upgrade { session, request };
-        let steps: Vec<Scales> = begun.now.steps(begun.last, *batch).collect();
+        let steps = begun.steps(*batch);
         if !steps.is_empty() {
             // Check that all replicas fit on the hosts before anything changes.
             let all = upgrade.replace(&begun.replacement, begun.last, Vec::new());
@@ -181,6 +176,11 @@ impl Planner for UpgradePlanner<'_> {
         }
         if removes || steps.iter().any(|step| step.old != now.old) {
             planned.services.insert(old.clone());
+        }
+        if let Some(key) = planned.sequence.exclusive.as_ref().filter(|_| now.old > 0) {
+            let outage =
+                format!("service `{old}` stops before `{new}` starts: both write to `{key}`, which has no `x-shared`");
+            planned.outages.push(outage);
         }
         if removes {
             planned.ports.insert(old.clone(), ports::Ports::new());
@@ -240,7 +240,7 @@ impl Upgrade<'_> {
                 self.failed(begun, now, now, cause).await?;
             }
         }
-        while let Some(next) = now.next(begun.last, upgrade.batch) {
+        for next in begun.steps(upgrade.batch).into_iter().skip(1) {
             self.not_interrupted()?;
             let outcome = match next.new > now.new {
                 true => self.grow(replacement, next.new).await,
@@ -317,7 +317,13 @@ impl Upgrade<'_> {
     /// Applies the `failure_action` of the new service.
     async fn failed(&self, begun: &Rolling, now: Scales, next: Scales, cause: DeployError) -> Result<(), DeployError> {
         let upgrade = &self.request.upgrade;
-        let action = self.on_failure();
+        // Otherwise neither service would run.
+        let must_return = begun.exclusive.is_some() && now.new == 0;
+        let action = if must_return {
+            OnBatchFailure::RollBack
+        } else {
+            self.on_failure()
+        };
         let stands = match action {
             OnBatchFailure::Continue => {
                 let detail = hoist_engine::error::cause_chain(&cause);
@@ -354,10 +360,13 @@ impl Upgrade<'_> {
     async fn restore_old_service(&self, begun: &Rolling) -> Result<(), DeployError> {
         let upgrade = &self.request.upgrade;
         let first = begun.replacement.first;
+        if begun.exclusive.is_some() {
+            self.scale_down(&upgrade.new, 0).await?;
+        }
         let observed = self.session.observe().await?;
         let done = scale_running::up(&self.session.step_context(), &observed, &upgrade.old, first).await;
         done.map_err(|error| self.failure(&upgrade.old, error))?;
-        if !observed.target().is_cluster() && self.session.project.services.contains_key(&upgrade.old) {
+        if observed.service(&upgrade.old).is_none() && self.session.project.services.contains_key(&upgrade.old) {
             let old = Intent::Apply(UpOptions {
                 services: vec![upgrade.old.clone()],
                 no_deps: true,

@@ -59,12 +59,7 @@ pub fn create<'a>(
             ..operator.clone()
         };
         lock::while_holding(&project.name, &operator, &words, async |lock, operator| {
-            let command = Command {
-                project,
-                operator,
-                name: None,
-                words: &words,
-            };
+            let command = Command::new(project, operator, None, &words);
             let planner = Dependencies {
                 // On a pool, a release may have been rolled back, or be another operator's.
                 intent: Intent::Apply(UpOptions {
@@ -75,7 +70,7 @@ pub fn create<'a>(
                 selection: &selection,
                 words: &words,
             };
-            let Done { session, planned } = command.change_with(&planner, lock).await?;
+            let Done { session, planned, .. } = command.change_with(&planner, lock).await?;
             let planned = *planned.plan.one_off.ok_or_else(|| selection.not_running())?;
             audit::begin(operator).await;
             let context = session.step_context();

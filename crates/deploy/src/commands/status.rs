@@ -19,7 +19,6 @@ use super::ps::{self, MeshPorts};
 use super::read_state::{without_aliases, without_lost_hosts};
 use crate::commands::lists;
 use crate::error::DeployError;
-use crate::event::Events;
 use crate::lock::{self, Holder};
 use crate::operator::Operator;
 use crate::pool::{self, Pool, PoolSurvey};
@@ -103,10 +102,7 @@ pub(super) async fn survey(project: &Project, operator: &Operator) -> Result<Opt
     if project.hosts.is_empty() {
         return Ok(None);
     }
-    let quiet = Operator {
-        events: Events::new(drop),
-        ..operator.clone()
-    };
+    let quiet = operator.quiet();
     Ok(Some(without_lost_hosts(pool::survey(project, operator).await?, &quiet)))
 }
 

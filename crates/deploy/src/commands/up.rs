@@ -58,12 +58,7 @@ async fn run(
     words: &str,
 ) -> Result<(), DeployError> {
     first_reads::reading_ahead(name, project, operator, async |operator| {
-        let command = Command {
-            project,
-            operator,
-            name: Some(name),
-            words,
-        };
+        let command = Command::new(project, operator, Some(name), words);
         let planner = FromFile {
             intent,
             contents: None,
@@ -97,7 +92,7 @@ impl Planner for FromFile<'_> {
             replace: intent.has(|options| options.replace_hosts),
             all_at_once: intent.has(|options| options.all_at_once),
             rejoin: intent.has(|options| options.rejoin),
-            examine_all: false,
+            ..HostOptions::default()
         })
     }
 

@@ -33,6 +33,8 @@ pub struct HostOptions {
     pub rejoin: bool,
     /// Examine all hosts over SSH, regardless of their node labels.
     pub examine_all: bool,
+    /// Remove and replace no host.
+    pub keep_hosts: bool,
     /// Requested replicas of the project's services, by service name. Services that have more are
     /// scaled down before hosts are removed.
     pub replicas: BTreeMap<String, u64>,
@@ -183,6 +185,9 @@ async fn change_with_lock(
     }
     let stopping = async {
         update_hosts::update(&work, deferred, &mut pool).await?;
+        if options.keep_hosts && pool.failed.is_empty() {
+            return Ok(());
+        }
         remove_surplus(&work, &survey.difference.remove, &options.replicas, &mut pool).await?;
         match options.replace && pool.failed.is_empty() {
             true => replace_hosts(&work, survey, &mut pool).await,
@@ -206,7 +211,7 @@ async fn change_with_lock(
     // A host counts once.
     pool.changed = pool.changed.max(firewalls);
     news::of_changed_hosts(project, operator, survey, &pool);
-    if pool.failed.is_empty() {
+    if pool.failed.is_empty() && !options.keep_hosts {
         machines::remember(project, operator, &pool.hosts);
         if !(changes.remove.is_empty() && changes.replace.is_empty()) {
             // Remove the resources that only the removed machines used. List the hosts again first,

@@ -23,8 +23,10 @@ use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Engines, labels};
 use hoist_hosts::{Host, HostError, ProviderKind};
+use hoist_plan::operations::hosts;
 use hoist_plan::resources::host_data::HostData;
 use hoist_plan::resources::volumes;
+use hoist_plan::{Note, Plan};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
@@ -45,10 +47,7 @@ pub async fn remove_hosts(
 ) -> Result<usize, DeployError> {
     let survey = survey_unchecked(project, operator).await?;
     let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
-    let existing = survey.existing.clone();
-    let (own, others): (Vec<Host>, Vec<Host>) = existing
-        .into_iter()
-        .partition(|host| project.hosts.contains_key(&host.group));
+    let (own, others) = own_and_others(project, &survey);
     for message in losses {
         operator.events.warn(message);
     }
@@ -114,6 +113,25 @@ pub async fn remove_hosts(
     Ok(total)
 }
 
+fn own_and_others(project: &Project, survey: &PoolSurvey) -> (Vec<Host>, Vec<Host>) {
+    let all = survey.existing.iter().cloned();
+    all.partition(|host| project.hosts.contains_key(&host.group))
+}
+
+/// Plans `remove_hosts`. The notes say which data is lost.
+pub async fn planned(
+    project: &Project,
+    operator: &Operator,
+    force: bool,
+    but_for: Option<&str>,
+) -> Result<Plan, DeployError> {
+    let (survey, mut plan) = (survey_unchecked(project, operator).await?, Plan::default());
+    let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
+    plan.notes.extend(losses.into_iter().map(Note::of));
+    plan.steps = hosts::removals(&own_and_others(project, &survey).0);
+    Ok(plan)
+}
+
 /// Returns a warning for each host of the project's groups whose removal may cost data.
 ///
 /// # Errors
@@ -121,7 +139,7 @@ pub async fn remove_hosts(
 /// Without `force`: [`DeployError::PoolInUse`]; [`DeployError::Unchecked`] if a host or the cloud
 /// does not tell what it has; [`DeployError::HostsHoldData`] for data that is not the project's
 /// own.
-pub(crate) async fn check(
+async fn check(
     project: &Project,
     operator: &Operator,
     survey: &PoolSurvey,

@@ -71,7 +71,7 @@ pub async fn update_with_patches(
             }
         }
     }
-    let effects = outages::of_drains(&names, &pool.engines, &manager_for(&[], pool)?, false).await?;
+    let effects = outages::of_drains(&names, &pool.engines, &[], false).await?;
     let of_hosts = names.iter().zip(&effects);
     let outages: Vec<String> = of_hosts
         .flat_map(|(host, found)| found.outages_of_restart(host, pace.drain))

@@ -1,46 +1,46 @@
 //! The stage that changes a project.
 
-use super::{Planned, Planner, Run};
+use super::{Command, Planned, Planner, Run};
 use crate::data::backups;
 use crate::error::DeployError;
 use crate::hosts::paths;
 use crate::pipeline::volume_changes;
 use crate::session::Session;
-use crate::steps::execute::execute;
 use hoist_engine::Observation;
 
-impl Run<'_> {
+impl Command<'_> {
     /// Returns the state afterwards. After a failure, all ports stay open, because either version may
     /// run.
     pub(super) async fn execute<P: Planner>(
-        &mut self,
+        self,
+        run: &mut Run<'_>,
         planner: &P,
         session: &Session,
         planned: &Planned<P::Sequence>,
         observed: Observation,
     ) -> Result<Observation, DeployError> {
-        let (operator, plan) = (&self.operator, &planned.plan);
+        let (operator, plan) = (self.operator, &planned.plan);
         Box::pin(paths::before_new_networks(operator, &session.pool, plan)).await?;
         operator.announce_outages(&planned.outages).await?;
         Box::pin(backups::before(plan, &session.step_context(), &observed)).await?;
-        self.has_begun = true;
-        self.waits = super::verify::waits(planner.intent(), &observed);
+        run.has_begun = true;
+        run.waits = super::verify::waits(planner.intent(), &observed);
         let work = async {
             let opened = planned.port_rules.open(session).await?;
             let attached = Box::pin(volume_changes::apply(session, &plan.cloud_volumes)).await?;
-            let steps = execute(plan, &session.step_context()).await?;
+            let steps = planner.run_steps(session, &observed, planned).await?;
             Ok::<_, DeployError>(
                 opened + attached + steps + planner.carry_out(session, &observed, &planned.sequence).await?,
             )
         };
         let counted = plan.images();
-        self.changes += operator.events.phase("execute", work).await?;
-        self.changes += self.built.iter().filter(|image| !counted.contains(image)).count();
-        if self.changes == 0 && planned.changes_nothing() {
+        run.changes += operator.events.phase("execute", work).await?;
+        run.changes += run.built.iter().filter(|image| !counted.contains(image)).count();
+        if run.changes == 0 && planned.changes_nothing() {
             return Ok(observed);
         }
         let observed = operator.events.phase("observe", planner.observe(session)).await?;
-        self.changes += planned.port_rules.close(session, &observed).await?;
+        run.changes += planned.port_rules.close(session, &observed).await?;
         Ok(observed)
     }
 }

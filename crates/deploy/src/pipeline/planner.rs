@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::port_rules::PortRules;
 use crate::error::DeployError;
 use crate::hosts::make_ready::HostOptions;
+use crate::hosts::outages;
 use crate::pool::ports::Ports;
 use crate::pool::{Pool, PoolSurvey};
 use crate::session::Session;
 use crate::state::contents::Contents;
+use crate::steps::execute::execute;
 use hoist_compose::Project;
 use hoist_engine::Observation;
+use hoist_plan::operations::draining::Draining;
 use hoist_plan::{Intent, Plan};
 
 /// What a command does with the hosts.
@@ -27,6 +30,14 @@ pub enum Locking {
     /// As soon as it may change something.
     IfChanging,
     Never,
+    /// It takes that of the pool instead.
+    Pool,
+}
+
+impl Locking {
+    pub(super) fn covers_project(self) -> bool {
+        matches!(self, Locking::First | Locking::IfChanging)
+    }
 }
 
 /// The part of a command that the pipeline does not know.
@@ -37,6 +48,12 @@ pub enum Locking {
 pub trait Planner: Sync {
     /// The steps that must run one after another, each on the result of the one before.
     type Sequence: Send + Sync;
+
+    /// Returns false if the command only acts on what exists. By default, it then reads no content, asks
+    /// only the managers, and reports no address.
+    fn deploys(&self) -> bool {
+        true
+    }
 
     fn hosts(&self, _project: &Project) -> Hosts {
         Hosts::AsTheyAre
@@ -58,6 +75,9 @@ pub trait Planner: Sync {
     }
 
     fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
+        if !self.deploys() {
+            return Ok(Contents::default());
+        }
         Contents::read(project)?.with_sources(project, true)
     }
 
@@ -67,11 +87,35 @@ pub trait Planner: Sync {
     }
 
     async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        session.observe().await
+        if self.deploys() {
+            session.observe().await
+        } else {
+            session.observe_cluster().await
+        }
     }
 
     /// Decides what to do, and changes nothing.
     async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError>;
+
+    /// Returns whether the pipeline adds the rules of ports, and the removal of trial replicas.
+    fn changes_definitions(&self) -> bool {
+        self.deploys()
+    }
+
+    /// Returns whether `hoist rollback` is the way back after a failed step.
+    fn may_roll_back(&self) -> bool {
+        self.intent().is_some_and(|intent| intent.exact_images().is_none())
+    }
+
+    /// Runs the steps of the plan. Returns the number of changes.
+    async fn run_steps(
+        &self,
+        session: &Session,
+        _: &Observation,
+        planned: &Planned<Self::Sequence>,
+    ) -> Result<usize, DeployError> {
+        execute(&planned.plan, &session.step_context()).await
+    }
 
     /// Runs the sequence after the steps of the plan. Returns the number of changes.
     async fn carry_out(
@@ -85,7 +129,7 @@ pub trait Planner: Sync {
 
     /// Returns whether the command ends with the addresses of the project.
     fn reports_addresses(&self) -> bool {
-        true
+        self.deploys()
     }
 
     /// Reports on the state after a change that has been verified and recorded.
@@ -145,6 +189,23 @@ impl<Sequence> Planned<Sequence> {
     pub fn touched(&self) -> BTreeSet<String> {
         let of_steps = self.plan.steps.iter().filter_map(|step| step.action.service());
         of_steps.map(str::to_owned).chain(self.services.clone()).collect()
+    }
+
+    /// Adds the outages and the routes of hosts that lose their replicas, `together` or in turn.
+    pub(crate) async fn add_drains(
+        &mut self,
+        session: &Session,
+        observed: &Observation,
+        hosts: &[String],
+        together: bool,
+    ) -> Result<Vec<Draining>, DeployError> {
+        let (hosts, engines) = (Vec::from_iter(hosts.iter().map(String::as_str)), &session.pool.engines);
+        let all = outages::of_drains(&hosts, engines, observed.nodes(), together).await?;
+        for (host, effects) in hosts.iter().zip(&all) {
+            self.outages.extend(effects.outages(host, true));
+            self.routes.extend(effects.moves.iter().map(|one| one.id.clone()));
+        }
+        Ok(all)
     }
 
     pub(super) fn changes_nothing(&self) -> bool {

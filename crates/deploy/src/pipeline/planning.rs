@@ -2,12 +2,11 @@
 
 use std::borrow::Cow;
 
-use super::{Hosts, Locking, Planned, Planner, Run};
+use super::{Command, Hosts, Planned, Planner, Run};
 use crate::error::DeployError;
 use crate::pipeline::volume_changes::VolumeChanges;
 
 use super::port_rules::PortRules;
-use crate::lock::Acquisition;
 use crate::session::Session;
 use crate::state::paused_for_save;
 use crate::steps::host_paths;
@@ -16,65 +15,58 @@ use hoist_plan::operations::cloud_volumes::relabel;
 use hoist_plan::swarm::trial;
 use hoist_plan::{Action, Note};
 
-impl Run<'_> {
+impl Command<'_> {
     pub(super) async fn observe(
-        &mut self,
+        self,
+        run: &mut Run<'_>,
         planner: &impl Planner,
         session: &Session,
     ) -> Result<Observation, DeployError> {
         let (events, engines) = (&self.operator.events, &session.pool.engines);
         let mut observed = events.phase("observe", planner.observe(session)).await?;
-        self.repairs.clear();
-        if let Some(foreseen) = &mut self.foreseen {
+        run.repairs.clear();
+        if let Some(foreseen) = &mut run.foreseen {
             foreseen.apply(session, &mut observed);
         }
-        let may_repair = !self.is_dry_run() && planner.locking() != Locking::Never;
-        self.is_paused = may_repair && paused_for_save::affects(&observed, engines).await?;
-        if self.is_paused && !self.locks_late {
-            self.changes += paused_for_save::resume(engines, events).await?;
+        let may_repair = !run.is_dry_run() && planner.locking().covers_project();
+        run.is_paused = may_repair && paused_for_save::affects(&observed, engines).await?;
+        if run.is_paused && !run.locks_late {
+            run.changes += paused_for_save::resume(engines, events).await?;
             observed = events.phase("observe", planner.observe(session)).await?;
         }
         Ok(observed)
     }
 
-    /// Returns the plan with the observation that it is for. `None` if the command had to wait for
-    /// the lock: its previous holder may have changed anything.
-    pub(super) async fn plan<P: Planner>(
-        &mut self,
+    /// Checks the hosts for the plan that will run or be shown.
+    pub(super) async fn check<P: Planner>(
+        self,
+        run: &mut Run<'_>,
         planner: &P,
         session: &Session,
-        mut observed: Observation,
-    ) -> Result<Option<(Planned<P::Sequence>, Observation)>, DeployError> {
-        let events = self.operator.events.clone();
-        let mut planned = events
-            .phase("plan", self.all_steps(planner, session, &observed))
+        observed: &Observation,
+        mut planned: Planned<P::Sequence>,
+    ) -> Result<Planned<P::Sequence>, DeployError> {
+        planned.plan = self
+            .operator
+            .events
+            .phase("check", session.check(observed, planned.plan))
             .await?;
-        if let Some(lock) = self.lock
-            && self.locks_late
-            && (self.is_paused || !planned.changes_nothing())
-        {
-            if events.phase("lock", lock.take(&session.pool)).await? == Acquisition::AfterWaiting {
-                return Ok(None);
-            }
-            self.locks_late = false;
-            observed = self.observe(planner, session).await?;
-            planned = events
-                .phase("plan", self.all_steps(planner, session, &observed))
-                .await?;
-        }
-        planned.plan = events.phase("check", session.check(&observed, planned.plan)).await?;
         if let Some(intent) = planner.intent() {
-            let stale = session.stale_images(intent, &observed, &planned.plan).await;
+            let stale = session.stale_images(intent, observed, &planned.plan).await;
             planned.plan.notes.extend(stale);
         }
-        if self.is_dry_run() {
-            self.show_other_stages(session, &observed, &mut planned).await?;
+        if let Some(checked) = &run.checked {
+            planned.outages.retain(|own| !checked.outages.contains(own));
+            planned.routes.extend(checked.routes.clone());
         }
-        Ok(Some((planned, observed)))
+        if run.is_dry_run() {
+            self.show_other_stages(run, session, observed, &mut planned).await?;
+        }
+        Ok(planned)
     }
 
-    async fn all_steps<P: Planner>(
-        &self,
+    pub(super) async fn plan<P: Planner>(
+        self,
         planner: &P,
         session: &Session,
         observed: &Observation,
@@ -97,10 +89,14 @@ impl Run<'_> {
             }
         }
         planned.outages.dedup();
+        planned
+            .plan
+            .notes
+            .retain(|note| !planned.outages.contains(&note.message));
         // A command without the lock may see the work of one that still runs.
-        if planner.locking() != Locking::Never {
+        if planner.locking().covers_project() && planner.changes_definitions() {
             let applies_file = matches!(planner.hosts(self.project), Hosts::AsInFile(_));
-            planned.plan.put_first(trial::removals(observed));
+            trial::remove_first(&mut planned.plan, observed);
             planned.port_rules =
                 PortRules::plan(session, observed, &planned.plan, &planned.ports, applies_file).await?;
         }
@@ -109,16 +105,21 @@ impl Run<'_> {
 
     /// Adds to the plan of a dry run what the real command does outside its steps.
     async fn show_other_stages<Sequence>(
-        &mut self,
+        self,
+        run: &mut Run<'_>,
         session: &Session,
         observed: &Observation,
         planned: &mut Planned<Sequence>,
     ) -> Result<(), DeployError> {
+        if let Some([removed, replaced]) = run.foreseen.as_ref().map(|own| &own.leaving) {
+            planned.add_drains(session, observed, removed, true).await?;
+            planned.add_drains(session, observed, replaced, false).await?;
+        }
         let plan = &mut planned.plan;
         plan.put_first(plan.cloud_volumes.iter().map(|one| one.shown().into()).collect());
         planned.port_rules.show(plan);
         plan.notes.extend(planned.outages.iter().cloned().map(Note::of));
-        if let Some(foreseen) = self.foreseen.take() {
+        if let Some(foreseen) = run.foreseen.take() {
             host_paths::note_new_folders(self.project, plan, &session.pool.engines, observed).await?;
             plan.put_first(foreseen.steps);
             plan.notes.extend(foreseen.notes);

@@ -1,8 +1,8 @@
-//! The stages before a project is observed: survey, lock and prepare.
+//! The stages before a project is observed: survey and prepare.
 
 use std::sync::Arc;
 
-use super::{Hosts, Locking, Planner, Run, builds};
+use super::{Command, Hosts, Locking, Planner, Run, builds};
 use crate::builders::{Builders, deployed};
 use crate::error::DeployError;
 use crate::hosts::make_ready::{self, HostOptions};
@@ -13,7 +13,7 @@ use crate::pool::{self, Pool, PoolSurvey};
 use crate::session::Session;
 use crate::state::brought_images::ImagesBefore;
 use crate::state::contents::Contents;
-use crate::state::{audit, known_projects};
+use crate::state::known_projects;
 use hoist_bootstrap::BootstrapError;
 use hoist_compose::model::{DockerInstall, GroupProvider, HostGroup};
 use hoist_engine::{Engine, ImageName, Observation};
@@ -25,14 +25,16 @@ use hoist_plan::{Action, Intent, Note, Step};
 pub(super) struct Survey {
     contents: Contents,
     /// `None` without a pool.
-    pool: Option<PoolSurvey>,
+    pub pool: Option<PoolSurvey>,
     builder: Option<Engine>,
 }
 
-/// The changes of hosts that the real command would make in [`Run::prepare`].
+/// The changes of hosts that the real command would make in [`Command::prepare`].
 pub(super) struct ForeseenHosts {
     pub steps: Vec<Step>,
     pub notes: Vec<Note>,
+    /// The hosts that are removed, and those that are replaced.
+    pub leaving: [Vec<String>; 2],
     difference: HostDifference,
     restarting: Vec<String>,
     all_at_once: bool,
@@ -48,9 +50,9 @@ impl ForeseenHosts {
     }
 }
 
-impl Run<'_> {
-    pub(super) async fn survey(&self, planner: &impl Planner) -> Result<Survey, DeployError> {
-        let (project, operator) = (self.project, &self.operator);
+impl Command<'_> {
+    pub(super) async fn survey(self, planner: &impl Planner) -> Result<Survey, DeployError> {
+        let (project, operator) = (self.project, self.operator);
         let contents = planner.contents(project)?;
         if planner.intent().is_some() {
             Builders::check(project, operator)?;
@@ -76,50 +78,43 @@ impl Run<'_> {
         })
     }
 
-    pub(super) async fn lock(&mut self, planner: &impl Planner, mut survey: Survey) -> Result<Survey, DeployError> {
-        let (project, operator) = (self.project, &self.operator);
-        let Some(lock) = self.lock else { return Ok(survey) };
-        self.locks_late = planner.locking() == Locking::IfChanging
-            && !lock.is_held().await
-            && match planner.hosts(project) {
-                Hosts::AsInFile(options) => self.may_prepare_nothing(survey.pool.as_ref(), &options),
-                Hosts::AsTheyAre => true,
-            };
-        if planner.locking() == Locking::Never {
-            audit::begin(operator).await;
-        } else if !self.locks_late {
-            let locking = lock.take_if_reachable(survey.pool, project, operator);
-            survey.pool = operator.events.phase("lock", locking).await?;
-        }
-        Ok(survey)
-    }
-
-    /// Returns false if hosts need changes, if images may be built, or if the project uses
-    /// OpenStack: each run checks the cloud's resources there.
-    fn may_prepare_nothing(&self, survey: Option<&PoolSurvey>, options: &HostOptions) -> bool {
+    /// Returns whether the command takes the lock only if its plan has steps.
+    pub(super) fn may_lock_late(self, planner: &impl Planner, survey: &Survey) -> bool {
         let cloud = |group: &HostGroup| matches!(group.provider, GroupProvider::Openstack(_));
-        survey.is_none_or(|survey| survey.is_settled(options.replace) && !options.rejoin)
-            && !self.project.hosts.values().any(cloud)
-            && self.project.services.values().all(|service| service.build.is_none())
+        planner.locking() == Locking::IfChanging
+            && match planner.hosts(self.project) {
+                // Images may be built, and each run checks the resources of a cloud.
+                Hosts::AsInFile(options) => {
+                    survey
+                        .pool
+                        .iter()
+                        .all(|pool| pool.is_settled(options.replace) && !options.rejoin)
+                        && !self.project.hosts.values().any(cloud)
+                        && self.project.services.values().all(|service| service.build.is_none())
+                }
+                Hosts::AsTheyAre => true,
+            }
     }
 
+    /// Returns `None` if hosts would go before a dry run has checked the rest of the command.
     pub(super) async fn prepare(
-        &mut self,
+        self,
+        run: &mut Run<'_>,
         planner: &impl Planner,
         survey: Survey,
-    ) -> Result<Arc<Session>, DeployError> {
+    ) -> Result<Option<Arc<Session>>, DeployError> {
         let Survey {
             contents,
             pool: mut surveyed,
             builder,
         } = survey;
         let (project, intent) = (self.project, planner.intent());
-        self.deployed_builds = match (&surveyed, intent) {
+        run.deployed_builds = match (&surveyed, intent) {
             // Otherwise the host that has an image may be about to go.
             (Some(survey), Some(intent)) if survey.is_settled(intent.has(|options| options.replace_hosts)) => {
                 Box::pin(deployed::find(
                     project,
-                    &self.operator,
+                    self.operator,
                     &survey.engines,
                     builder.as_ref(),
                     intent.images(),
@@ -129,54 +124,76 @@ impl Run<'_> {
             _ => None,
         };
         let pool = match (&mut surveyed, planner.hosts(project)) {
-            (Some(survey), Hosts::AsInFile(options)) if self.is_dry_run() => {
-                Box::pin(self.foresee_hosts(survey, &options)).await?
+            (Some(survey), Hosts::AsInFile(options)) if run.is_dry_run() => {
+                Box::pin(self.foresee_hosts(run, survey, &options)).await?
             }
-            (Some(survey), Hosts::AsInFile(options)) => {
-                Box::pin(self.make_ready(survey, &options, builder.as_ref(), intent)).await?
+            (Some(survey), Hosts::AsInFile(mut options)) => {
+                options.keep_hosts =
+                    run.checked.is_none() && survey.leaving(options.replace).iter().any(|all| !all.is_empty());
+                if options.keep_hosts && survey.engines.manager.is_some() && survey.unready.is_empty() {
+                    return Ok(None);
+                }
+                // The dry run needs hosts that answer.
+                let pool = Box::pin(self.make_ready(run, survey, &options, builder.as_ref(), intent)).await?;
+                if options.keep_hosts && run.failed_hosts.is_empty() {
+                    return Ok(None);
+                }
+                pool
             }
             (survey, _) => {
                 let pool = match survey {
                     Some(survey) => planner.pool(project, survey)?,
                     None => pool::without_hosts(self.operator.local_engine()?),
                 };
-                let built = self.build(builder.as_ref(), intent).await;
-                if intent.is_some() && !self.is_dry_run() {
+                let built = self.build(run, builder.as_ref(), intent).await;
+                if intent.is_some() && !run.is_dry_run() {
                     known_projects::remember(&self.operator.state, project)?;
                 }
-                self.built.extend(built?);
+                run.built.extend(built?);
                 pool
             }
         };
-        let mut session = Session::new(project, &self.operator, pool, builder, contents)?;
-        session.providers = surveyed.map(|survey| survey.providers);
-        session.is_dry_run = self.is_dry_run();
+        let mut session = Session::new(project, self.operator, pool, builder, contents)?;
+        session.providers = surveyed.as_ref().map(|survey| Arc::clone(&survey.providers));
+        session.survey = surveyed;
+        session.is_dry_run = run.is_dry_run();
         if let Some(intent) = intent {
-            session = Box::pin(self.prepare_images(session, intent)).await?;
+            session = Box::pin(self.prepare_images(run, session, intent)).await?;
         }
-        Ok(Arc::clone(self.session.insert(Arc::new(session))))
+        Ok(Some(Arc::clone(run.session.insert(Arc::new(session)))))
     }
 
-    async fn build(&self, builder: Option<&Engine>, intent: Option<&Intent>) -> Result<Vec<ImageName>, DeployError> {
-        let Some(intent) = intent.filter(|_| !self.is_dry_run() && self.deployed_builds.is_none()) else {
+    async fn build(
+        self,
+        run: &Run<'_>,
+        builder: Option<&Engine>,
+        intent: Option<&Intent>,
+    ) -> Result<Vec<ImageName>, DeployError> {
+        let Some(intent) = intent.filter(|_| !run.is_dry_run() && run.deployed_builds.is_none()) else {
             return Ok(Vec::new());
         };
-        let building = builds::on_this_machine(self.project, &self.operator, builder, intent);
+        let building = builds::on_this_machine(self.project, self.operator, builder, intent);
         self.operator.events.phase("build images", building).await
     }
 
     /// Changes the hosts, and builds images while they boot.
     async fn make_ready(
-        &mut self,
+        self,
+        run: &mut Run<'_>,
         survey: &PoolSurvey,
         options: &HostOptions,
         builder: Option<&Engine>,
         intent: Option<&Intent>,
     ) -> Result<Pool, DeployError> {
-        let (project, operator, events) = (self.project, &self.operator, &self.operator.events);
-        Box::pin(volume_changes::check_before_hosts(project, operator, survey)).await?;
+        let (project, operator, events) = (self.project, self.operator, &self.operator.events);
+        if intent.is_some() {
+            Box::pin(volume_changes::check_before_hosts(project, operator, survey)).await?;
+        }
         let preparing = make_ready::make_ready_from(project, operator, Some(survey), options);
-        let (pool, built) = tokio::join!(events.phase("prepare hosts", preparing), self.build(builder, intent));
+        let (pool, built) = tokio::join!(
+            events.phase("prepare hosts", preparing),
+            self.build(run, builder, intent)
+        );
         let mut pool = pool.map_err(|error| match error {
             // Use the same error as read-only commands.
             DeployError::Cluster(BootstrapError::Cluster { .. }) if survey.quorum.is_leaderless() => {
@@ -184,37 +201,43 @@ impl Run<'_> {
             }
             error => error,
         })?;
-        if let Some(lock) = self.lock.filter(|_| !self.locks_late) {
-            // A cluster that this run created has no lock yet.
-            events.phase("lock", lock.take(&pool)).await?;
-        }
         known_projects::remember(&operator.state, project)?;
-        self.host_count = pool.host_count();
-        self.failed_hosts = std::mem::take(&mut pool.failed);
-        self.built.extend(built?);
+        run.host_count = pool.host_count();
+        run.failed_hosts = std::mem::take(&mut pool.failed);
+        run.built.extend(built?);
         Ok(pool)
     }
 
     /// Builds the images that need the hosts, and applies the pull policies.
-    async fn prepare_images(&mut self, session: Session, intent: &Intent) -> Result<Session, DeployError> {
-        let (project, operator, engines) = (self.project, &self.operator, &session.pool.engines);
-        if self.is_dry_run() {
+    async fn prepare_images(
+        self,
+        run: &mut Run<'_>,
+        session: Session,
+        intent: &Intent,
+    ) -> Result<Session, DeployError> {
+        let (project, operator, engines) = (self.project, self.operator, &session.pool.engines);
+        if run.is_dry_run() {
             let builders = Builders::find(project, operator, engines).await?;
-            return Ok(session.with_images(builders.with(self.deployed_builds.take()), intent));
+            return Ok(session.with_images(builders.with(run.deployed_builds.take()), intent));
         }
         let before = ImagesBefore::list(project, engines).await;
-        self.images_before.get_or_insert(before);
+        run.images_before.get_or_insert(before);
         let (builders, built) = builds::on_builders(project, operator, engines, intent).await?;
-        self.built.extend(built);
+        run.built.extend(built);
         let pulling = session
-            .with_images(builders.with(self.deployed_builds.take()), intent)
+            .with_images(builders.with(run.deployed_builds.take()), intent)
             .with_pull_policies(intent);
         operator.events.phase("apply pull policies", pulling).await
     }
 
     /// Plans the changes of hosts, and returns the hosts that exist.
-    async fn foresee_hosts(&mut self, survey: &mut PoolSurvey, options: &HostOptions) -> Result<Pool, DeployError> {
-        let (project, operator) = (self.project, &self.operator);
+    async fn foresee_hosts(
+        self,
+        run: &mut Run<'_>,
+        survey: &mut PoolSurvey,
+        options: &HostOptions,
+    ) -> Result<Pool, DeployError> {
+        let (project, operator) = (self.project, self.operator);
         let has_cluster = survey.compare_over_ssh(project, operator).await;
         let (steps, mut notes) = survey.plan(&project.pool.name, options.replace).await?;
         if project.pool.docker.install != DockerInstall::Never {
@@ -224,16 +247,17 @@ impl Run<'_> {
             matches!(step.action, Action::StartHost { .. } | Action::ChangeResource { .. })
                 || !step.reason.differences.is_empty()
         };
-        self.repairs = steps.iter().filter(repairs).cloned().collect();
+        run.repairs = steps.iter().filter(repairs).cloned().collect();
         if survey.engines.manager.is_none() && (has_cluster || survey.may_have_a_cluster()) {
             lost_data::warn_of_lost(project, operator, survey, Observation::default());
             // The running services are unknown, so the plan would create everything again.
             return Err(survey.not_ready(project));
         }
         let restarting = survey.may_restart(&settings(project, operator));
-        self.foreseen = Some(ForeseenHosts {
+        run.foreseen = Some(ForeseenHosts {
             steps,
             notes,
+            leaving: survey.leaving(options.replace),
             difference: survey.difference.clone(),
             restarting: restarting.into_iter().map(str::to_owned).collect(),
             all_at_once: options.all_at_once,

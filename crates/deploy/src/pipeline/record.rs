@@ -1,36 +1,37 @@
 //! The last stage, after a success or a failure. The lock stores a failed change for `history`.
 
 use super::verify::Verified;
-use super::{Planned, Planner, Run};
+use super::{Command, Planned, Planner, Run};
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::session::Session;
 use crate::steps::images::pruning;
 
-impl Run<'_> {
+impl Command<'_> {
     pub(super) async fn record<P: Planner>(
-        &mut self,
+        self,
+        run: &mut Run<'_>,
         planner: &P,
         session: &Session,
         planned: &Planned<P::Sequence>,
         verified: Verified,
     ) -> Result<(), DeployError> {
-        let (project, operator, observed) = (self.project, &self.operator, &verified.observed);
-        self.has_begun = false;
+        let (project, operator, observed) = (self.project, self.operator, &verified.observed);
+        run.has_begun = false;
         if let Some(words) = &planned.revision {
-            let keeping = session.keep_revision(words, observed, &verified.services, &planned.taken, self.changes);
+            let keeping = session.keep_revision(words, observed, &verified.services, &planned.taken, run.changes);
             operator.events.phase("store the revision", keeping).await;
         }
-        let reported = planner.report(session, observed, &planned.sequence, self.changes);
+        let reported = planner.report(session, observed, &planned.sequence, run.changes);
         session.report_addresses(verified.addresses);
         if planner.reports_addresses() {
             Box::pin(session.report_certificates(observed)).await;
         }
         reported?;
-        if !self.failed_hosts.is_empty() {
-            return Err(self.with_failed_hosts(None));
+        if !run.failed_hosts.is_empty() {
+            return Err(self.with_failed_hosts(run, None));
         }
-        if let Some(before) = self.images_before.as_ref().filter(|_| self.changes > 0) {
+        if let Some(before) = run.images_before.as_ref().filter(|_| run.changes > 0) {
             before.mark_new(project, operator, &session.pool.engines).await;
             pruning::after_deployment(project, operator, &session.pool.engines).await;
         }
@@ -38,46 +39,51 @@ impl Run<'_> {
             operator.events.emit(Event::Finished {
                 command,
                 project: project.name.clone(),
-                changes: self.changes + session.pool.changed,
-                took: self.started.elapsed(),
+                changes: run.changes + session.pool.changed,
+                took: run.started.map(|own| own.elapsed()).unwrap_or_default(),
             });
         }
         Ok(())
     }
 
     /// Reports what still serves and how to go back. Returns the error of the command.
-    pub(super) async fn record_failure(&mut self, error: DeployError) -> DeployError {
-        if let Some(session) = &self.session {
+    pub(super) async fn record_failure(
+        self,
+        run: &mut Run<'_>,
+        planner: &impl Planner,
+        error: DeployError,
+    ) -> DeployError {
+        if let Some(session) = &run.session {
             let has_failed = matches!(error, DeployError::Steps { .. } | DeployError::UpgradeStopped { .. });
-            if self.has_begun
-                && self.waits
+            if run.has_begun
+                && run.waits
+                && (planner.reports_addresses() || planner.may_roll_back())
                 && has_failed
                 && let Ok(observed) = session.observe().await
             {
                 session.report_answering(session.probe_addresses(&observed).await);
-                // An upgrade and a rollback have their own ways on.
-                if matches!(error, DeployError::Steps { .. }) && self.name != Some("rollback") {
+                if matches!(error, DeployError::Steps { .. }) && planner.may_roll_back() {
                     session.name_the_way_back(&observed).await;
                 }
             }
-            if let Some(before) = &self.images_before {
+            if let Some(before) = &run.images_before {
                 before
-                    .mark_new(self.project, &self.operator, &session.pool.engines)
+                    .mark_new(self.project, self.operator, &session.pool.engines)
                     .await;
             }
         }
         match error {
             DeployError::Interrupted { .. } => error,
             // Failed hosts are the likely cause, so they come first.
-            _ if !self.failed_hosts.is_empty() => self.with_failed_hosts(Some(error)),
+            _ if !run.failed_hosts.is_empty() => self.with_failed_hosts(run, Some(error)),
             _ => error,
         }
     }
 
-    fn with_failed_hosts(&mut self, then: Option<DeployError>) -> DeployError {
+    fn with_failed_hosts(self, run: &mut Run<'_>, then: Option<DeployError>) -> DeployError {
         DeployError::Hosts {
-            failed: std::mem::take(&mut self.failed_hosts),
-            total: self.host_count,
+            failed: std::mem::take(&mut run.failed_hosts),
+            total: run.host_count,
             then: then.map(Box::new),
         }
     }

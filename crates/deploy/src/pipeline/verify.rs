@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 
-use super::{Planned, Planner, Run};
+use super::{Command, Planned, Planner, Run};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::ServiceProgress;
 use crate::session::Session;
@@ -29,9 +29,10 @@ pub(super) fn waits(intent: Option<&Intent>, observed: &Observation) -> bool {
     !intent.is_some_and(|intent| intent.has(|options| options.no_start) || intent.detaches(observed))
 }
 
-impl Run<'_> {
+impl Command<'_> {
     pub(super) async fn verify<P: Planner>(
-        &self,
+        self,
+        run: &Run<'_>,
         planner: &P,
         session: &Session,
         planned: &Planned<P::Sequence>,
@@ -40,10 +41,14 @@ impl Run<'_> {
         let (events, context) = (&self.operator.events, session.step_context());
         let mut services = planned.touched();
         let mut addresses = Vec::new();
-        if self.waits {
-            observed = Box::pin(session.await_certificates(observed)).await?;
+        if run.waits {
+            if planner.reports_addresses() {
+                observed = Box::pin(session.await_certificates(observed)).await?;
+            }
             // An earlier command may have deployed these and failed here.
-            services.extend(&session.unrecorded(&observed).await & &planned.covered);
+            if !planned.covered.is_empty() {
+                services.extend(&session.unrecorded(&observed).await & &planned.covered);
+            }
             let verifying = all_serve(&context, &observed, &services, &planned.routes);
             events.phase("verify", verifying).await?;
         }
@@ -52,7 +57,7 @@ impl Run<'_> {
             // The change is complete, so an interruption must not keep it from being recorded.
             let _interrupted = context.unless_interrupted(pulling).await;
         }
-        if self.waits && planner.reports_addresses() {
+        if run.waits && planner.reports_addresses() {
             addresses = events
                 .phase("probe addresses", session.probe_addresses(&observed))
                 .await;

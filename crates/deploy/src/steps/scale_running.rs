@@ -22,11 +22,7 @@ pub(crate) async fn down(
 ) -> Result<(), StepError> {
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
     context.report_progress(service, ServiceProgress::Updating);
-    for found in observed
-        .services
-        .iter()
-        .filter(|found| own(found.labels.get(labels::SERVICE)))
-    {
+    if let Some(found) = observed.service(service) {
         let scaled = |current: &ObservedService| {
             current.replicas?;
             Some(replacement::scaled_down(&current.spec, replicas, still_replaces))
@@ -62,8 +58,7 @@ pub(crate) async fn up(
     service: &str,
     replicas: u64,
 ) -> Result<(), StepError> {
-    let own = |found: &&ObservedService| found.labels.get(labels::SERVICE).is_some_and(|found| found == service);
-    let Some(found) = observed.services.iter().find(own) else {
+    let Some(found) = observed.service(service) else {
         return Ok(());
     };
     let mut spec = found.spec.clone();
@@ -76,11 +71,7 @@ pub(crate) async fn up(
 /// Removes a service with all its replicas.
 pub(crate) async fn remove(context: &StepContext, observed: &Observation, service: &str) -> Result<(), StepError> {
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
-    for found in observed
-        .services
-        .iter()
-        .filter(|found| own(found.labels.get(labels::SERVICE)))
-    {
+    if let Some(found) = observed.service(service) {
         services::remove(context, service, &found.id).await?;
     }
     for found in observed

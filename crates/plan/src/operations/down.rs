@@ -167,6 +167,29 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
     plan
 }
 
+/// Plans `rm` for these Swarm services.
+#[doc(hidden)]
+pub fn of_swarm_services(project: &Project, observed: &Observation, services: Vec<String>) -> Plan {
+    if services.is_empty() {
+        return Plan::default();
+    }
+    let observed = Observation {
+        containers: Vec::new(),
+        set_aside: Vec::new(),
+        ..observed.clone()
+    };
+    down(
+        project,
+        &observed,
+        &DownPlanOptions {
+            services,
+            whole: true,
+            keep_resources: true,
+            ..DownPlanOptions::default()
+        },
+    )
+}
+
 /// Adds the steps for the controller and for the images of its jobs.
 fn settle_controller(plan: &mut Plan, observed: &Observation) {
     let steps = &mut plan.steps;

@@ -31,6 +31,19 @@ pub struct HostsSituation<'a> {
     pub replace: bool,
 }
 
+/// Returns the steps that remove hosts on request.
+#[doc(hidden)]
+pub fn removals<'a>(hosts: impl IntoIterator<Item = &'a Host>) -> Vec<Step> {
+    let step = |host: &Host| Step {
+        action: Action::RemoveHost {
+            host: host.name.clone(),
+        },
+        after: Vec::new(),
+        reason: "requested".into(),
+    };
+    hosts.into_iter().map(step).collect()
+}
+
 /// Returns the steps for hosts and provider resources. New resources come first, removals last.
 pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     let HostsSituation {

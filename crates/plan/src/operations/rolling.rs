@@ -14,10 +14,10 @@ use std::num::NonZeroU64;
 pub(crate) use ports::{SharedPort, shared_port};
 pub use scales::Scales;
 
-use crate::Intent;
 use crate::replacement::{self, Replacement};
 use crate::resources::anonymous_volumes;
 use crate::running_service::{RunningService, is_orphan};
+use crate::{Intent, data};
 use hoist_compose::model::{DeployMode, Project, Service};
 use hoist_engine::{Observation, labels};
 
@@ -49,6 +49,43 @@ pub struct Rolling {
     /// The old service exists, even if it has no replicas.
     pub old_exists: bool,
     pub new_exists: bool,
+    /// The key of a volume or path that both write to, so that the old service must stop first.
+    pub exclusive: Option<String>,
+}
+
+impl Rolling {
+    /// Returns all steps, starting with the current numbers.
+    #[doc(hidden)]
+    pub fn steps(&self, batch: NonZeroU64) -> Vec<Scales> {
+        let old = if self.exclusive.is_some() { 0 } else { self.now.old };
+        let mut all = vec![self.now];
+        all.extend(Scales { old, ..self.now }.steps(self.last, batch));
+        all.dedup();
+        all
+    }
+}
+
+/// Returns data without `x-shared` to which both services write.
+fn exclusive(project: &Project, new: &Service, old: &RunningService<'_>) -> Option<String> {
+    let in_swarm = old.service.into_iter().flat_map(|found| data::mounted_by(&found.spec));
+    let of_containers = old
+        .containers
+        .iter()
+        .flat_map(|found| &found.details.mounts)
+        .map(String::as_str);
+    let written = Vec::from_iter(
+        in_swarm
+            .filter_map(|(name, writes)| writes.then_some(name))
+            .chain(of_containers),
+    );
+    let shared = data::shared_paths(project);
+    let writable = new.mounts.iter().filter(|mount| !mount.read_only);
+    let mut sources = writable.filter_map(|mount| crate::backups::source_of(project, mount));
+    let found = sources.find(|source| {
+        let is_shared = shared.contains(source) || project.volumes.get(&source.key).is_some_and(|own| own.shared);
+        !is_shared && written.iter().any(|name| source.overlaps(name))
+    });
+    found.map(|source| source.key)
 }
 
 /// Returns the service that replaced this one in an upgrade. `up` then leaves this one without
@@ -107,6 +144,10 @@ pub enum UpgradeError {
         "`{old}` and `{new}` both publish port {port} of the cluster, but only one service can publish it at a time"
     )]
     ClusterPort { old: String, new: String, port: u16 },
+    #[error(
+        "the containers of `{old}` must go before others write to `{volume}`, and could not return after a failure"
+    )]
+    NoWayBack { old: String, volume: String },
 }
 
 impl UpgradeError {
@@ -124,6 +165,7 @@ impl UpgradeError {
             UpgradeError::Global { service } | UpgradeError::Job { service } => {
                 format!("run `hoist up --upgrade {service}` to upgrade it in place")
             }
+            UpgradeError::NoWayBack { old, .. } => format!("keep `{old}` in the file until the upgrade is done"),
             UpgradeError::HostPort { old, new, .. } => format!(
                 "publish another port in `{new}`, add hosts, use `x-ingress` instead of `ports`, or upgrade `{old}` in place with `hoist up --upgrade {old}`"
             ),
@@ -211,9 +253,15 @@ pub fn begin(
             names,
         },
         notes,
+        exclusive: exclusive(project, service, &old),
         old_exists: old.exists(),
         new_exists: new.exists(),
     };
+    let is_lost_if_stopped = old.service.is_none() && now.old > 0 && !project.services.contains_key(&upgrade.old);
+    if let Some(volume) = rolling.exclusive.clone().filter(|_| is_lost_if_stopped) {
+        let old = upgrade.old.clone();
+        return Err(UpgradeError::NoWayBack { old, volume });
+    }
     ports::check(project, service, observed, upgrade, &old, &rolling)?;
     Ok(rolling)
 }

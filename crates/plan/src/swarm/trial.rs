@@ -9,6 +9,19 @@ use hoist_compose::model::cinder;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Observation, labels, models};
 
+/// Puts [`removals`] before a plan that lacks them.
+#[doc(hidden)]
+pub fn remove_first(plan: &mut crate::Plan, observed: &Observation) {
+    let is_trial = |id: &String| observed.trials.iter().any(|found| found.id == *id);
+    if !plan
+        .steps
+        .iter()
+        .any(|step| matches!(&step.action, crate::Action::RemoveService { id, .. } if is_trial(id)))
+    {
+        plan.put_first(removals(observed));
+    }
+}
+
 /// Returns whether an update replaces routes that may serve requests.
 pub fn has_routes_to_lose(current: &ObservedService, planned: &ServicePlan) -> bool {
     current.labels.contains_key(labels::INGRESS)

@@ -25,12 +25,7 @@ use hoist_plan::placement;
 pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
     check_file(project)?;
     let work = async |lock: &Lock, operator: &Operator| {
-        let command = Command {
-            project,
-            operator,
-            name: None,
-            words: VERIFY,
-        };
+        let command = Command::new(project, operator, None, VERIFY);
         let session = command.change_with(&Access(Locking::First), lock).await?.session;
         let observed = session.observe().await?;
         let scratch = Scratch::on(&session, &spare_host(project, &observed)?)?;

@@ -7,7 +7,7 @@ use crate::step_context::StepContext;
 use hoist_engine::jobs::{self, JobState};
 use hoist_engine::{Observation, labels};
 use hoist_hosts::{ResourceAction, ResourceChange};
-use hoist_plan::{Action, Plan};
+use hoist_plan::{Action, Note, Plan};
 
 /// `in_cloud`: the changes of Cinder volumes, with their GiB. `losses`: what is deleted with the hosts.
 pub(super) async fn ask(
@@ -15,7 +15,7 @@ pub(super) async fn ask(
     observed: &Observation,
     plan: &Plan,
     in_cloud: &[(ResourceChange, u64)],
-    losses: &[String],
+    losses: &[Note],
 ) -> Result<(), DeployError> {
     let project = &context.project;
     let line = |name: &String, label: Option<&String>, place: String| {
@@ -55,7 +55,7 @@ pub(super) async fn ask(
     }
     let deleted = in_cloud.iter().filter(|(own, _)| own.change == ResourceAction::Remove);
     lines.extend(deleted.map(|(own, size)| line(&own.name, None, format!("{size} GiB in Cinder"))));
-    lines.extend_from_slice(losses);
+    lines.extend(losses.iter().map(|own| own.message.clone()));
     context
         .operator
         .confirm(&lines, "Delete this data?", "the deletion of data")

@@ -1,16 +1,20 @@
 //! Runs `rm`: removes stopped containers and stopped Swarm services.
 
+use std::collections::BTreeSet;
+
+use super::Change;
 use super::targets::Targets;
 use super::{containers, swarm};
 use crate::commands::selection::{Replica, Selection};
 use crate::error::{DeployError, StepError};
-use crate::event::{ContainerProgress, ServiceProgress};
+use crate::event::ContainerProgress;
 use crate::operator::Operator;
-use crate::steps::execute;
+use crate::pipeline::Planned;
+use crate::pool::ports;
 use crate::steps::{container_files, remove_resource};
 use futures_util::future::BoxFuture;
+use hoist_engine::Observation;
 use hoist_engine::error::unless_missing;
-use hoist_engine::observe_reachable;
 use hoist_plan::resources::anonymous_volumes;
 use hoist_plan::{self as plan, Action};
 
@@ -58,23 +62,47 @@ pub fn remove<'a>(
     confirmed: &'a [String],
     options: &'a RemoveOptions,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        let command = if options.volumes { "rm --volumes" } else { "rm" };
-        Targets::change(command, selection, operator, options.dry_run, async |targets| {
-            let (mut replicas, mut services) = stopped(&targets, options).await?;
-            replicas.retain(|replica| confirmed.contains(&replica.container.name));
-            services.retain(|service| confirmed.contains(&targets.swarm[service].name));
-            let states = (Some(ContainerProgress::Removing), ContainerProgress::Removed);
-            let remove = |replica| targets.act(replica, states, remove_container(&targets, replica, options));
-            targets.record(
-                "a container".to_owned(),
-                targets.each(replicas.into_iter(), remove).await,
-            );
-            remove_services(&targets, services).await?;
-            targets.finish(Vec::new())
-        })
-        .await
-    })
+    Change::Remove(confirmed, options).run(selection, operator, options.dry_run)
+}
+
+/// Plans the removal of Swarm services with their routes, but without the resources that they use.
+/// The sequence has the ids of the containers.
+pub(super) async fn plan(
+    targets: Targets,
+    observed: &Observation,
+    confirmed: &[String],
+    options: &RemoveOptions,
+) -> Result<Planned<(Targets, BTreeSet<String>)>, DeployError> {
+    let (mut replicas, mut services) = stopped(&targets, options).await?;
+    replicas.retain(|replica| confirmed.contains(&replica.container.name));
+    services.retain(|service| confirmed.contains(&targets.swarm[service].name));
+    let ids = BTreeSet::from_iter(replicas.iter().map(|own| own.container.id.clone()));
+    let plan = plan::operations::down::of_swarm_services(&targets.defined, observed, services);
+    let mut planned = Planned::new(plan, (targets, ids));
+    for found in observed.replica_containers() {
+        let kept = planned.ports.entry(found.service().to_owned()).or_default();
+        kept.extend(
+            ports::of_container(found)
+                .into_iter()
+                .filter(|_| !planned.sequence.1.contains(&found.id)),
+        );
+    }
+    Ok(planned)
+}
+
+pub(super) async fn remove_all(
+    targets: &Targets,
+    ids: &BTreeSet<String>,
+    options: &RemoveOptions,
+) -> Result<(), DeployError> {
+    let replicas = Vec::from_iter(targets.replicas.iter().filter(|own| ids.contains(&own.container.id)));
+    let states = (Some(ContainerProgress::Removing), ContainerProgress::Removed);
+    let remove = |replica| targets.act(replica, states, remove_container(targets, replica, options));
+    targets.record(
+        "a container".to_owned(),
+        targets.each(replicas.into_iter(), remove).await,
+    );
+    targets.finish(Vec::new())
 }
 
 async fn stopped<'a>(
@@ -105,27 +133,4 @@ async fn remove_container(targets: &Targets, replica: &Replica, options: &Remove
         }
     }
     Ok(())
-}
-
-/// Removes Swarm services with their ingress routes, and keeps all resources that they use.
-async fn remove_services(targets: &Targets, services: Vec<String>) -> Result<(), DeployError> {
-    let context = &targets.context;
-    if targets.dry_run || services.is_empty() {
-        for service in &services {
-            context.report_progress(service, ServiceProgress::Removed);
-        }
-        return Ok(());
-    }
-    let (mut observed, _) = observe_reachable(&context.engines, &context.project.name).await?;
-    observed.containers.clear();
-    observed.set_aside.clear();
-    let options = plan::DownPlanOptions {
-        services,
-        whole: true,
-        keep_resources: true,
-        ..plan::DownPlanOptions::default()
-    };
-    execute::execute(&plan::down(&targets.defined, &observed, &options), context)
-        .await
-        .map(drop)
 }

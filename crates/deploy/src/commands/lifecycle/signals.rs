@@ -1,5 +1,6 @@
 //! Runs `kill`, `pause` and `unpause`. They act on containers, also on those of Swarm services.
 
+use super::Change;
 use super::targets::{self, Targets};
 use crate::commands::selection::{Replica, Selection};
 use crate::error::{DeployError, StepError};
@@ -56,19 +57,14 @@ pub fn set_paused<'a>(
     paused: bool,
     dry_run: bool,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        let (command, state) = if paused {
-            ("pause", Paused)
-        } else {
-            ("unpause", Unpaused)
-        };
-        Targets::change(command, selection, operator, dry_run, async |targets| {
-            let change = |replica| targets.act(replica, (None, state), freeze(replica, paused));
-            targets.record("a container".to_owned(), targets.each(targets.running(), change).await);
-            targets.finish(Vec::new())
-        })
-        .await
-    })
+    Change::Pause(paused).run(selection, operator, dry_run)
+}
+
+pub(super) async fn pause_all(targets: &Targets, paused: bool) -> Result<(), DeployError> {
+    let state = if paused { Paused } else { Unpaused };
+    let change = |replica| targets.act(replica, (None, state), freeze(replica, paused));
+    targets.record("a container".to_owned(), targets.each(targets.running(), change).await);
+    targets.finish(Vec::new())
 }
 
 async fn freeze(Replica { container, engine }: &Replica, paused: bool) -> Result<(), StepError> {

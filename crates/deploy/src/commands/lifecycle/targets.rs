@@ -13,7 +13,6 @@ use crate::commands::history;
 use crate::commands::selection::{Replica, Selection};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, ServiceProgress};
-use crate::lock::{self, Acquisition};
 use crate::operator::Operator;
 use crate::pool::Pool;
 use crate::session::Session;
@@ -62,28 +61,6 @@ pub(super) fn words(command: &str, selection: &Selection) -> String {
 }
 
 impl Targets {
-    /// Runs `work` with the project's lock. A dry run takes no lock.
-    pub async fn change(
-        command: &str,
-        selection: &Selection,
-        operator: &Operator,
-        dry_run: bool,
-        work: impl AsyncFnOnce(Targets) -> Result<(), DeployError>,
-    ) -> Result<(), DeployError> {
-        if dry_run {
-            return Box::pin(work(Targets::read(selection, operator, true).await?)).await;
-        }
-        let words = words(command, selection);
-        lock::while_holding(&selection.project.name, operator, &words, async |lock, operator| {
-            let mut pool = selection.connect(operator).await?;
-            if lock.take(&pool).await? == Acquisition::AfterWaiting {
-                pool = lock.reach(&selection.project, operator).await?;
-            }
-            work(Targets::list(selection, operator, &pool, false).await?).await
-        })
-        .await
-    }
-
     /// Lists the replicas without taking the lock.
     pub async fn read(selection: &Selection, operator: &Operator, dry_run: bool) -> Result<Targets, DeployError> {
         let pool = Box::pin(selection.connect(operator)).await?;
@@ -106,7 +83,7 @@ impl Targets {
         Ok(targets)
     }
 
-    async fn list(
+    pub async fn list(
         selection: &Selection,
         operator: &Operator,
         pool: &Pool,

@@ -8,16 +8,13 @@ use super::{ended, interrupted, needs_groups, nodes_of};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::hosts::drain_host::{self, Purpose};
-use crate::hosts::outages;
-use crate::lock::Lock;
 use crate::operator::Operator;
 use crate::pipeline::{self, Command, Locking, Planned, Planner};
 use crate::pool::{Pool, PoolSurvey};
 use crate::session::Session;
-use crate::state::contents::Contents;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engines, Observation, labels, observe};
+use hoist_engine::{Observation, labels};
 use hoist_plan::Plan;
 use hoist_plan::operations::draining::Draining;
 
@@ -37,14 +34,10 @@ pub fn drain<'a>(
 ) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         needs_groups(project)?;
-        let command = Command {
-            project: &Arc::new(project.clone()),
-            operator,
-            name: Some("hosts drain"),
-            words: "hosts drain",
-        };
-        let never_taken = Lock::new(&project.name, operator, command.words);
-        command.change_with(&Drain { names }, &never_taken).await.map(drop)
+        let project = &Arc::new(project.clone());
+        Command::new(project, operator, Some("hosts drain"), "")
+            .change(&Drain { names })
+            .await
     })
 }
 
@@ -75,8 +68,8 @@ impl Planner for Drain<'_> {
         Locking::Never
     }
 
-    fn contents(&self, _: &Project) -> Result<Contents, DeployError> {
-        Ok(Contents::default())
+    fn deploys(&self) -> bool {
+        false
     }
 
     fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
@@ -87,22 +80,10 @@ impl Planner for Drain<'_> {
         })
     }
 
-    /// Asks only the managers, because replicas of an engine that does not answer can still move.
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        let managers = Engines {
-            manager: session.pool.engines.manager.clone(),
-            hosts: indexmap::IndexMap::new(),
-        };
-        Ok(observe::observe(&managers, &session.project.name, &[], None).await?)
-    }
-
     async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
-        let (pool, context) = (&session.pool, session.step_context());
-        let hosts = pool.hosts.iter().map(|host| host.name.as_str());
-        let hosts: Vec<&str> = hosts
-            .filter(|host| self.names.iter().any(|name| name == host))
-            .collect();
-        let effects = outages::of_drains(&hosts, &pool.engines, context.manager()?, true).await?;
+        let pool = &session.pool;
+        let mut hosts = Vec::from_iter(pool.hosts.iter().map(|host| host.name.clone()));
+        hosts.retain(|host| self.names.contains(host));
         let mut planned = Planned::new(Plan::default(), Vec::new());
         // A killed drain has left these with more replicas.
         let raised = observed
@@ -112,9 +93,10 @@ impl Planner for Drain<'_> {
         planned.services = raised
             .filter_map(|found| found.labels.get(labels::SERVICE).cloned())
             .collect();
-        for (host, effects) in hosts.into_iter().zip(effects) {
-            planned.outages.extend(effects.outages(host, true));
-            planned.routes.extend(effects.moves.iter().map(|one| one.id.clone()));
+        for (host, effects) in hosts
+            .iter()
+            .zip(planned.add_drains(session, observed, &hosts, true).await?)
+        {
             let node = ObservedNode::of_host(&pool.nodes, host);
             planned.sequence.extend(node.map(|node| (node.clone(), effects)));
         }
@@ -165,9 +147,5 @@ impl Planner for Drain<'_> {
             }
         }
         ended(failed, nodes.len()).map(|()| changed)
-    }
-
-    fn reports_addresses(&self) -> bool {
-        false
     }
 }

@@ -101,15 +101,6 @@ impl Evacuation<'_> {
                 changes.extend(planner.put(&volume, None));
             }
         }
-        let outages = Vec::from_iter(services.iter().filter_map(|service| {
-            // A drain has said so before.
-            let change = services::change_of(service, &changes).filter(|_| stranded != Stranded::Stays)?;
-            Some(format!(
-                "service {} stops while volume `{}` moves",
-                service.name, change.name
-            ))
-        }));
-        self.operator.announce_outages(&outages).await?;
         pool.apply(&changes).await.map(|()| changes)
     }
 }

@@ -57,67 +57,68 @@ impl<'a> VolumeRemoval<'a> {
                 .collect(),
         })
     }
+}
 
-    /// Detaches and deletes the volumes, unless this is a dry run. Returns the changes, with sizes in GiB.
-    pub async fn run(
-        &self,
-        operator: &Operator,
-        engines: &Engines,
-        is_dry_run: bool,
-    ) -> Result<Vec<(ResourceChange, u64)>, DeployError> {
-        let (providers, mut changes) = (pool::providers(self.project, operator)?, Vec::new());
-        let Some(pool) = PoolVolumes::survey(operator, Some(&providers), engines).await? else {
-            return Ok(changes);
-        };
-        let mut kept = self.kept.clone();
-        if let Some(manager) = &engines.manager {
-            let mut others = manager.services(&[]).await?;
-            others.retain(|found| found.labels.get(hoist_engine::labels::PROJECT) != Some(&self.project.name));
-            kept.extend(
-                others
-                    .iter()
-                    .flat_map(|found| named_in(constraints(found)))
-                    .map(str::to_owned),
-            );
-        }
-        for (name, volume) in Vec::from_iter(pool.survey.own()) {
-            let is_named = self.named.as_ref().is_none_or(|named| named.contains(name));
-            if volume.project() != Some(&self.project.name) || !is_named || kept.contains(name) {
-                continue;
-            }
-            pool.survey.check_unique(name)?;
-            let (change, why) = if volume.is_borrowed() {
-                (
-                    ResourceAction::Change,
-                    "detached and kept, because Hoist has not created it",
-                )
-            } else {
-                (ResourceAction::Remove, "deleted with its data")
-            };
-            changes.push((
-                ResourceChange {
-                    kind: "Cinder volume",
-                    name: name.to_owned(),
-                    change,
-                    why: why.into(),
-                },
-                volume.size,
-            ));
-            if is_dry_run {
-                continue;
-            }
-            if volume.server().is_some() {
-                let detaching = VolumeChange {
-                    name: name.to_owned(),
-                    existing: Some(volume.clone()),
-                    ..VolumeChange::default()
-                };
-                Box::pin(pool.change(&detaching)).await?;
-            }
-            pool.label(name, None).await?;
-            pool.cinder.remove(volume).await?;
-            pool.note(format!("Cinder volume `{name}`: {why}"));
-        }
-        Ok(changes)
+/// Detaches and deletes the volumes, unless this is a dry run. Returns the changes, with sizes in GiB.
+pub async fn run(
+    own: Option<&VolumeRemoval<'_>>,
+    operator: &Operator,
+    engines: &Engines,
+    is_dry_run: bool,
+) -> Result<Vec<(ResourceChange, u64)>, DeployError> {
+    let Some(own) = own else { return Ok(Vec::new()) };
+    let (providers, mut changes) = (pool::providers(own.project, operator)?, Vec::new());
+    let Some(pool) = PoolVolumes::survey(operator, Some(&providers), engines).await? else {
+        return Ok(changes);
+    };
+    let mut kept = own.kept.clone();
+    if let Some(manager) = &engines.manager {
+        let mut others = manager.services(&[]).await?;
+        others.retain(|found| found.labels.get(hoist_engine::labels::PROJECT) != Some(&own.project.name));
+        kept.extend(
+            others
+                .iter()
+                .flat_map(|found| named_in(constraints(found)))
+                .map(str::to_owned),
+        );
     }
+    for (name, volume) in Vec::from_iter(pool.survey.own()) {
+        let is_named = own.named.as_ref().is_none_or(|named| named.contains(name));
+        if volume.project() != Some(&own.project.name) || !is_named || kept.contains(name) {
+            continue;
+        }
+        pool.survey.check_unique(name)?;
+        let (change, why) = if volume.is_borrowed() {
+            (
+                ResourceAction::Change,
+                "detached and kept, because Hoist has not created it",
+            )
+        } else {
+            (ResourceAction::Remove, "deleted with its data")
+        };
+        changes.push((
+            ResourceChange {
+                kind: "Cinder volume",
+                name: name.to_owned(),
+                change,
+                why: why.into(),
+            },
+            volume.size,
+        ));
+        if is_dry_run {
+            continue;
+        }
+        if volume.server().is_some() {
+            let detaching = VolumeChange {
+                name: name.to_owned(),
+                existing: Some(volume.clone()),
+                ..VolumeChange::default()
+            };
+            Box::pin(pool.change(&detaching)).await?;
+        }
+        pool.label(name, None).await?;
+        pool.cinder.remove(volume).await?;
+        pool.note(format!("Cinder volume `{name}`: {why}"));
+    }
+    Ok(changes)
 }
