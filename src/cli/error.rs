@@ -389,7 +389,7 @@ fn of_unattended(error: &UnattendedError) -> u8 {
         | UnattendedError::OtherHost { .. } => 12,
         UnattendedError::RunFailed { .. } => 32,
         UnattendedError::Unusable { .. } => 34,
-        UnattendedError::NoAnswer { .. } => 39,
+        UnattendedError::NoAnswer { .. } | UnattendedError::NoController => 39,
         UnattendedError::NotDelivered { .. } => 1,
     }
 }

@@ -67,7 +67,7 @@ fn services(services: &[ServiceSummary]) -> String {
     let mut table = Table::new(["SERVICE", "READY", "STATE", "ADDRESSES"]);
     for service in services {
         let tone = match service.state {
-            ServiceState::Running => style::GOOD,
+            ServiceState::Running | ServiceState::Updating => style::GOOD,
             ServiceState::Completed | ServiceState::NotDeployed => style::DIM,
             ServiceState::Down => style::BAD,
             ServiceState::Degraded | ServiceState::Paused | ServiceState::Stopped => style::WARN,
@@ -134,6 +134,10 @@ fn changes(summary: &Summary) -> String {
         )
     });
     let file = summary.differences.as_deref().map(|parts| match parts {
+        [] if !summary.unrecorded.is_empty() => format!(
+            "what runs differs from this revision in {}",
+            summary.unrecorded.join(", ")
+        ),
         [] => "the file equals this revision".to_owned(),
         parts => format!("the file differs in {}; see `hoist diff`", parts.join(", ")),
     });

@@ -160,10 +160,10 @@ services: {web: {image: nginx}}
     let arguments = ["-v", "--ssh-timeout", "1", "hosts", "up"];
     let log = log(&[("compose.yaml", compose)], &[], &arguments);
     for (host, port) in [("lab-1", "port 1:"), ("lab-2", "port 2:")] {
-        let own =
-            format!("command{{name=hosts project=shop}}:host{{name={host}}}:ssh{{host={host} address=127.0.0.1}}");
+        let own = format!(":host{{name={host}}}:ssh{{host={host} address=127.0.0.1}}");
+        let is_named = |line: &&str| line.contains("command{name=hosts project=shop}:") && line.contains(&own);
         let failed: Vec<&str> = log.lines().filter(|line| line.contains(port)).collect();
-        assert!(failed.iter().all(|line| line.contains(&own)), "{log}");
+        assert!(failed.iter().all(is_named), "{log}");
         assert!(failed[1].contains("attempt{number=2}"), "{log}");
     }
 }

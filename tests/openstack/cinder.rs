@@ -99,6 +99,7 @@ fn volumes_follow_grow_and_go_only_with_down_volumes() {
     }
     move_all(&lab, "web-1");
     lab.says(&["up"], &["nothing to change"]);
+    lab.says(&["volumes", "ls"], &["cinder"]);
     lab.says(&["run", "--rm", "-T", "app", "ls", "/data"], &["of-app"]);
 
     lab.edit("size: 1", "size: 2");
@@ -124,6 +125,12 @@ fn volumes_follow_grow_and_go_only_with_down_volumes() {
     move_all(&lab, "web-2");
     lab.says(&["exec", "-T", "app", "cat", "/settings"], &["first"]);
     cloud.crash(cloud.inventory()["volumes"][0]["servers"][0].as_str().unwrap());
+    // The stop has no effect, as under a dead hypervisor.
+    cloud.faults(&["nova POST /action 409 before"; 2]);
+    lab.edit("services:", "services:\n  other: *idle");
+    lab.says(&["up", "other"], &["its hypervisor may be down"]);
+    assert_eq!(holder(&lab, "trial_data").as_deref(), Some("web-2"));
+    cloud.faults(&[]);
     lab.says(&["up"], &["is switched off"]);
     assert_eq!(holder(&lab, "trial_data").as_deref(), Some("web-1"));
     move_all(&lab, "web-2");

@@ -160,7 +160,8 @@ impl Cloud {
     /// Sets faults for the next API calls of Hoist. `tests/openstack-lab/README.md` describes the
     /// format.
     pub fn faults(&self, lines: &[&str]) {
-        fs::write(self.state.join("faults"), lines.join("\n") + "\n").unwrap();
+        let text = String::from_iter(lines.iter().map(|line| format!("{line}\n")));
+        fs::write(self.state.join("faults"), text).unwrap();
     }
 
     /// Makes the cloud differ as `tests/openstack-lab/README.md` describes.

@@ -46,5 +46,14 @@ fn rules_follow_upgrade_and_rollback() {
     lab.succeed(&["rollback", "--to", "1"]);
     assert_only_port(8001, "old");
     lab.write(&file("old", 8001));
+    for words in [&["down", "old"][..], &["rm", "--stop", "--force"]] {
+        lab.succeed(&["up"]);
+        assert_only_port(8001, "old");
+        lab.succeed(words);
+        let rules = lab
+            .cloud
+            .openstack(&["security", "group", "rule", "list", "hoist-trial"]);
+        assert!(!rules.contains("8001:8001"), "{words:?}: {rules}");
+    }
     lab.remove_all();
 }

@@ -32,6 +32,7 @@ mod slow_answers;
 mod stalled;
 mod streams;
 mod ui;
+mod verdicts;
 mod watched_files;
 
 use std::collections::BTreeMap;

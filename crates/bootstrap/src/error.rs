@@ -134,6 +134,9 @@ fn no_ssh(host: &str, address: &str, seconds: Option<u64>) -> String {
     }
 }
 
+/// What apt, and curl in dnf and zypper, say without DNS.
+const NO_DNS: [&str; 2] = ["Temporary failure resolving", "Could not resolve"];
+
 impl BootstrapError {
     /// Returns what the user can do about the error.
     pub fn hint(&self) -> Option<String> {
@@ -165,6 +168,9 @@ impl BootstrapError {
                     .to_string()
             }
             BootstrapError::Unprotected { hint, .. } | BootstrapError::Obstacle { hint, .. } => hint.clone(),
+            BootstrapError::Install { reason, output, .. } if output.iter().chain([reason]).any(|line| NO_DNS.iter().any(|own| line.contains(own))) => {
+                "the host cannot resolve names: give it a DNS server (on OpenStack, `network.dns`), and run the same command again".to_string()
+            }
             BootstrapError::Install { .. } => {
                 "fix the host's package sources and run the same command again to continue; the full output is in \
                  /var/log/hoist-install.log on the host"
@@ -223,5 +229,19 @@ impl BootstrapError {
             BootstrapError::Trust { problem, .. } => problem.hint().to_string(),
         };
         Some(hint)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn host_without_dns_gets_no_hint_about_packages() {
+        let error = super::BootstrapError::Install {
+            host: "web-1".to_owned(),
+            attempts: 3,
+            reason: "E: Unable to locate package docker.io".to_owned(),
+            output: vec!["  Temporary failure resolving 'packages.test'".to_owned()],
+        };
+        assert!(error.hint().unwrap().contains("`network.dns`"));
     }
 }

@@ -10,7 +10,7 @@ mod timetable;
 
 use self::timetable::Obstacle;
 use hoist_engine::error::cause_chain;
-use hoist_engine::jobs::{self, Definition, JobState, Run, Step};
+use hoist_engine::jobs::{self, Definition, JobState, Missed, Run, Step};
 use hoist_engine::objects::VersionedConfig;
 use hoist_engine::observation::{ObservedNode, ObservedService};
 use hoist_engine::{Engine, EngineError, backups, labels, models};
@@ -61,7 +61,7 @@ pub(crate) async fn locks(engine: &Engine, now: i64) -> Result<Vec<(String, Stri
     Ok(held.collect())
 }
 
-fn container_of(service: &ObservedService) -> Option<&models::TaskSpecContainerSpec> {
+pub(crate) fn container_of(service: &ObservedService) -> Option<&models::TaskSpecContainerSpec> {
     service.spec.task_template.as_ref()?.container_spec.as_ref()
 }
 
@@ -121,7 +121,7 @@ impl Job<'_> {
 
     async fn obstacle(&self, state: &JobState) -> Result<Option<Obstacle>, EngineError> {
         if state.current.is_some() {
-            return Ok(Some(Obstacle::Passing(timetable::OVERLAP.to_owned())));
+            return Ok(Some(Obstacle::Passing(Missed::OVERLAP.to_owned())));
         }
         if let Some(hosts) = self.service.labels.get(labels::PINNED_TO) {
             let nodes = self.engine.nodes().await?;
@@ -131,7 +131,8 @@ impl Job<'_> {
                 .any(|node| node.ready && node.active)
             {
                 return Ok(Some(Obstacle::Lasting(format!(
-                    "the host of its data ({hosts}) is down or drained"
+                    "{} ({hosts}) is down or drained",
+                    Missed::NO_HOST
                 ))));
             }
         }
@@ -147,7 +148,7 @@ impl Job<'_> {
             .iter()
             .filter_map(|one| one.labels.get(labels::MOVED_VOLUME))
             .any(|name| mount_of(self.service, name).is_some());
-        Ok(is_moving.then(|| Obstacle::Lasting("`hoist volumes move` of its data has not finished".to_owned())))
+        Ok(is_moving.then(|| Obstacle::Lasting(Missed::MOVING.to_owned())))
     }
 
     async fn new_run(&self, state: &JobState, obstacle: Option<Obstacle>, by_hand: bool) -> Result<Run, EngineError> {

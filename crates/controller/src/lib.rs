@@ -25,6 +25,8 @@ use hoist_engine::audit::{AuditChain, AuditRecord};
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Endpoint, Engine, Signer, acme, labels};
 
+/// The name of the controller's service, and of its program.
+const NAME: &str = "hoist-controller";
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(2);
 

@@ -25,6 +25,7 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
     // The projects of a pool often share one `x-pool`.
     let mut urls = BTreeSet::new();
     webhooks.retain(|one| urls.insert(&one.url));
+    let ended = tokio::sync::Notify::new();
     let rounds = async {
         let mut detector = Detector::new(engine, wanted, webhooks.iter().map(|one| one.name.clone()).collect());
         loop {
@@ -40,6 +41,7 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
             {
                 tracing::warn!("{}", cause_chain(&error));
             }
+            ended.notify_waiters();
             tokio::time::sleep(INTERVAL).await;
         }
     };
@@ -49,6 +51,6 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
     let heartbeats = BTreeSet::from_iter(receivers.iter().flat_map(|one| &one.heartbeat));
     let heartbeats = heartbeats
         .into_iter()
-        .map(|url| delivery::heartbeat(engine, url, outside));
+        .map(|url| delivery::heartbeat(engine, url, &ended, outside));
     tokio::join!(rounds, join_all(deliveries), join_all(heartbeats));
 }

@@ -324,9 +324,10 @@ impl Events {
         }
     }
 
-    /// Returns a handle that passes times and questions to the same handlers as `other`.
+    /// Returns a handle that passes hook output, times and questions to the same handlers as `other`.
     pub(super) fn with_handlers_of(self, other: &Events) -> Self {
         Events {
+            hook_reader: other.hook_reader.clone(),
             timing_reader: other.timing_reader.clone(),
             dialogue: other.dialogue.clone(),
             ..self

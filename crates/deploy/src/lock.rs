@@ -398,11 +398,8 @@ impl Lock {
 }
 
 /// Returns who holds the lock with this name, and whether that command still runs.
-pub(crate) async fn peek(
-    name: &str,
-    operator: &Operator,
-    engines: &Engines,
-) -> Result<Option<(Holder, bool)>, DeployError> {
+#[doc(hidden)]
+pub async fn peek(name: &str, operator: &Operator, engines: &Engines) -> Result<Option<(Holder, bool)>, DeployError> {
     match &engines.manager {
         Some(manager) => Ok(cluster::peek(manager, name).await?),
         None => file::peek(&file::path(operator, name)),

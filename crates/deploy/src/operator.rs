@@ -132,6 +132,12 @@ impl Operator {
         Wait::new(&self.interrupt, limit, interval)
     }
 
+    /// Does the same as [`Self::wait`], and names the subject after ten seconds.
+    #[doc(hidden)]
+    pub fn wait_for<'a>(&'a self, subject: &'a str, limit: Duration, interval: Duration) -> Wait<'a> {
+        self.wait(limit, interval).saying(&self.events, subject)
+    }
+
     /// Says which services are about to be interrupted, and asks whether to continue.
     ///
     /// # Errors

@@ -1,11 +1,13 @@
 //! Waits with a time limit, until the operator interrupts.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::event::Events;
 use hoist_engine::{Progress, WaitError, wait_until};
 
 /// The operator has interrupted.
@@ -29,6 +31,9 @@ pub struct Wait<'a> {
     started: Instant,
     limit: Duration,
     interval: Duration,
+    events: Option<&'a Events>,
+    subject: &'a str,
+    has_said: AtomicBool,
 }
 
 impl<'a> Wait<'a> {
@@ -39,14 +44,41 @@ impl<'a> Wait<'a> {
             started: Instant::now(),
             limit,
             interval,
+            events: None,
+            subject: "",
+            has_said: false.into(),
+        }
+    }
+
+    /// Makes it say what it waits for, once that takes long.
+    pub(crate) fn saying(self, events: &'a Events, subject: &'a str) -> Self {
+        let events = Some(events);
+        Wait {
+            events,
+            subject,
+            ..self
+        }
+    }
+
+    fn say_if_long(&self, reason: &str) {
+        if let Some(events) = self.events.filter(|_| self.started.elapsed() > Events::LONG_WAIT)
+            && !self.has_said.swap(true, Ordering::Relaxed)
+        {
+            events.note(format!("waiting for {}{reason}", self.subject));
         }
     }
 
     /// Checks a condition until it is ready. The time limit and an interruption cancel a check.
     pub async fn until<T, E, Check: Future<Output = Result<Progress<T>, E>>>(
         self,
-        condition: impl FnMut() -> Check,
+        mut condition: impl FnMut() -> Check,
     ) -> Result<Result<T, WaitError<E>>, Interrupted> {
+        let say = |checked: &Result<Progress<T>, E>| match checked {
+            // Without a reason, the condition reports its own progress.
+            Ok(Progress::Pending(reason)) if !reason.is_empty() => self.say_if_long(&format!(": {reason}")),
+            _ => {}
+        };
+        let condition = || condition().inspect(say);
         interruptible(self.interrupt, wait_until(self.limit, self.interval, condition)).await
     }
 
@@ -56,6 +88,7 @@ impl<'a> Wait<'a> {
         if self.started.elapsed() >= self.limit {
             return Ok(false);
         }
+        self.say_if_long("");
         interruptible(self.interrupt, tokio::time::sleep(self.interval)).await?;
         Ok(true)
     }

@@ -142,7 +142,9 @@ impl Session {
     pub fn observe(&self) -> BoxFuture<'_, Result<Observation, DeployError>> {
         Box::pin(async {
             let (project, engines) = (&*self.project, &self.pool.engines);
-            let wait = self.operator.wait(NEW_LEADER, Duration::from_secs(1));
+            let wait = self
+                .operator
+                .wait_for("the leader to hear from all hosts", NEW_LEADER, Duration::from_secs(1));
             let mut observed = loop {
                 if self.is_dry_run {
                     break self.ask_engines().await?;
@@ -244,8 +246,9 @@ impl Session {
         } else {
             &intent.with_built_images()
         };
-        plan::up(&self.project, self.situation(observed), intent)
-            .map_err(|errors| LocatedError::all(&self.project, errors))
+        let plan = plan::up(&self.project, self.situation(observed), intent);
+        let plan = plan.map_err(|errors| LocatedError::all(&self.project, errors))?;
+        Ok(plan.hiding(&self.contents.secret_values()))
     }
 
     /// Checks that the hosts meet the new requirements of a plan.

@@ -195,8 +195,8 @@ impl StepContext {
     }
 
     /// Starts a wait that takes no longer than one service may.
-    pub(super) fn wait(&self, limit: Duration, interval: Duration) -> Wait<'_> {
-        Wait::new(&self.interrupt, limit.min(self.timeout), interval)
+    pub(super) fn wait<'a>(&'a self, subject: &'a str, limit: Duration, interval: Duration) -> Wait<'a> {
+        Wait::new(&self.interrupt, limit.min(self.timeout), interval).saying(&self.events, subject)
     }
 
     /// Lets another step start, because this one gives the engines no more work.

@@ -7,6 +7,18 @@ use tracing::{Instrument, Span};
 use super::event::{Events, Timing, TimingLevel};
 
 impl Events {
+    pub(crate) const LONG_WAIT: std::time::Duration = std::time::Duration::from_secs(10);
+
+    /// Runs `work`, which waits by its own means, and names its subject if that takes long.
+    pub(crate) async fn awaiting<T>(&self, subject: &str, work: impl Future<Output = T>) -> T {
+        let mut work = Box::pin(work);
+        if let Ok(done) = tokio::time::timeout(Self::LONG_WAIT, &mut work).await {
+            return done;
+        }
+        self.note(format!("waiting for {subject}"));
+        work.await
+    }
+
     /// Runs a phase of a command in a span of its own, and reports its time.
     pub(super) fn phase<T>(&self, name: &str, work: impl Future<Output = T>) -> impl Future<Output = T> {
         let span = tracing::debug_span!("phase", of = name);

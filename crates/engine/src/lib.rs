@@ -25,6 +25,8 @@ pub use client_config::{context, context_store, credentials, logins};
 pub use copy::{host_path, local_files, transfer, volume_copy};
 pub use state::{acme, alerts, audit, backups, jobs, labels, observation, observe, quorum, replicas};
 pub use transport::{in_memory, read_ahead, tls};
+#[doc(hidden)]
+pub use {api::routers, copy::cp_paths, copy::unpack, state::health};
 
 pub use api::host_paths::HostFolder;
 pub use api::image_name::ImageName;

@@ -2,11 +2,14 @@
 //! a scheduled job, or receivers of alerts.
 
 mod change;
+mod problems;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::change::ControllerPlan;
 pub(crate) use self::change::{after_removals, settle};
+#[doc(hidden)]
+pub use self::problems::{of_missed, problems, stall};
 use crate::ingress::{Claim, automatic, secret_reference};
 use crate::problem::{Problem, Severity};
 use crate::resources::kept_images;

@@ -22,6 +22,7 @@ mod error;
 mod networks;
 mod notes;
 mod options;
+mod problems;
 pub mod questions;
 pub mod redirects;
 mod render;
@@ -36,6 +37,8 @@ pub use difference::{ImageRefresh, IngressChange, IngressPlan, is_outdated, repa
 pub use error::IngressError;
 pub use networks::{network, network_of};
 pub use options::{RouteOptions, SecretKind};
+#[doc(hidden)]
+pub use problems::problem;
 pub use system::{System, SystemConfig, system};
 pub use validate::valid_claims;
 

@@ -84,6 +84,37 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Returns the plan without these values in its differences.
+    #[doc(hidden)]
+    pub fn hiding(mut self, values: &hoist_base::difference::confidential::SecretValues) -> Plan {
+        let of_steps = self.steps.iter_mut().flat_map(|step| &mut step.reason.differences);
+        let of_notes = self.notes.iter_mut().flat_map(|note| &mut note.differences);
+        of_steps.chain(of_notes).for_each(|own| values.hide_in(own));
+        self
+    }
+
+    /// Returns whether a step is of use although these steps have `failed`, and it waits for them. The
+    /// ingress and the controller serve the services that exist by then.
+    #[doc(hidden)]
+    pub fn survives(&self, step: usize, failed: &[usize]) -> bool {
+        // The replicas that still run may not fit the routes of a failed version.
+        let keeps_routes = |index: &usize| match &self.steps[*index].action {
+            Action::CreateService { service } | Action::UpdateService { service, .. } => {
+                ingress::ClaimedRoute::of_spec(&service.spec).is_empty()
+            }
+            Action::CreateNetwork { .. } | Action::SettleIngress { .. } => false,
+            _ => true,
+        };
+        match &self.steps[step].action {
+            Action::SettleIngress { ingress } => {
+                ingress.leaving.is_empty()
+                    && (ingress.change == ingress::IngressChange::Create || failed.iter().all(keeps_routes))
+            }
+            Action::SettleController { controller } => controller.leaving.is_empty(),
+            _ => false,
+        }
+    }
+
     /// Returns whether the plan has no steps.
     pub fn is_empty(&self) -> bool {
         self.steps.is_empty()

@@ -13,6 +13,16 @@ use hoist_hosts::groups::wants_encryption;
 pub(crate) const NO_IPVS: &str = "the hosts' kernel has no IPVS: services are found by DNS round robin instead of a \
     virtual IP, and ports are published on the hosts that run the replicas";
 
+/// Returns a hint for a service that connects, but may wait for the former address of another one.
+#[doc(hidden)]
+pub fn stale_address(project: &Project, service: &str, nodes: &[ObservedNode]) -> Option<String> {
+    no_ipvs(nodes).filter(|_| project.services.len() > 1)?;
+    Some(format!(
+        "see `hoist logs {service}`; without IPVS, a replaced service gets a new address, so a proxy that keeps \
+         addresses needs `depends_on` with `restart: true`"
+    ))
+}
+
 /// Returns a note if the pool should encrypt its networks, but cannot.
 pub fn no_encryption(project: &Project, nodes: &[ObservedNode]) -> Option<Problem> {
     let mut hosts = hosts_without_esp(nodes);

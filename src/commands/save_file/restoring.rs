@@ -79,7 +79,11 @@ pub fn restore<'a>(
             // On a cloud, the ports of a project's services decide which rules it keeps.
             let same = projects.iter().find(|restored| restored.project.name == target.name);
             let owner = same.map_or(target, |restored| &restored.project);
-            let mut pool = make_ready::make_ready(owner, operator, HostOptions::default()).await?;
+            let options = HostOptions {
+                keep_hosts: true,
+                ..HostOptions::default()
+            };
+            let mut pool = make_ready::make_ready(owner, operator, options).await?;
             if !pool.failed.is_empty() {
                 let (total, failed, then) = (pool.host_count(), std::mem::take(&mut pool.failed), None);
                 return Err(DeployError::Hosts { failed, total, then });

@@ -42,7 +42,7 @@ fn assert_none(violations: &[String], advice: &str) {
 #[test]
 fn files_of_deploy_have_no_import_cycle() {
     let cycles = rules::cycles(
-        &imports::between_files(&read(&["crates/deploy/src"])),
+        &imports::between_files(&without_former_paths("crates/deploy/src")),
         "crates/deploy/src/",
     );
     assert_none(
@@ -51,9 +51,24 @@ fn files_of_deploy_have_no_import_cycle() {
     );
 }
 
+/// The re-exports that keep released paths lead in any direction.
+fn without_former_paths(folder: &str) -> Sources {
+    let mut sources = read(&[folder]);
+    for text in sources.values_mut() {
+        *text = text.replace("// Former paths.\n", "// ");
+    }
+    sources
+}
+
+#[test]
+fn folders_of_deploy_import_only_lower_ones() {
+    let upward = rules::upward_in_deploy(&imports::between_files(&without_former_paths("crates/deploy/src")));
+    assert_none(&upward, "move what the lower folder needs, or the file that needs it");
+}
+
 #[test]
 fn layers_import_only_lower_layers() {
-    let imports = rules::against_layers(&imports::between_files(&read(&["src"])));
+    let imports = rules::against_layers(&imports::between_files(&without_former_paths("src")));
     assert_none(
         &imports,
         "these imports contradict the layers of docs/internals/architecture.md",

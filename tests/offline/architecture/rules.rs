@@ -29,6 +29,23 @@ pub fn against_layers(imports: &Imports) -> Vec<String> {
     refused.map(|(from, to)| format!("{from} -> {to}")).collect()
 }
 
+/// The folders and top files of `crates/deploy/src/`, from the lowest to the highest.
+const IN_DEPLOY: &str = "event timing polling holder error operator controller_program state builders step_context \
+    wait steps data pool lock hosts session pipeline commands lib";
+
+/// Returns the imports of that crate that lead to a higher folder.
+pub fn upward_in_deploy(imports: &Imports) -> Vec<String> {
+    let rank = |file: &str| {
+        let name = file.split(['/', '.']).nth(3).unwrap();
+        IN_DEPLOY
+            .split(' ')
+            .position(|own| own == name)
+            .unwrap_or_else(|| panic!("add `{name}` to `IN_DEPLOY`"))
+    };
+    let upward = pairs(imports).filter(|(from, to)| rank(from) < rank(to));
+    upward.map(|(from, to)| format!("{from} -> {to}")).collect()
+}
+
 /// Returns the import cycles with a file in `folder`.
 ///
 /// A module and its children may use each other. A cycle is therefore allowed if one of its files is

@@ -24,6 +24,8 @@ pub enum Invariant {
     TrueSuccess,
     /// After a success, each route has a healthy replica behind an open port.
     RoutesAnswer,
+    /// `status`, `doctor` and the alerts name the same services, and a healthy project serves its routes.
+    OneVerdict,
     /// A command changes what its dry run has announced, and nothing else.
     AsPlanned,
     /// The same command again succeeds, and gives the state without faults.
@@ -69,7 +71,7 @@ impl<'a> Checks<'a> {
     }
 
     /// Counts a check. `problem` is `None` if the invariant holds.
-    fn check(&mut self, invariant: Invariant, problem: Option<String>) {
+    pub fn check(&mut self, invariant: Invariant, problem: Option<String>) {
         self.count += 1;
         if let Some(problem) = problem {
             self.pool.note(format_args!("VIOLATED {invariant:?}: {problem}"));

@@ -6,13 +6,13 @@ use futures_util::future::join_all;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, VirtualPool};
 
 use super::aged_pool::{in_virtual_time, state_directory};
-use super::commands::{Command, Invocation, Outcome};
+use super::commands::{self, Command, Invocation, Outcome};
 use super::dry_runs::DryRun;
 use super::each_change::watch;
 use super::files::File;
-use super::invariants::{Checks, Violation};
-use super::observed;
+use super::invariants::{Checks, Invariant, Violation};
 use super::scenarios::{Prepared, Scenario};
+use super::{observed, verdicts};
 
 /// The faults of cluster calls that a command must survive without an error.
 const SURVIVABLE: [Fault; 5] = [
@@ -116,6 +116,7 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
     }
 
     pool.repair();
+    let after_faults = pool.snapshot();
     // Hosts that have just returned would be bootstrapped, which needs SSH. So would those that a new
     // leader has not heard from.
     let loses_hosts = |fault: &Fault| fault.harms_replicas() || *fault == Fault::LeaderChange;
@@ -142,6 +143,11 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
     let watched = std::mem::take(&mut *watched.lock().unwrap());
     checks.after_repetition(&repeated, &watched);
     checks.revisions(&invocations, &outcomes, &watched);
+    if !prepared.file.is_on_one_engine() && script.is_none() {
+        let (project, state) = (commands::project(prepared.file), state_directory());
+        let found = verdicts::contradiction(&after_faults, &project, commands::operator(state.path())).await;
+        checks.check(Invariant::OneVerdict, found);
+    }
     Report {
         seed,
         scenario,

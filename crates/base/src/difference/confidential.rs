@@ -39,6 +39,51 @@ pub fn mentions_secret(text: &str) -> bool {
     has_password_in_url(&text) || (text.contains([' ', '=', ':', ',']) && has_secret_word(&text))
 }
 
+/// The texts that would reveal some secrets: each line, and the value of a line `NAME=VALUE`.
+#[doc(hidden)]
+pub struct SecretValues(Vec<String>);
+
+impl SecretValues {
+    /// Shorter texts occur by chance.
+    const SHORTEST: usize = 6;
+
+    /// Takes them from the contents of secrets.
+    pub fn of<'a>(contents: impl IntoIterator<Item = &'a Vec<u8>>) -> Self {
+        let mut all = Vec::new();
+        for content in contents {
+            for line in String::from_utf8_lossy(content).lines() {
+                let value = line
+                    .split_once('=')
+                    .map_or("", |(_, value)| value.trim().trim_matches(['"', '\'']));
+                all.extend([line.trim(), value].map(str::to_owned));
+            }
+        }
+        all.retain(|text| text.len() >= Self::SHORTEST);
+        all.sort_by_key(|text| std::cmp::Reverse(text.len()));
+        SecretValues(all)
+    }
+
+    /// Returns a text without them.
+    pub fn hide(&self, text: &str) -> String {
+        self.0
+            .iter()
+            .fold(text.to_owned(), |text, value| text.replace(value, "(hidden)"))
+    }
+
+    /// Hides both values of a difference if either has one of them.
+    pub fn hide_in(&self, difference: &mut super::Difference) {
+        // A value with special characters is shown as JSON.
+        let has = |text: &String| {
+            self.0
+                .iter()
+                .any(|own| text.contains(own) || text.contains(Value::from(own.as_str()).to_string().trim_matches('"')))
+        };
+        if matches!(&difference.values, super::Values::Changed { old, new } if old.iter().chain(new).any(has)) {
+            difference.values = super::Values::Hidden;
+        }
+    }
+}
+
 fn seems_secret(value: &Value) -> bool {
     match value {
         Value::String(text) => has_password_in_url(text) || text.contains("PRIVATE KEY"),

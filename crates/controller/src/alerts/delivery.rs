@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use tokio::sync::Notify;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::formats;
 use crate::INTERVAL;
+use crate::jobs::container_of;
 use crate::outside::{Outside, Request};
-use hoist_engine::alerts::{Alerts, Delivery, Webhook};
-use hoist_engine::{Engine, LogOptions};
+use hoist_base::difference::confidential::SecretValues;
+use hoist_engine::alerts::{Alerts, Delivery, Message, Webhook};
+use hoist_engine::health::{self, Facts};
+use hoist_engine::{Engine, EngineError, LogOptions, labels};
 
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 const LOG_LIMIT: Duration = Duration::from_secs(3);
@@ -26,6 +30,9 @@ fn error_of(answer: Result<u16, String>) -> Option<String> {
 /// Never ends. The rounds of the detector log the errors of the engine.
 pub(crate) async fn run(engine: &Engine, pool: &str, webhook: &Webhook, outside: &impl Outside) {
     let (mut unstored, mut pause, mut next_attempt) = (None::<Delivery>, INTERVAL, Instant::now());
+    // The lines for the message with this number.
+    let mut log = (0, Vec::new());
+    let _left_by_a_killed_controller = engine.remove_secret_reader(&reader(webhook)).await;
     loop {
         if unstored.is_none() {
             tokio::time::sleep(INTERVAL).await;
@@ -52,8 +59,16 @@ pub(crate) async fn run(engine: &Engine, pool: &str, webhook: &Webhook, outside:
         if Instant::now() < next_attempt && own.tried == alerts.last {
             continue;
         }
-        let log = excerpt(engine, message.task.as_deref()).await;
-        let answer = outside.send(formats::request(webhook, pool, message, &log)).await;
+        if log.0 != message.number {
+            log = (
+                message.number,
+                excerpt(engine, message, webhook).await.unwrap_or_default(),
+            );
+        }
+        let mut answer = outside.send(formats::request(webhook, pool, message, &log.1)).await;
+        if !log.1.is_empty() && answer.as_ref().is_ok_and(|status| REFUSALS.contains(status)) {
+            answer = outside.send(formats::request(webhook, pool, message, &[])).await;
+        }
         let is_done = answer
             .as_ref()
             .is_ok_and(|status| status / 100 == 2 || REFUSALS.contains(status));
@@ -78,8 +93,17 @@ pub(crate) async fn run(engine: &Engine, pool: &str, webhook: &Webhook, outside:
     }
 }
 
-async fn excerpt(engine: &Engine, task: Option<&str>) -> Vec<String> {
-    let Some(task) = task else { return Vec::new() };
+/// Returns the owner of the service that reads secrets. Webhooks are served at the same time.
+fn reader(webhook: &Webhook) -> String {
+    format!(
+        "for-{}",
+        webhook.name.replace(|own: char| !own.is_ascii_alphanumeric(), "")
+    )
+}
+
+/// Returns the last lines of the message's task. `None` if its project's secrets cannot be hidden in them.
+async fn excerpt(engine: &Engine, message: &Message, webhook: &Webhook) -> Option<Vec<String>> {
+    let task = message.task.as_deref()?;
     let lines = engine.task_logs(
         task,
         &LogOptions {
@@ -87,21 +111,66 @@ async fn excerpt(engine: &Engine, task: Option<&str>) -> Vec<String> {
             ..LogOptions::default()
         },
     );
-    lines
+    let lines: Vec<String> = lines
         .take_until(tokio::time::sleep(LOG_LIMIT))
         .filter_map(async |line| Some(line.ok()?.text))
         .collect()
+        .await;
+    let project = message
+        .subjects
+        .first()?
+        .split('/')
+        .next()
+        .filter(|_| !lines.is_empty())?;
+    let services = engine
+        .services(&[&format!("{}={project}", labels::PROJECT)])
         .await
+        .ok()?;
+    let used = Vec::from_iter(
+        services
+            .iter()
+            .filter_map(|own| container_of(own)?.secrets.as_ref())
+            .flatten(),
+    );
+    let (mut secrets, reader) = (engine.secrets(&[]).await.ok()?, reader(webhook));
+    secrets.retain(|found| used.iter().any(|own| own.secret_id.as_ref() == Some(&found.id)));
+    let values = SecretValues::of(
+        &engine
+            .secret_contents(engine, &reader, &Vec::from_iter(&secrets))
+            .await
+            .ok()?,
+    );
+    Some(lines.iter().map(|line| values.hide(line)).collect())
 }
 
-/// Calls the URL every minute in which the cluster has a leader. Never ends.
-pub(crate) async fn heartbeat(engine: &Engine, url: &str, outside: &impl Outside) {
+/// Returns whether the controller keeps crashing.
+async fn crashes(engine: &Engine, now: i64) -> Result<bool, EngineError> {
+    let Some(own) = engine.service(crate::NAME).await? else {
+        return Ok(false);
+    };
+    let tasks = &engine.tasks_of(&[&own.id]).await?;
+    Ok(health::judge(
+        &own,
+        Facts {
+            tasks,
+            now,
+            ..Facts::default()
+        },
+    )
+    .crashed()
+    .is_some())
+}
+
+/// Calls the URL every minute in which one of the `rounds` ends, the cluster has a leader, and the
+/// controller is not crashing. Never ends.
+pub(crate) async fn heartbeat(engine: &Engine, url: &str, rounds: &Notify, outside: &impl Outside) {
     let mut minutes = tokio::time::interval(Duration::from_secs(60));
     minutes.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         minutes.tick().await;
-        while engine.nodes().await.is_err() {
-            tokio::time::sleep(INTERVAL).await;
+        rounds.notified().await;
+        while !matches!(crashes(engine, outside.now()).await, Ok(false)) {
+            rounds.notified().await;
         }
         if let Some(error) = error_of(
             outside

@@ -6,8 +6,10 @@ use crate::outside::Request;
 use hoist_base::difference::confidential::mentions_secret;
 use hoist_engine::alerts::{Message, Webhook};
 
-/// ntfy turns a longer message into an attachment, and Slack cuts it.
+/// ntfy turns a longer message into an attachment.
 const MOST_BYTES: usize = 4000;
+/// Discord, which takes Slack's format, refuses more than 2,000 characters.
+const MOST_IN_CHAT: usize = 1900;
 
 pub(super) fn request(webhook: &Webhook, pool: &str, message: &Message, log: &[String]) -> Request {
     let shown = |line: &String| match mentions_secret(line) {
@@ -22,6 +24,7 @@ pub(super) fn request(webhook: &Webhook, pool: &str, message: &Message, log: &[S
     let (headers, body) = match webhook.format.as_str() {
         "slack" => {
             let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let text = format!("{text:.MOST_IN_CHAT$}");
             of_json(
                 json!({"text": text, "mrkdwn": false, "parse": "none", "unfurl_links": false, "unfurl_media": false}),
             )
@@ -99,5 +102,6 @@ mod tests {
             "{plain}"
         );
         assert!(body("ntfy", &["語".repeat(500).as_str(); 10]).len() <= MOST_BYTES);
+        assert!(body("slack", &["&".repeat(200).as_str(); 10]).len() <= 2000);
     }
 }

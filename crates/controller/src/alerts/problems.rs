@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use hoist_engine::acme::{Store, Wanted};
 use hoist_engine::data_records::DataRecord;
+use hoist_engine::health::{self, Facts};
 use hoist_engine::jobs::{self, JobState};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
-use hoist_engine::replicas::{self, Replicas};
+use hoist_engine::routers::Unserved;
 use hoist_engine::{Engine, EngineError, labels};
 
 /// Causes come before their effects.
@@ -80,6 +81,7 @@ pub(super) struct View {
     records: Vec<DataRecord>,
     locks: Vec<(String, String)>,
     certificates: Store,
+    unserved: Unserved,
 }
 
 fn subject_of(service: &ObservedService) -> String {
@@ -115,6 +117,12 @@ impl View {
             let has = |service: &ObservedService, label| service.labels.contains_key(label);
             self.services
                 .retain(|one| (has(one, labels::SERVICE) || has(one, labels::SYSTEM)) && !has(one, labels::JOB));
+            // While a router is replaced, its last report stands.
+            if self.services.iter().any(|one| has(one, labels::INGRESS))
+                && let Ok(Some(report)) = engine.unserved().await
+            {
+                self.unserved = report;
+            }
             self.listed = now;
         }
         Ok(())
@@ -197,56 +205,28 @@ impl View {
         finding
     }
 
-    /// Returns the newest crash. Crashes up to two minutes apart show for longer than a message is delayed,
-    /// and a few at the start of a service do not.
-    fn crashing(&self, service: &ObservedService, now: i64) -> Option<&ObservedTask> {
-        let newest = replicas::crash_loop(service, &self.tasks, now - 70)?;
-        let is_earlier = |task: &ObservedTask| {
-            task.state == TaskState::Failed && (60.0..190.0).contains(&(newest.since - task.since))
-        };
-        (newest.since > (now - 40) as f64 || self.tasks_of(service).any(is_earlier)).then_some(newest)
-    }
-
     fn of_service(&self, service: &ObservedService, now: i64) -> Finding {
-        let is_usable = |task: &&ObservedTask| {
-            let mut usable = self.nodes.iter().filter(|node| node.ready && node.active);
-            service.replicas.is_some() || usable.any(|node| task.node_id.as_ref() == Some(&node.id))
+        let facts = Facts {
+            tasks: &self.tasks,
+            nodes: &self.nodes,
+            now,
+            unserved: Some(&self.unserved),
+            ..Facts::default()
         };
-        let counted = Replicas::of(&service.spec, self.tasks_of(service).filter(is_usable));
-        let failed = counted
-            .given_up
-            .iter()
-            .filter(|task| task.state != TaskState::Shutdown)
-            .count() as u64;
-        let (ready, wanted) = (
-            counted.running + counted.completed,
-            service.replicas.unwrap_or(counted.current + counted.completed + failed),
-        );
-        let should_run = wanted > 0 && !service.labels.contains_key(labels::STOPPED);
-        let crashed = self.crashing(service, now).filter(|_| should_run);
-        let problem = if crashed.is_some() {
-            Some("keeps crashing".to_owned())
-        } else if service.labels.contains_key(labels::REPLICAS_MOVING) {
-            Some("was stopped by a `hoist volumes move` that has not finished".to_owned())
-        } else {
-            let lacks = should_run && ready < wanted && !replicas::is_job(&service.spec);
-            lacks.then(|| format!("has {ready} of {wanted} replicas"))
-        };
-        let reason = self
-            .tasks_of(service)
-            .find_map(|task| task.error.as_ref())
-            .map(|error| format!(": {error}"));
-        let (subject, problem) = (
-            subject_of(service),
-            problem.map(|text| text + &reason.unwrap_or_default()),
-        );
-        let otherwise = if should_run {
-            "has all its replicas again"
-        } else {
+        let (verdict, subject) = (health::judge(service, facts), subject_of(service));
+        let problem = verdict.faults.first().map(|_| verdict.to_string());
+        let crashed = verdict.crashed();
+        let otherwise = if verdict.is_stopped {
             "was stopped"
+        } else {
+            "has all its replicas again"
         };
         let mut finding = Finding::of("service", &subject, &format!("service `{subject}`"), problem, otherwise);
         (finding.delay, finding.task) = (60, crashed.map(|task| task.id.clone()));
+        if service.name == crate::NAME && crashed.is_some() {
+            // This process may not live that long.
+            finding.delay = 0;
+        }
         // The message about the host, or the one about the deployment, covers it.
         let mut lost = self.nodes.iter().filter(|node| !node.ready && node.active);
         let is_changed = |(project, command): &(String, String)| {

@@ -6,8 +6,6 @@ use crate::dump;
 use hoist_engine::jobs::{self, BackupDefinition, DataCopy, JobState, Step};
 use hoist_engine::{EngineError, backups, labels, models};
 
-/// The name of the controller's service, and of its program.
-const CONTROLLER: &str = "hoist-controller";
 /// An option that no volume can have. An engine creates each missing volume that a task mounts, and
 /// reads the options only then.
 const MUST_EXIST: &str = "hoist-must-exist";
@@ -91,11 +89,11 @@ impl Job<'_> {
             mounts.push(mount(dump::SOCKET, dump::SOCKET, &[]));
             container.image = self
                 .engine
-                .service(CONTROLLER)
+                .service(crate::NAME)
                 .await?
                 .and_then(|own| container_of(&own)?.image.clone());
             container.command = Some(
-                [CONTROLLER, dump::COMMAND, project, &dump.service, &dump.variable]
+                [crate::NAME, dump::COMMAND, project, &dump.service, &dump.variable]
                     .map(str::to_owned)
                     .into(),
             );

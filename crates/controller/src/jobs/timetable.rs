@@ -4,7 +4,6 @@ use hoist_engine::jobs::{Concurrency, Definition, JobState, Missed};
 
 /// The seconds by which a run may be late. A new controller or a deployment needs fewer.
 const GRACE: i64 = 300;
-pub(super) const OVERLAP: &str = "the run before had not ended";
 
 /// Why no run can start.
 pub(super) enum Obstacle {
@@ -22,11 +21,7 @@ impl Obstacle {
 
 /// Returns whether a run is wanted. A new schedule has no past.
 pub(super) fn has_work(state: &mut JobState, definition: &Definition, now: i64) -> bool {
-    let schedule = format!(
-        "{} {}",
-        definition.schedule.as_deref().unwrap_or_default(),
-        definition.timezone
-    );
+    let schedule = definition.description();
     if state.schedule != schedule {
         (state.schedule, state.handled, state.due) = (schedule, state.handled.max(now), None);
     }
@@ -77,7 +72,7 @@ pub(super) fn advance(
         let overlap = definition.concurrency.zip(end_of_overlap(state, due, now));
         if let Some((Concurrency::Forbid, _)) = overlap {
             // Without the report, a run that hangs would end the schedule unnoticed.
-            miss(state, due, OVERLAP);
+            miss(state, due, Missed::OVERLAP);
             state.due = None;
         } else if now - overlap.map_or(due, |(_, end)| end) > GRACE {
             miss(state, due, reason);

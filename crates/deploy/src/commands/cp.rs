@@ -1,8 +1,5 @@
 //! Runs `cp`: streams files between this machine and containers, without temporary files.
 
-pub(super) mod paths;
-pub(super) mod unpack;
-
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -13,12 +10,13 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use self::paths::{CopySource, PathState};
 use crate::commands::selection::Replica;
 use crate::operator::Operator;
 use hoist_engine::EngineError;
 use hoist_engine::archive::{CHUNK, ChunkReader, ChunkWriter, Packer, Unreadable, in_background, walk};
+use hoist_engine::cp_paths::{self, CopySource, PathState};
 use hoist_engine::file_system::PathKind;
+use hoist_engine::unpack;
 
 /// Number of chunks that may wait between the disk and a connection.
 const QUEUE: usize = 4;
@@ -166,7 +164,7 @@ impl FileCopy<'_> {
     }
 
     async fn remote_source(&self, replica: &Replica) -> Result<CopySource, EngineError> {
-        let names_folder = paths::names_folder(self.source);
+        let names_folder = cp_paths::names_folder(self.source);
         match examine(replica, self.source, self.follow_link || names_folder).await? {
             (_, PathState::Nothing) => Err(self.failure(replica, "the source does not exist")),
             (_, PathState::File) if names_folder => Err(self.failure(replica, "the source is not a folder")),
@@ -223,10 +221,10 @@ fn pack(source: &Path, name: &Path, writer: ChunkWriter) -> Result<Vec<PathBuf>,
 /// Returns the absolute path in a container, and the kind of file at that path.
 async fn examine(replica: &Replica, path: &str, follow_link: bool) -> Result<(PathBuf, PathState), EngineError> {
     let Replica { container, engine } = replica;
-    let mut path = paths::in_container(path);
+    let mut path = cp_paths::in_container(path);
     let mut kind = engine.path_kind(&container.name, &path.to_string_lossy()).await?;
     if follow_link && let Some(PathKind::Link(target)) = &kind {
-        path = paths::in_container(target);
+        path = cp_paths::in_container(target);
         kind = engine.path_kind(&container.name, &path.to_string_lossy()).await?;
     }
     let existing = match kind {

@@ -143,6 +143,10 @@ impl Planner for Deciding<'_> {
             return Ok(planned);
         }
         if chosen.is_empty() {
+            planned
+                .plan
+                .notes
+                .extend(revision::way_back(&session.revisions().all().await?));
             // An interrupted run may have restored the services, but not their routes.
             planned.plan.steps.extend(plan::ingress::repair(observed));
         }

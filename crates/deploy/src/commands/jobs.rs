@@ -66,6 +66,9 @@ impl ScheduledJob {
     /// The controller does not start it, or the operator interrupts. The request is withdrawn then.
     pub async fn start(&self, words: String, operator: &Operator) -> Result<i64, DeployError> {
         self.check_containers().await?;
+        if !self.manager.has_controller().await? {
+            return Err(UnattendedError::NoController.into());
+        }
         audit::record_access(&self.project, operator, &self.pool.engines, words).await;
         let newest = |state: &JobState| state.current.as_ref().or(state.last.as_ref()).map(|run| run.started);
         let (before, title) = (self.change(|_| ()).await?, jobs::title(&self.name));
@@ -74,14 +77,16 @@ impl ScheduledJob {
                 .events
                 .warn(format!("{title} is running; the new run starts after it"));
         }
-        let mut wait = operator.wait(START_LIMIT, INTERVAL);
+        let mut wait = operator.wait_for("the controller to start the run", START_LIMIT, INTERVAL);
         let error = loop {
             let state = self
                 .change(|state| state.requested |= !state.job.is_empty() && newest(state) == newest(&before))
                 .await?;
             match newest(&state) {
                 Some(started) if Some(started) > newest(&before) => return Ok(started),
-                _ if state.current.is_some() => wait = operator.wait(START_LIMIT, INTERVAL),
+                _ if state.current.is_some() => {
+                    wait = operator.wait_for("the controller to start the run", START_LIMIT, INTERVAL)
+                }
                 _ => {}
             }
             match wait.again().await {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hoist_compose::model::cinder;
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedVolume};
 use hoist_engine::quorum::QuorumAnswer;
@@ -77,7 +78,12 @@ pub fn volumes(project: &Project, observed: &Observation) -> Vec<VolumeStatus> {
             name: found.name.clone(),
             volume: found.labels.get(labels::VOLUME).cloned().unwrap_or_default(),
             host: found.host.clone(),
-            driver: found.driver.clone(),
+            driver: if cinder::is_device(found.options.get("device")) {
+                "cinder"
+            } else {
+                &found.driver
+            }
+            .to_owned(),
             services: services.into_iter().collect(),
         }
     };

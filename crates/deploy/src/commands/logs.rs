@@ -7,7 +7,6 @@
 //! New containers are added. Other logs continue where they stopped, after a restart or a lost
 //! connection. Following ends when nothing runs any more, as with `docker compose logs -f`.
 
-mod merge;
 mod replicas;
 
 use std::collections::{BTreeSet, HashMap};
@@ -19,7 +18,6 @@ use futures_util::stream::{BoxStream, SelectAll, once};
 use futures_util::{FutureExt, StreamExt};
 use tokio::time::Instant;
 
-use self::merge::{AdmittedLine, Merge};
 use self::replicas::{Activity, FoundReplicas, LoggedReplica, Run, endpoints, has_no_hosts};
 use super::events::has_passed;
 use crate::commands::selection::{Selection, unless_failed};
@@ -29,6 +27,7 @@ use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use hoist_engine::error::cause_chain;
 use hoist_engine::log_cursor::LogCursor;
+use hoist_engine::logs::merge::{AdmittedLine, Merge};
 use hoist_engine::logs::{LogLine, LogOptions, log_name};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, labels};

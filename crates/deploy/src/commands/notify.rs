@@ -35,7 +35,10 @@ pub async fn test(project: &Project, operator: &Operator) -> Result<Vec<String>,
         text: format!("test message from {}@{}", operator.user, operator.machine),
         ..Message::default()
     };
-    let (wait, mut number) = (operator.wait(LIMIT, Duration::from_millis(500)), None);
+    let (wait, mut number) = (
+        operator.wait_for("the controller to send the message", LIMIT, Duration::from_millis(500)),
+        None,
+    );
     loop {
         let add = |alerts: &mut Alerts| {
             if number.is_none() && !alerts.deliveries.is_empty() {
@@ -57,6 +60,9 @@ pub async fn test(project: &Project, operator: &Operator) -> Result<Vec<String>,
             }
         } else if !is_coming {
             return Err(not_set_up().into());
+        }
+        if !manager.has_controller().await? {
+            return Err(UnattendedError::NoController.into());
         }
         if !wait.again().await.map_err(|stop| stop.during("the message"))? {
             return Err(UnattendedError::NoAnswer {

@@ -8,11 +8,11 @@ use hoist_compose::Project;
 use hoist_engine::listing::ListedPort;
 use hoist_engine::logs::replica_name;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedService, ObservedTask, TaskState};
-use hoist_engine::{Observation, labels};
+use hoist_engine::{Observation, health, labels};
 use hoist_hosts::Host;
 use hoist_plan::ingress;
 use hoist_plan::operations::in_service;
-use hoist_plan::resources::images::short_id;
+use hoist_plan::resources::images::{self, short_id};
 use hoist_plan::swarm::replicas;
 
 /// The address of ingress routes, which answer on every host.
@@ -175,9 +175,7 @@ fn task_row(service: &ObservedService, task: &ObservedTask, observed: &Observati
         .find(|found| found.labels.get(labels::TASK) == Some(&task.id));
     let mut container = found.cloned().unwrap_or_else(|| assumed_container(task));
     container.host = node.map(|node| node.host_name().to_owned()).unwrap_or_default();
-    container
-        .image
-        .clone_from(service.labels.get(labels::STACK_IMAGE).unwrap_or(&task.image));
+    container.image = images::shown_for(service, task);
     if node.is_some_and(|node| !node.ready) && task.state == TaskState::Running {
         container.state = "unknown".to_owned();
         container.status = "Host is down".to_owned();
@@ -197,7 +195,7 @@ fn task_row(service: &ObservedService, task: &ObservedTask, observed: &Observati
         is_current: task.desired_state <= TaskState::Running || is_working_job,
         exit_code: task.exit_code.unwrap_or(0),
         address: node.map(|node| node.address.clone()).unwrap_or_default(),
-        message: task.error.clone(),
+        message: health::error_of(service, task, observed.nodes()),
         upgrade: None,
     }
 }

@@ -97,12 +97,8 @@ async fn mesh_ports(engines: &Engines, observed: &Observation) -> Result<MeshPor
         return Ok(mesh);
     };
     for service in &observed.services {
-        let mut ports = service
-            .spec
-            .endpoint_spec
-            .iter()
-            .flat_map(|endpoint| &endpoint.ports)
-            .flatten();
+        let ports = service.spec.endpoint_spec.as_ref().and_then(|own| own.ports.as_deref());
+        let mut ports = ports.unwrap_or_default().iter();
         if ports.any(|port| port.publish_mode != Some(models::EndpointPortConfigPublishModeEnum::HOST)) {
             let found = match manager.mesh_ports(&service.id).await {
                 Err(error) if error.is_not_found() => continue,

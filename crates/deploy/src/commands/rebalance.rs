@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, LocalBoxFuture};
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::up;
@@ -49,7 +49,7 @@ pub fn rebalance<'a>(
     project: Arc<Project>,
     operator: &'a Operator,
     services: &'a [String],
-) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         check(&project, services)?;
         let command = Command::new(&project, operator, Some("rebalance"), "rebalance");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use futures_util::future::{BoxFuture, LocalBoxFuture};
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 
 use super::up::check_named;
@@ -127,7 +127,7 @@ pub fn check<'a>(
     project: &'a Project,
     services: &'a [&'a Service],
     operator: &'a Operator,
-) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         let engine = &operator.local_engine()?;
         let checks = services.iter().map(|service| async move {
@@ -141,7 +141,7 @@ pub fn check<'a>(
             let error = checking.await.err()?;
             failure(operator, &image, error.into(), false)
         });
-        run_all(operator, checks).await
+        run_all(operator, checks.collect()).await
     })
 }
 
@@ -167,7 +167,7 @@ pub fn push<'a>(
     images: &'a BTreeSet<ImageName>,
     ignore_failures: bool,
     operator: &'a Operator,
-) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         let (builds, _pool) = &builds_to_push(project, images, operator).await?;
         let here = &operator.local_engine()?;
@@ -184,7 +184,7 @@ pub fn push<'a>(
                 .err()?;
             failure(operator, image, error.into(), ignore_failures)
         });
-        run_all(operator, pushes).await
+        run_all(operator, pushes.collect()).await
     })
 }
 
@@ -220,7 +220,7 @@ pub fn pull<'a>(
     services: &'a [&'a Service],
     options: PullOptions,
     operator: &'a Operator,
-) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         let project = &selection.project;
         let work = async {
@@ -265,7 +265,7 @@ pub fn pull<'a>(
                     };
                     failure(operator, &image, pulled.err()?, options.ignore_failures || is_buildable)
                 });
-            run_all(operator, pulls).await
+            run_all(operator, pulls.collect()).await
         };
         audit::recorded(
             &project.name,
@@ -306,7 +306,7 @@ fn failure(operator: &Operator, image: &ImageName, error: StepError, is_ignored:
 
 async fn run_all(
     operator: &Operator,
-    calls: impl Iterator<Item = impl Future<Output = Option<StepFailure>>>,
+    calls: Vec<impl Future<Output = Option<StepFailure>>>,
 ) -> Result<(), DeployError> {
     let all = stream::iter(calls)
         .buffer_unordered(operator.parallel)

@@ -26,9 +26,10 @@ use crate::state::first_reads;
 use crate::state::revisions::{self, Revisions};
 use crate::steps::images::keepers;
 use hoist_compose::Project;
+use hoist_engine::health::Facts;
 use hoist_engine::quorum::QuorumAnswer;
-use hoist_engine::{Observation, labels, observe};
-use hoist_plan::operations::revision::Revision;
+use hoist_engine::{Observation, labels, observe, routers};
+use hoist_plan::operations::revision::{self, Revision};
 use hoist_plan::problem::{Problem, Severity};
 use hoist_plan::resources::kept_images;
 
@@ -55,6 +56,8 @@ pub struct Summary {
     pub revision: Option<Revision>,
     /// The parts of the file that differ from it, such as `services.web`. `None` if one is missing.
     pub differences: Option<Vec<String>>,
+    /// The services that a failed change has left with another definition than the revision has.
+    pub unrecorded: Vec<String>,
 }
 
 /// Returns the summary. Hosts that do not answer are among its problems.
@@ -179,7 +182,7 @@ fn add_pool(details: &mut Details, project: &Project, operator: &Operator, surve
         .problems
         .splice(..0, problems::of_pool(project, survey, &summary.hosts));
     summary.problems.extend(kept_images::problems(observed));
-    summary.problems.extend(problems::of_ingress(observed));
+    summary.problems.extend(hoist_plan::ingress::problem(observed));
     summary.certificates = automatic::statuses(
         &observed.services,
         &observed.ingress,
@@ -244,7 +247,8 @@ impl Summary {
             Some((holder, false)) => self.problems.push(problems::of_interrupted(&holder, unlock)),
             None => {}
         }
-        self.revision = Revisions::of(&project.name, operator, engines).last(&observed).await?;
+        let kept = Revisions::of(&project.name, operator, engines);
+        self.revision = kept.last(&observed).await?;
         if let Some(revision) = &self.revision {
             // A project that is known only by its name has no services.
             if !project.services.is_empty() {
@@ -267,7 +271,12 @@ impl Summary {
             }
         }
         let rows = ps::replicas(&observed, &hosts, &MeshPorts::new());
-        self.services = services::all(defined, &observed, &rows, &hosts, self.revision.as_ref());
+        let now = async { engines.manager.as_ref()?.now().await };
+        let (unserved, now) = tokio::join!(routers::of_project(engines, &observed), now);
+        observed.unattended.now = now.unwrap_or(observed.unattended.now);
+        let mut facts = Facts::of(&observed);
+        facts.unserved = Some(&unserved);
+        self.services = services::all(defined, &observed, &rows, &hosts, self.revision.as_ref(), facts);
         self.jobs = jobs::all(defined, &observed, engines).await;
         self.backups = jobs::backups(project, &observed);
         self.services
@@ -276,6 +285,14 @@ impl Summary {
             self.problems.extend(problems::of_services(&self.services, &observed));
         }
         self.problems.extend(jobs::problems(project, &self.jobs, &observed));
+        let changed = revision::changed_since(self.revision.as_ref(), &observed);
+        if self.change.is_none()
+            && !changed.is_empty()
+            && let Some(failed) = kept.failed().await?.pop()
+        {
+            self.problems.push(failed.problem(&changed, self.revision.as_ref()));
+            self.unrecorded = changed;
+        }
         Ok((observed, rows))
     }
 }

@@ -173,6 +173,12 @@ fn on(host: Option<&str>) -> String {
 }
 
 impl StepError {
+    /// Returns the failure of a service that has no log to show.
+    pub(crate) fn failed(service: &str, reason: impl Into<String>) -> StepError {
+        let (service, reason, log) = (service.to_owned(), reason.into(), Vec::new());
+        StepError::ServiceFailed { service, reason, log }
+    }
+
     /// Replaces Swarm's reason why a service has no host, if the plan knows the cause.
     pub(crate) fn explained_by(self, waiting: &[LostData]) -> StepError {
         let is_cause =

@@ -7,6 +7,8 @@ pub enum UnattendedError {
     /// `key` is that of the file.
     #[error("project `{project}` has no `{key}` on a pool")]
     NotSetUp { project: String, key: &'static str },
+    #[error("the pool has no controller, or no active manager for it")]
+    NoController,
     #[error("the controller has not {what} in time")]
     NoAnswer { what: String },
     #[error("{} has failed: {reason}", title(job))]
@@ -69,6 +71,7 @@ impl UnattendedError {
             Self::NoAnswer { .. } => {
                 "`hoist status` shows whether it runs, and whether a change holds it back".to_owned()
             }
+            Self::NoController => "run `hoist up`; `hoist hosts ls` shows drained managers".to_owned(),
             Self::RunFailed { job, .. } => format!("see `hoist status` and `hoist logs {job}`"),
             Self::NotDelivered { .. } => {
                 "correct `x-pool.notify` and run `hoist up`; the managers must reach the URL".to_owned()

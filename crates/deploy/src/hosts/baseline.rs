@@ -95,13 +95,15 @@ impl Baseline {
         engines: &Engines,
         operator: &Operator,
     ) -> Result<(), HostFailureCause> {
-        let waited = operator.wait(operator.service_timeout, INTERVAL).until(|| async {
-            let missing = match self.missing(engines).await {
-                Ok(missing) => missing,
-                Err(error) => Some(error.to_string()),
-            };
-            Ok::<_, EngineError>(missing.map_or(Waiting::Ready(()), Waiting::Pending))
-        });
+        let waited = operator
+            .wait_for("the services", operator.service_timeout, INTERVAL)
+            .until(|| async {
+                let missing = match self.missing(engines).await {
+                    Ok(missing) => missing,
+                    Err(error) => Some(error.to_string()),
+                };
+                Ok::<_, EngineError>(missing.map_or(Waiting::Ready(()), Waiting::Pending))
+            });
         waited.await?.map_err(|error| {
             let reason = match error {
                 WaitError::TimedOut { waited, last } => format!("{last} (after {} s)", waited.as_secs()),

@@ -18,7 +18,7 @@ use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, Engines};
 use hoist_hosts::openstack::CloudError;
 use hoist_hosts::openstack::volumes::{Cinder, CloudVolume, VolumeSurvey};
-use hoist_hosts::{Host, Providers};
+use hoist_hosts::{Host, HostError, Providers};
 use hoist_plan::operations::cloud_volumes::{VolumeChange, of_node};
 
 const PING_LIMIT: Duration = Duration::from_secs(5);
@@ -35,6 +35,27 @@ pub fn refusal(message: String, hint: impl Into<String>) -> DeployError {
         hint: hint.into(),
     }
     .into()
+}
+
+fn pending_stop<T>(outcome: &Result<T, DeployError>) -> Option<&CloudError> {
+    match outcome {
+        Err(DeployError::Provider(HostError::Cloud(own))) if matches!(**own, CloudError::NeverActive { .. }) => {
+            Some(own)
+        }
+        _ => None,
+    }
+}
+
+/// Lets the other services be deployed although the server of a volume does not stop.
+pub fn tolerate_pending_stop(operator: &Operator, outcome: Result<usize, DeployError>) -> Result<usize, DeployError> {
+    let Some(error) = pending_stop(&outcome) else {
+        return outcome;
+    };
+    let hint = "its hypervisor may be down, and stops the server when it returns; run `hoist up` again then";
+    operator
+        .events
+        .warn_with(format!("{error}, so its Cinder volumes cannot move"), hint);
+    Ok(0)
 }
 
 /// A pool with its volumes as they were surveyed.
@@ -83,15 +104,21 @@ impl<'a> PoolVolumes<'a> {
     pub async fn apply(&self, changes: &[VolumeChange]) -> Result<(), DeployError> {
         let work = async {
             let stopped = Box::pin(self.before_stop(changes)).await?;
+            let mut outcome = Ok(());
             for change in changes {
-                Box::pin(self.change(change)).await?;
+                let changed = Box::pin(self.change(change)).await;
+                if pending_stop(&changed).is_some() {
+                    outcome = changed;
+                    continue;
+                }
+                changed?;
                 self.note(format!(
                     "Cinder volume `{}`: {}",
                     change.name,
                     change.shown().why.in_full()
                 ));
             }
-            Box::pin(self.start_again(stopped)).await
+            Box::pin(self.start_again(stopped)).await.and(outcome)
         };
         self.operator.unless_interrupted("the Cinder volumes", work).await?
     }

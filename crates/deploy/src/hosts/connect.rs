@@ -272,10 +272,14 @@ impl<'a> HostChangeContext<'a> {
                 Err(error) => Waiting::Pending(error.to_string()),
             })
         });
-        waited.await.map_err(|error| match error {
-            WaitError::TimedOut { last, .. } => last,
-            failed @ WaitError::Failed(_) => failed.to_string(),
-        })
+        self.operator
+            .events
+            .awaiting("the hosts to return to the cluster", waited)
+            .await
+            .map_err(|error| match error {
+                WaitError::TimedOut { last, .. } => last,
+                failed @ WaitError::Failed(_) => failed.to_string(),
+            })
     }
 
     /// Bootstraps a host and allows its engine to stop.

@@ -333,19 +333,21 @@ async fn wait_until_empty(
     node: &str,
     operator: &Operator,
 ) -> Result<(), HostFailureCause> {
-    let waited = operator.wait(operator.service_timeout, INTERVAL).until(|| async {
-        let left = manager.tasks_on(node).await?.len();
-        Ok(match left {
-            0 => Waiting::Ready(()),
-            left => {
-                operator.report_host(host, HostProgress::Draining { left: left as u64 });
-                Waiting::Pending(match left {
-                    1 => "1 replica still runs".to_owned(),
-                    _ => format!("{left} replicas still run"),
-                })
-            }
-        })
-    });
+    let waited = operator
+        .wait_for("the drain", operator.service_timeout, INTERVAL)
+        .until(|| async {
+            let left = manager.tasks_on(node).await?.len();
+            Ok(match left {
+                0 => Waiting::Ready(()),
+                left => {
+                    operator.report_host(host, HostProgress::Draining { left: left as u64 });
+                    Waiting::Pending(match left {
+                        1 => "1 replica still runs".to_owned(),
+                        _ => format!("{left} replicas still run"),
+                    })
+                }
+            })
+        });
     waited.await?.map_err(|error| match error {
         WaitError::Failed(source) => during(host, source),
         timed_out @ WaitError::TimedOut { .. } => HostFailureCause::NotEmpty {

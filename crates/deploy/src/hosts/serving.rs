@@ -123,13 +123,15 @@ pub(crate) async fn missing(manager: &Engine, node: &str) -> Result<Vec<String>,
 ///
 /// A call to the manager failed, or the operator interrupted.
 pub(crate) async fn wait(host: &str, node: &str, manager: &Engine, operator: &Operator) -> Result<(), DeployError> {
-    let waited = operator.wait(SERVES_AGAIN, Duration::from_millis(300)).until(|| async {
-        let missing = missing(manager, node).await?;
-        Ok(match missing.is_empty() {
-            true => Waiting::Ready(()),
-            false => Waiting::Pending(format!("{} does not run there yet", missing.join(", "))),
-        })
-    });
+    let waited = operator
+        .wait_for("the host to serve", SERVES_AGAIN, Duration::from_millis(300))
+        .until(|| async {
+            let missing = missing(manager, node).await?;
+            Ok(match missing.is_empty() {
+                true => Waiting::Ready(()),
+                false => Waiting::Pending(format!("{} does not run there yet", missing.join(", "))),
+            })
+        });
     let waited = waited.await.map_err(|stop| stop.during("the hosts"))?;
     match waited {
         Ok(()) => Ok(()),

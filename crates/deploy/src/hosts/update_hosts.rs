@@ -274,7 +274,8 @@ async fn one_turn(
         take_over(pool, &host);
         signing::attach(&work.project.pool.name, operator, &pool.engines, &pool.tunnels).await?;
         let manager = manager_for(&[&host.host.name], pool)?;
-        if let Err(error) = reactivate(&manager, &host).await {
+        let subject = format!("{} to be back in the cluster", host.host.name);
+        if let Err(error) = operator.events.awaiting(&subject, reactivate(&manager, &host)).await {
             failed.push(fail(&host.host, error));
             continue;
         }

@@ -182,7 +182,7 @@ mod tests {
         let (ann, ben) = (lock(folder.path(), "ann"), lock(folder.path(), "ben"));
         assert!(matches!(ann.try_to_take().unwrap(), Attempt::Taken { .. }));
         // The end of a process closes the file too.
-        drop(ann.file.lock().unwrap().take());
+        drop(ann.file.lock().take());
         let Attempt::Taken { from: Some(left) } = ben.try_to_take().unwrap() else {
             panic!("the previous holder is unknown")
         };

@@ -23,7 +23,8 @@ impl Command<'_> {
         session: &Session,
     ) -> Result<Observation, DeployError> {
         let (events, engines) = (&self.operator.events, &session.pool.engines);
-        let mut observed = events.phase("observe", planner.observe(session)).await?;
+        let observing = events.awaiting("each host to answer, or to count as down", planner.observe(session));
+        let mut observed = events.phase("observe", observing).await?;
         run.repairs.clear();
         if let Some(foreseen) = &mut run.foreseen {
             foreseen.apply(session, &mut observed);

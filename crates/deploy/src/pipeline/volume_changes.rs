@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::error::DeployError;
-use crate::hosts::cloud_volumes::{PoolVolumes, refusal};
+use crate::hosts::cloud_volumes::{PoolVolumes, refusal, tolerate_pending_stop};
 use crate::operator::Operator;
 use crate::pipeline::Planned;
 use crate::pool::PoolSurvey;
@@ -165,10 +165,11 @@ impl VolumeChanges {
 
 /// Returns the number of changes.
 pub async fn apply(session: &Session, changes: &[VolumeChange]) -> Result<usize, DeployError> {
-    if !changes.is_empty() {
-        Box::pin(survey(session).await?.apply(changes)).await?;
+    if changes.is_empty() {
+        return Ok(0);
     }
-    Ok(changes.len())
+    let applied = Box::pin(survey(session).await?.apply(changes)).await;
+    tolerate_pending_stop(&session.operator, applied.map(|()| changes.len()))
 }
 
 /// Fails if the services would start on an empty volume although they had data.

@@ -149,7 +149,10 @@ pub(super) async fn ask(hosts: &IndexMap<String, Engine>, all_run: bool, operato
     if operator.read_only {
         return Quorum::ask_briefly(hosts, QUERY_LIMIT, !all_run).await;
     }
-    let (started, wait) = (Instant::now(), operator.wait(Duration::MAX, Duration::from_secs(1)));
+    let (started, wait) = (
+        Instant::now(),
+        operator.wait_for("the managers to elect a leader", Duration::MAX, Duration::from_secs(1)),
+    );
     loop {
         let quorum = Quorum::ask(hosts, ANSWER_LIMIT).await;
         let waits = quorum.is_leaderless() && all_run && started.elapsed() < quorum.election();

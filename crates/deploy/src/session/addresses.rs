@@ -8,6 +8,7 @@ use crate::wait::address_probe::{self, NO_ANSWER, ProbeOutcome};
 use crate::wait::published;
 use hoist_engine::Observation;
 use hoist_hosts::ProviderKind;
+use hoist_plan::standing_notes;
 
 impl Session {
     pub(crate) async fn probe_addresses(&self, observed: &Observation) -> Vec<(String, ProbeOutcome)> {
@@ -56,6 +57,10 @@ impl Session {
         let defined = self.project.services.get(service);
         if reason == NO_ANSWER && !self.pool.hosts.is_empty() {
             "a firewall may block this machine: check `publish_to`, and the firewall of the hosts' provider".to_owned()
+        } else if reason != address_probe::REFUSED
+            && let Some(hint) = standing_notes::stale_address(&self.project, service, &self.pool.nodes)
+        {
+            hint
         } else if defined.is_some_and(|found| found.healthcheck.is_some()) {
             format!("see `hoist ps {service}` and `hoist logs {service}`")
         } else {

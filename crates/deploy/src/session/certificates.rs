@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::Instant;
 
 use super::Session;
 use crate::error::DeployError;
@@ -46,7 +45,7 @@ fn replaces_routers(observed: &Observation) -> bool {
 impl Session {
     /// Waits until each name has a certificate on all routers, or an error. Returns the state then.
     pub(crate) async fn await_certificates(&self, mut observed: Observation) -> Result<Observation, DeployError> {
-        let deadline = Instant::now() + LIMIT.min(self.operator.service_timeout);
+        let wait = self.operator.wait(LIMIT.min(self.operator.service_timeout), INTERVAL);
         let is_pending = |observed: &Observation| {
             !statuses(observed).is_empty() && (is_ordering(observed) || replaces_routers(observed))
         };
@@ -54,10 +53,12 @@ impl Session {
             let message = "waiting for certificates".to_owned();
             self.operator.events.note(message);
         }
-        while is_pending(&observed) && Instant::now() < deadline {
-            self.operator
-                .unless_interrupted("waiting for certificates", tokio::time::sleep(INTERVAL))
-                .await?;
+        while is_pending(&observed)
+            && wait
+                .again()
+                .await
+                .map_err(|stop| stop.during("waiting for certificates"))?
+        {
             observed = self.observe().await?;
         }
         Ok(observed)

@@ -14,6 +14,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
 use crate::error::DeployError;
+use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::Project;
 use hoist_compose::model::{FileObject, FileSource};
 use hoist_plan::{ObjectKind, digest};
@@ -80,6 +81,10 @@ impl Contents {
             self.insert(ObjectKind::Secret, &secret.key, secret.content()?);
         }
         Ok(())
+    }
+
+    pub(crate) fn secret_values(&self) -> SecretValues {
+        SecretValues::of(self.secrets.values())
     }
 
     /// Adds a content that comes from no file.

@@ -95,7 +95,7 @@ impl BatchUpdate<'_> {
             let mut still = Vec::new();
             for (up, watched_until) in std::mem::take(&mut self.watched) {
                 let engine = self.context.engine(&up.host)?;
-                match containers::later_failure(engine, self.service, &up.id).await? {
+                match containers::later_failure(self.context, engine, self.service, &up.id).await? {
                     Some(failure) => self.failures.push(failure),
                     None if watched_until > Instant::now() => still.push((up, watched_until)),
                     None => {}

@@ -8,6 +8,7 @@ mod manifest;
 pub mod saved_copy;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::{join_all, try_join_all};
@@ -22,6 +23,7 @@ use hoist_engine::local_files::{FileKind, FileState, below};
 use hoist_engine::observation::ObservedSource;
 use hoist_engine::{Engine, EngineError, Engines, HostFolder, Observation};
 use hoist_plan::resources::project_files::{PARENTS, TREE, host_folder, on_host, place, shown, split};
+use hoist_plan::shell::word;
 
 /// `down` deletes the copies of sources with up to this many `..`.
 const PARENT_LEVELS: usize = 8;
@@ -224,12 +226,22 @@ impl MirrorUpdate<'_> {
                 manifest.entries.remove(&name);
                 continue;
             };
-            // A container may have changed the owner of the folder, as databases do.
-            if new.state.kind != FileKind::Folder || !kept_folders.contains(&name) {
-                files.push((
-                    below(TREE, &name),
-                    below(&self.source.path, name.strip_prefix(self.name).unwrap_or(&name)),
-                ));
+            // A container may have changed the owner of a folder with data, as databases do.
+            let has_data = new.state.kind == FileKind::Folder
+                && kept_folders.contains(&name)
+                && self.folder.has_files(&below(TREE, &name)).await?;
+            let original = below(&self.source.path, name.strip_prefix(self.name).unwrap_or(&name));
+            if !has_data {
+                files.push((below(TREE, &name), original));
+            } else if let Ok(own) = original.metadata() {
+                let (host, path) = (&self.engine.name, self.on_host(&name));
+                let (mode, user, group) = (new.state.mode, own.uid(), own.gid());
+                let script = format!("sudo install -d -o {user} -g {group} -m {mode:o} {}", word(&path));
+                let name = shown(&below(self.parent, &name));
+                self.context.events.warn_with(
+                    format!("`{name}` has files on {host}, so it keeps its owner and mode there"),
+                    format!("to change them, run `hoist hosts ssh {host} {}`", word(&script)),
+                );
             }
             manifest.entries.insert(name, new);
         }

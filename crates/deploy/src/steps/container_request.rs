@@ -70,10 +70,11 @@ async fn resolve_partners(
         };
         let (service, access) = rest.split_at(rest.find(':').unwrap_or(rest.len()));
         let first = replicas(context, engine, service).await?.into_iter().next();
-        let first = first.ok_or_else(|| StepError::ServiceFailed {
-            service: service.to_owned(),
-            reason: "another service uses its namespaces or volumes, but it has no container on this host".to_owned(),
-            log: Vec::new(),
+        let first = first.ok_or_else(|| {
+            StepError::failed(
+                service,
+                "another service uses its namespaces or volumes, but it has no container on this host",
+            )
         })?;
         partners.insert(service.to_owned(), first.id.clone());
         *reference = format!("{prefix}{}{access}", first.id);

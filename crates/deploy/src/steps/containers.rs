@@ -313,14 +313,19 @@ fn start_failure(context: &StepContext, engine: &Engine, service: &str, error: E
 
 /// Returns the failure of a container that was up before. `None` if it is healthy or no longer
 /// exists.
-pub(crate) async fn later_failure(engine: &Engine, service: &str, id: &str) -> Result<Option<StepError>, StepError> {
+pub(crate) async fn later_failure(
+    context: &StepContext,
+    engine: &Engine,
+    service: &str,
+    id: &str,
+) -> Result<Option<StepError>, StepError> {
     let found = match engine.inspect_container(id).await {
         Err(error) if error.is_not_found() => return Ok(None),
         other => other?,
     };
     let restarted = found.restart_count.unwrap_or(0) > 0;
     let state = found.state.unwrap_or_default();
-    Ok(failure(engine, service, id, &state, restarted).await)
+    Ok(failure(context, engine, service, id, &state, restarted).await)
 }
 
 pub(crate) fn has_ended(state: &models::ContainerState) -> bool {
@@ -331,6 +336,7 @@ pub(crate) fn has_ended(state: &models::ContainerState) -> bool {
 /// Returns the failure of a container: a non-zero exit code, repeated restarts or a failing
 /// healthcheck.
 async fn failure(
+    context: &StepContext,
     engine: &Engine,
     service: &str,
     id: &str,
@@ -347,12 +353,12 @@ async fn failure(
             if health.to_string() != "unhealthy" {
                 return None;
             }
-            let log = crate::wait::failure_log::of_container(engine, id).await;
+            let log = crate::wait::failure_log::of_container(context, engine, id).await;
             let reason = "its healthcheck fails".to_owned();
             return Some(StepError::Unhealthy { service, reason, log });
         }
     };
-    let log = crate::wait::failure_log::of_container(engine, id).await;
+    let log = crate::wait::failure_log::of_container(context, engine, id).await;
     Some(StepError::ServiceFailed { service, reason, log })
 }
 
@@ -413,7 +419,7 @@ async fn start_and_wait(
             report_progress(ContainerProgress::Exited);
             return Ok(());
         }
-        if let Some(failure) = failure(engine, service, id, &state, restarts >= RESTARTS && !limited).await {
+        if let Some(failure) = failure(context, engine, service, id, &state, restarts >= RESTARTS && !limited).await {
             report_progress(ContainerProgress::Error);
             return Err(match (must_be, failure) {
                 (Readiness::Completed, StepError::ServiceFailed { service, reason, log }) => {
@@ -433,7 +439,7 @@ async fn start_and_wait(
         let message = health.as_ref().map(|status| format!("health: {status}"));
         if started.elapsed() > context.timeout {
             let last = message.unwrap_or_else(|| "its container does not run".to_owned());
-            let log = crate::wait::failure_log::of_container(engine, id).await;
+            let log = crate::wait::failure_log::of_container(context, engine, id).await;
             return Err(StepError::TimedOut {
                 service: service.to_owned(),
                 seconds: started.elapsed().as_secs(),

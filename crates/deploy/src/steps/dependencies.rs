@@ -42,7 +42,7 @@ pub(crate) async fn wait_for_containers(
         report_progress(ContainerProgress::Error);
         let reason = format!("container {} {problem}", found.name);
         if dependency.required {
-            let log = failure_log::of_container(engine, &found.id).await;
+            let log = failure_log::of_container(context, engine, &found.id).await;
             let service = service.to_owned();
             return Err(StepError::DependencyFailed { service, reason, log });
         }

@@ -58,6 +58,7 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
         let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
         let mut done: BTreeSet<usize> = BTreeSet::new();
         let mut failed: Vec<StepFailure> = Vec::new();
+        let mut failed_steps = Vec::new();
         let mut lost: BTreeSet<usize> = BTreeSet::new();
         let mut skipped: Vec<String> = Vec::new();
         // Services with at least one started step. Those steps report the result, so the service is
@@ -68,16 +69,12 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
         let mut working = FuturesUnordered::new();
         report_waiting_services(plan, context);
         loop {
-            let unreachable: Vec<usize> = waiting
-                .iter()
-                .copied()
-                .filter(|index| {
-                    plan.steps[*index]
-                        .after
-                        .iter()
-                        .any(|before| lost.contains(before) && !is_optional(*index, *before))
-                })
-                .collect();
+            let lacks_input = |index: usize, lost: &BTreeSet<usize>| {
+                let mut earlier = plan.steps[index].after.iter();
+                earlier.any(|before| lost.contains(before) && !is_optional(index, *before))
+            };
+            let mut unreachable = Vec::from_iter(waiting.iter().copied());
+            unreachable.retain(|index| lacks_input(*index, &lost) && !plan.survives(*index, &failed_steps));
             for index in &unreachable {
                 waiting.remove(index);
                 lost.insert(*index);
@@ -128,15 +125,16 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
             };
             let action = &plan.steps[index].action;
             match outcome {
-                Ok(Ok(())) => {
-                    done.insert(index);
-                }
+                // Later steps also wait through this one for those before it.
+                Ok(Ok(())) if lacks_input(index, &lost) => drop(lost.insert(index)),
+                Ok(Ok(())) => drop(done.insert(index)),
                 Ok(Err(StepError::Interrupted)) => {
                     waiting.insert(index);
                 }
                 Ok(Err(error)) => {
                     let error = error.explained_by(&plan.waiting);
                     lost.insert(index);
+                    failed_steps.push(index);
                     report_failure(action, &error, context);
                     let mut later = plan.steps.iter().filter(|step| step.after.contains(&index));
                     if let Some(service) = later.find_map(|step| optional_dependency(context, &step.action, action)) {

@@ -50,7 +50,7 @@ pub(crate) async fn post_start(
             HookFailure::Engine(error) if error.is_conflict() => StepError::ServiceFailed {
                 service: service.to_owned(),
                 reason: "its container exited before `post_start` could run".to_owned(),
-                log: crate::wait::failure_log::of_container(engine, id).await,
+                log: crate::wait::failure_log::of_container(context, engine, id).await,
             },
             HookFailure::Engine(error) => StepError::Engine(error),
             HookFailure::Ended { reason, output } => StepError::ServiceFailed {

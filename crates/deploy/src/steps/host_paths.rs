@@ -86,14 +86,11 @@ pub(crate) async fn note_new_folders(
             };
             missing.extend(is_missing.then_some(host));
         }
-        plan.notes.extend((!missing.is_empty()).then(|| Note {
-            message: format!(
+        plan.notes.extend((!missing.is_empty()).then(|| {
+            Note::of(format!(
                 "`{folder}` is created as an empty folder on {}, unless it exists by then",
                 missing.join(", ")
-            ),
-            path: None,
-            place: None,
-            differences: Vec::new(),
+            ))
         }));
     }
     Ok(())

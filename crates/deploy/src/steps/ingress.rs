@@ -205,11 +205,10 @@ async fn create_config(manager: &Engine, config: &SystemConfig) -> Result<(), St
         .await?
         .is_some_and(|found| found != content)
     {
-        return Err(StepError::ServiceFailed {
-            service: NAME.to_owned(),
-            reason: format!("config `{name}` was not written by Hoist; remove it with `docker config rm`"),
-            log: Vec::new(),
-        });
+        return Err(StepError::failed(
+            NAME,
+            format!("config `{name}` was not written by Hoist; remove it with `docker config rm`"),
+        ));
     }
     Ok(())
 }

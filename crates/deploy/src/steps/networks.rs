@@ -54,7 +54,7 @@ pub(crate) async fn create(context: &StepContext, network: &NetworkPlan) -> Resu
 
 /// Waits until no host has a copy of a removed network, which would still have its name.
 async fn wait_until_removed(context: &StepContext, name: &str, id: &str) -> Result<(), StepError> {
-    let wait = context.wait(LIMIT, PAUSE);
+    let wait = context.wait("the hosts to apply the change of a network", LIMIT, PAUSE);
     loop {
         let queries = context.engines.hosts.iter().map(|(host, engine)| async move {
             let found = engine.with_timeout(ANSWER).inspect_network(id).await;
@@ -72,7 +72,7 @@ async fn wait_until_removed(context: &StepContext, name: &str, id: &str) -> Resu
 
 /// Waits until the cluster has assigned the subnets of a network. Until then, it reports no driver.
 async fn wait_until_allocated(context: &StepContext, name: &str, id: &str) -> Result<(), StepError> {
-    let wait = context.wait(LIMIT, PAUSE);
+    let wait = context.wait("the hosts to apply the change of a network", LIMIT, PAUSE);
     let manager = context.manager()?;
     // Later steps report a manager that does not answer.
     while let Ok(found) = manager.inspect_network(id).await

@@ -19,11 +19,7 @@ pub(crate) async fn fill_in(manager: &Engine, service: &str, spec: &mut models::
     let Some(container) = template.and_then(|template| template.container_spec.as_mut()) else {
         return Ok(());
     };
-    let missing = |kind: &str, name: &str| StepError::ServiceFailed {
-        service: service.to_owned(),
-        reason: format!("the cluster has no {kind} `{name}`"),
-        log: Vec::new(),
-    };
+    let missing = |kind: &str, name: &str| StepError::failed(service, format!("the cluster has no {kind} `{name}`"));
     if let Some(references) = container.configs.as_mut().filter(|references| !references.is_empty()) {
         let names: Vec<&str> = references
             .iter()

@@ -98,7 +98,7 @@ async fn as_container(context: &StepContext, planned: &ContainerPlan, running: &
             Some(0) => Progress::Ready(None),
             Some(code) => Progress::Ready(Some((
                 format!("exited with code {code}"),
-                failure_log::of_container(engine, &id).await,
+                failure_log::of_container(context, engine, &id).await,
             ))),
         })
     };

@@ -172,7 +172,12 @@ where
     Removing: Future<Output = Result<(), EngineError>>,
 {
     let unknown = || std::future::ready(Ok(Users::Unknown));
-    remove_once_unused(context, remove, unknown, |_| {}).await.map(drop)
+    let removing = remove_once_unused(context, remove, unknown, |_| {});
+    context
+        .events
+        .awaiting("the last user of a volume, config or secret to end", removing)
+        .await
+        .map(drop)
 }
 
 /// The outcome of a removal.

@@ -50,11 +50,10 @@ pub(crate) fn create<'a>(context: &'a StepContext, planned: &'a ServicePlan) -> 
                     .get(labels::PROJECT)
                     .filter(|owner| Some(*owner) != project)
                 {
-                    return Err(StepError::ServiceFailed {
-                        service: planned.service.clone(),
-                        reason: format!("project `{owner}` already has a service named `{name}`; rename one of them"),
-                        log: Vec::new(),
-                    });
+                    return Err(StepError::failed(
+                        &planned.service,
+                        format!("project `{owner}` already has a service named `{name}`; rename one of them"),
+                    ));
                 }
                 return update(context, planned, &found.id).await;
             }

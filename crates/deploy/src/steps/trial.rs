@@ -46,7 +46,14 @@ pub(super) async fn update(
 ) -> Result<(), StepError> {
     let routes = planned.spec.labels.as_ref().and_then(|own| own.get(labels::INGRESS));
     let current = match routes {
-        Some(_) if !reason.differences.is_empty() || planned.force => context.manager()?.service(id).await?,
+        // Without routers, nothing serves the routes, and nothing could check them.
+        Some(_) if !reason.differences.is_empty() || planned.force => {
+            let (own, routers) = (
+                context.manager()?.service(id),
+                context.manager()?.service(hoist_plan::ingress::NAME),
+            );
+            tokio::try_join!(own, routers).map(|(own, routers)| routers.and(own))?
+        }
         _ => None,
     };
     let Some(current) = current.filter(|current| trial::has_routes_to_lose(current, planned)) else {

@@ -33,6 +33,7 @@ pub const REFUSED: &str = "connection refused";
 /// The reason for an address from which nothing comes back.
 pub(crate) const NO_ANSWER: &str = "no answer";
 
+const SLOW: &str = "it accepts the connection, but sends no answer within 1.5 s";
 const NO_REPLICA: &str = "HTTP 503, no replica serves it";
 
 /// The results for the addresses of one service.
@@ -79,11 +80,18 @@ async fn until_answered(address: &PublishedAddress, deadline: Instant) -> Result
     };
     let mut last = NO_ANSWER.to_owned();
     loop {
-        match tokio::time::timeout_at(deadline, probe_once(probe)).await {
+        let is_connected = || {
+            if last == NO_ANSWER {
+                SLOW.clone_into(&mut last)
+            }
+        };
+        last = match tokio::time::timeout_at(deadline, ask(probe, is_connected)).await {
             Err(_) => return Err(last),
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(reason)) => last = reason,
-        }
+            Ok(Ok(Some(NO_REPLICA_STATUS))) => NO_REPLICA.to_owned(),
+            Ok(Ok(Some(status @ (502 | 504)))) => format!("HTTP {status}"),
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(reason)) => reason,
+        };
         if Instant::now() + PAUSE >= deadline {
             return Err(last);
         }
@@ -91,15 +99,12 @@ async fn until_answered(address: &PublishedAddress, deadline: Instant) -> Result
     }
 }
 
-async fn probe_once(probe: &Probe) -> Result<(), String> {
-    match status(probe).await? {
-        Some(NO_REPLICA_STATUS) => Err(NO_REPLICA.to_owned()),
-        _ => Ok(()),
-    }
-}
-
 /// Connects, and returns the status of the answer if the probe has a request.
 pub async fn status(probe: &Probe) -> Result<Option<u16>, String> {
+    ask(probe, || ()).await
+}
+
+async fn ask(probe: &Probe, is_connected: impl FnOnce()) -> Result<Option<u16>, String> {
     let describe_error = |error: io::Error| match error.kind() {
         io::ErrorKind::ConnectionRefused => REFUSED.to_owned(),
         _ => error.to_string(),
@@ -107,6 +112,7 @@ pub async fn status(probe: &Probe) -> Result<Option<u16>, String> {
     let stream = in_memory::connect_tcp(&probe.host, probe.port)
         .await
         .map_err(describe_error)?;
+    is_connected();
     let Some(request) = &probe.request else {
         return Ok(None);
     };
@@ -220,6 +226,14 @@ mod tests {
                 request: route.then_some(request),
             }),
         }
+    }
+
+    #[tokio::test]
+    async fn slow_page_and_failing_proxy_are_no_firewall() {
+        let slow = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ports = [slow.local_addr().unwrap().port(), server("504 Gateway Time-out").await];
+        let probed = run(vec![(String::new(), ports.map(|port| address(port, true)).into())]).await;
+        assert_eq!(Vec::from_iter(probed[0].1.silent.keys()), ["HTTP 504", SLOW]);
     }
 
     #[tokio::test]

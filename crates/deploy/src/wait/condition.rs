@@ -37,7 +37,8 @@ impl StepContext {
                 Progress::Pending(_) => Err(StepError::Interrupted),
             };
         }
-        let waited = self.wait(self.timeout, INTERVAL).until(condition).await?;
+        let subject = format!("service `{service}`");
+        let waited = self.wait(&subject, self.timeout, INTERVAL).until(condition).await?;
         waited.map_err(|error| match error {
             WaitError::Failed(error) => error,
             WaitError::TimedOut { waited, last } => StepError::TimedOut {

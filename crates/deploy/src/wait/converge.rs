@@ -187,6 +187,12 @@ async fn until_up(
                 ended_before.insert(task.id.clone());
             }
         }
+        if started.elapsed() > UPDATE_BEGINS
+            && tasks.iter().all(|task| task.service_id != id)
+            && context.manager()?.service(id).await?.is_none()
+        {
+            return Err(StepError::failed(service, "another command has removed it"));
+        }
         let mut now = summarize(&tasks, planned, id, old, &ended_before);
         let desired = match planned.replicas {
             Some(replicas) => replicas,
@@ -433,7 +439,7 @@ pub(super) async fn failure(context: &StepContext, planned: &ServicePlan, task: 
         };
     }
     let log = super::failure_log::of_task(context, task).await;
-    if reason == UNHEALTHY {
+    if reason.starts_with(UNHEALTHY) {
         return StepError::Unhealthy { service, reason, log };
     }
     let on = host.map_or_else(String::new, |host| format!(" on `{host}`"));

@@ -31,7 +31,7 @@ pub(crate) async fn host_of(context: &StepContext, task: &ObservedTask) -> Optio
 ///
 /// Needed only for containers that exited with code 0. For others, the cluster reports it itself.
 pub(crate) async fn was_unhealthy(context: &StepContext, task: &ObservedTask) -> bool {
-    let stopped = task.health_checked && task.state == TaskState::Complete;
+    let stopped = task.state == TaskState::Complete;
     let (true, Some(container)) = (stopped, task.container_id.as_ref()) else {
         return false;
     };
@@ -51,7 +51,7 @@ pub(crate) async fn of_task(context: &StepContext, task: &ObservedTask) -> Vec<S
         return Vec::new();
     };
     match context.engine(&host) {
-        Ok(engine) => of_container(engine, container).await,
+        Ok(engine) => of_container(context, engine, container).await,
         Err(_) => Vec::new(),
     }
 }
@@ -59,13 +59,13 @@ pub(crate) async fn of_task(context: &StepContext, task: &ObservedTask) -> Vec<S
 /// Does the same as [`of_container`] for a container on any host.
 pub(crate) async fn of_observed(context: &StepContext, found: &ObservedContainer) -> Vec<String> {
     match context.engine(&found.host) {
-        Ok(engine) => of_container(engine, &found.id).await,
+        Ok(engine) => of_container(context, engine, &found.id).await,
         Err(_) => Vec::new(),
     }
 }
 
 /// Returns the last log lines of a container and the output of its last failed probe.
-pub(crate) async fn of_container(engine: &Engine, container: &str) -> Vec<String> {
+pub(crate) async fn of_container(context: &StepContext, engine: &Engine, container: &str) -> Vec<String> {
     let options = LogOptions {
         tail: Some(LINES as u64),
         ..LogOptions::default()
@@ -93,7 +93,8 @@ pub(crate) async fn of_container(engine: &Engine, container: &str) -> Vec<String
             }
         }
     }
-    lines
+    let secrets = context.contents.secret_values();
+    lines.iter().map(|line| secrets.hide(line)).collect()
 }
 
 /// Returns the probe that best explains an unhealthy container; `None` if the last one has passed.

@@ -50,7 +50,13 @@ pub(crate) async fn why_replica_failed(context: &StepContext, task: &ObservedTas
     }
     let message = why_it_ended(task);
     let unhealthy = message.to_lowercase().contains("unhealthy") || failure_log::was_unhealthy(context, task).await;
-    if unhealthy { UNHEALTHY.to_owned() } else { message }
+    match (unhealthy, task.health_checked) {
+        (true, true) => UNHEALTHY.to_owned(),
+        (true, false) => {
+            format!("{UNHEALTHY}; that check comes from the image, and `healthcheck: {{disable: true}}` turns it off")
+        }
+        (false, _) => message,
+    }
 }
 
 /// Returns the registry's refusal if its rate limit keeps a task's host from pulling the image.

@@ -13,6 +13,12 @@ pub(crate) async fn until_idle(context: &StepContext, job: &str, change: fn(&mut
             .manager()?
             .change_job_state(&context.project.name, job, change)
             .await?;
+        if state.current.is_some() && !context.manager()?.has_controller().await? {
+            return Err(StepError::failed(
+                job,
+                "its run cannot end, because the pool has no controller",
+            ));
+        }
         Ok(state.current.map_or(Progress::Ready(()), |_| {
             Progress::Pending("the controller has not ended its run".to_owned())
         }))

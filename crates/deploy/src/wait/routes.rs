@@ -1,6 +1,8 @@
 //! Waits until routes answer, by asking from inside the pool: a router runs
 //! `provision/ingress/ask.sh`.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -179,18 +181,31 @@ impl<'a> RouteWatch<'a> {
             let mut all = asked.iter().zip(&problems);
             all.any(|((index, task, _), problem)| *index == route && task.is_some() && problem.is_none())
         };
-        for ((route, task, _), problem) in asked.iter().zip(&problems) {
+        for ((route, task, question), problem) in asked.iter().zip(&problems) {
             if let Some(problem) = problem
                 .as_ref()
                 .filter(|_| every_replica || task.is_none() || !passes(*route))
             {
+                let problem = match task.filter(|_| question.is_refused(problem)) {
+                    Some(task) => question.with_listeners(problem, &self.listeners(task).await),
+                    None => problem.clone(),
+                };
                 let has_started = task.is_none_or(|task| {
                     task.state == TaskState::Running && (task.health_checked || !problem.may_be_starting)
                 });
-                return self.failed(problem.text.clone(), *task, has_started).await;
+                return self.failed(problem.text, *task, has_started).await;
             }
         }
         Ok(Progress::Ready(()))
+    }
+
+    /// Returns where a replica listens. One that has only just begun to fail may still be starting.
+    async fn listeners(&self, task: &ObservedTask) -> BTreeSet<SocketAddr> {
+        let host = failure_log::host_of(self.context, task).await.unwrap_or_default();
+        match (self.context.engine(&host), &task.container_id) {
+            (Ok(engine), Some(id)) if self.has_waited() => engine.listeners(id).await,
+            _ => BTreeSet::new(),
+        }
     }
 
     async fn router(&self) -> Result<Option<Router>, StepError> {
@@ -199,7 +214,9 @@ impl<'a> RouteWatch<'a> {
         }
         let manager = self.context.manager()?;
         let Some(routers) = manager.service(NAME).await? else {
-            return Ok(None);
+            return Err(self
+                .error("the pool has no ingress; `hoist up` creates it".to_owned(), None)
+                .await);
         };
         let ids = [routers.id.as_str()];
         let (tasks, nodes) = tokio::try_join!(manager.tasks_of(&ids), manager.nodes())?;
@@ -254,7 +271,11 @@ impl<'a> RouteWatch<'a> {
             self.context.report_progress(self.service, progress);
         }
         self.context.pause(PAUSE).await?;
-        Ok(Progress::Pending(reason))
+        Ok(Progress::Pending(if self.has_waited() {
+            String::new()
+        } else {
+            reason
+        }))
     }
 
     /// Replaces the error of an exceeded time limit with that of the last failed check.

@@ -6,9 +6,10 @@ use super::{converge, swarm_update};
 use crate::error::StepError;
 use crate::step_context::StepContext;
 use hoist_engine::Observation;
-use hoist_engine::observation::{ObservedContainer, ObservedService, TaskState};
+use hoist_engine::health::{self, Facts, Fault};
+use hoist_engine::observation::{ObservedContainer, ObservedService};
 use hoist_plan::ServicePlan;
-use hoist_plan::swarm::replicas::{self, Replicas};
+use hoist_plan::swarm::replicas::{self};
 
 /// Waits for the missing replicas of a Swarm service.
 pub(crate) async fn replicas(
@@ -17,19 +18,21 @@ pub(crate) async fn replicas(
     found: &ObservedService,
     observed: &Observation,
 ) -> Result<(), StepError> {
-    let tasks = || observed.tasks.iter().filter(|task| task.service_id == found.id);
-    if replicas::is_stopped(found, tasks()) {
-        return Err(swarm_update::explain(context, service, found, None).await?);
-    }
-    let now = Replicas::of(&found.spec, tasks());
-    if replicas::is_job(&found.spec) || now.running + now.completed >= found.replicas.unwrap_or(now.current) {
-        return Ok(());
-    }
-    let planned = ServicePlan::from_previous_spec(service, found.spec.clone());
-    match now.given_up.iter().find(|task| task.state == TaskState::Failed) {
-        Some(task) => Err(converge::failure(context, &planned, task).await),
-        None if now.current == now.running => Ok(()),
-        None => converge::converge(context, &planned, &found.id, &BTreeSet::new()).await,
+    // The steps have judged replicas that exit, and `routes` asks the routers.
+    let facts = Facts {
+        may_complete: Some(true),
+        containers: &[],
+        ..Facts::of(observed)
+    };
+    let (verdict, planned) = (
+        health::judge(found, facts),
+        ServicePlan::from_previous_spec(service, found.spec.clone()),
+    );
+    match verdict.faults.last() {
+        Some(Fault::HalfUpdated) => Err(swarm_update::explain(context, service, found, None).await?),
+        _ if replicas::is_job(&found.spec) || verdict.is_stopped || verdict.ready >= verdict.wanted => Ok(()),
+        Some(Fault::Ended(task)) => Err(converge::failure(context, &planned, task).await),
+        _ => converge::converge(context, &planned, &found.id, &BTreeSet::new()).await,
     }
 }
 

@@ -63,7 +63,7 @@ pub(crate) async fn explain(
     let (reason, log) = match task {
         Some(task) => {
             let reason = match why_replica_failed(context, task).await {
-                reason if reason == UNHEALTHY => reason,
+                reason if reason.starts_with(UNHEALTHY) => reason,
                 reason => replica_ended("a replica", &reason),
             };
             (reason, failure_log::of_task(context, task).await)

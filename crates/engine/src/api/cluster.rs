@@ -264,6 +264,21 @@ impl Engine {
         ))
     }
 
+    /// Returns the engine's time in seconds since 1970. The ages of tasks and runs must not depend on the
+    /// clock of the operator.
+    #[doc(hidden)]
+    pub async fn now(&self) -> Option<i64> {
+        Some(
+            self.info()
+                .await
+                .ok()?
+                .system_time?
+                .parse::<jiff::Timestamp>()
+                .ok()?
+                .as_second(),
+        )
+    }
+
     /// Changes the settings that differ, and returns whether there were any. Repeats the change if
     /// others change the cluster at the same time.
     pub async fn tune_cluster(&self, settings: &ClusterSettings) -> Result<bool, EngineError> {

@@ -1,6 +1,9 @@
 //! Reads the logs of containers as streams of lines. The caller merges the streams of several
 //! containers.
 
+#[doc(hidden)]
+pub mod merge;
+
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 use http::Method;

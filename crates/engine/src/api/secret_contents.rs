@@ -41,12 +41,21 @@ impl Engine {
             return Ok(Vec::new());
         }
         let name = super::objects::object_name(&format!("{PREFIX}{owner}"));
-        unless_missing(self.remove_service(&name).await)?;
+        self.remove_secret_reader(owner).await?;
         let read = self.read_through_task(host, &name, secrets).await;
         let removed = unless_missing(self.remove_service(&name).await);
         // While the container still stops, the image stays, and the next call uses it again.
         let _in_use = host.remove_image(&format!("{EMPTY}:{name}"), false).await;
         read.and_then(|contents| removed.map(|()| contents))
+    }
+
+    /// Removes the service that a killed call for this owner has left.
+    #[doc(hidden)]
+    pub async fn remove_secret_reader(&self, owner: &str) -> Result<(), EngineError> {
+        unless_missing(
+            self.remove_service(&super::objects::object_name(&format!("{PREFIX}{owner}")))
+                .await,
+        )
     }
 
     /// Removes the services that killed calls of [`Engine::secret_contents`] have left. The caller

@@ -253,6 +253,12 @@ impl Definition {
         Definition::scheduled(service.labels.get(labels::JOB))
     }
 
+    /// Returns the value of [`JobState::schedule`].
+    #[doc(hidden)]
+    pub fn description(&self) -> String {
+        format!("{} {}", self.schedule.as_deref().unwrap_or_default(), self.timezone)
+    }
+
     /// Returns its times.
     pub fn times(&self) -> Option<Schedule> {
         Schedule::parse(self.schedule.as_ref()?, &self.timezone).ok()
@@ -269,6 +275,14 @@ impl Run {
         });
         errors.reduce(|all, next| format!("{all}; {next}"))
     }
+}
+
+/// The stored reasons, or their starts, that need more than another run.
+#[doc(hidden)]
+impl Missed {
+    pub const OVERLAP: &str = "the run before had not ended";
+    pub const MOVING: &str = "`hoist volumes move` of its data has not finished";
+    pub const NO_HOST: &str = "the host of its data";
 }
 
 impl std::fmt::Display for Missed {
@@ -318,6 +332,19 @@ impl JobState {
 }
 
 impl Engine {
+    /// Returns whether the controller runs, or may still start.
+    #[doc(hidden)]
+    pub async fn has_controller(&self) -> Result<bool, EngineError> {
+        let own = format!("{}={}", labels::SYSTEM, labels::SYSTEM_CONTROLLER);
+        let has_host = self.nodes().await?.iter().any(|node| node.manager && node.active);
+        Ok(has_host
+            && self
+                .services(&[&own])
+                .await?
+                .iter()
+                .any(|found| found.replicas != Some(0)))
+    }
+
     /// Lists the states of the jobs of all projects.
     pub async fn job_states(&self) -> Result<Vec<(JobState, VersionedConfig)>, EngineError> {
         let configs = self.versioned_configs(&[labels::JOB_STATE]).await?.into_iter();

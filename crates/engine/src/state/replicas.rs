@@ -100,3 +100,18 @@ pub fn crash_loop<'a>(service: &ObservedService, tasks: &'a [ObservedTask], now:
         .any(|task| !seen.insert(replica_of(&service.spec, task)));
     crashed.next().filter(|_| repeats)
 }
+
+/// Returns whether the cluster paused an update before it finished: a replica has an outdated task,
+/// or two tasks. If a host fails during a start-first update, Swarm restarts both the old and the
+/// new task, and only an update stops one of them.
+#[doc(hidden)]
+pub fn is_half_updated<'a>(running: &ObservedService, tasks: impl IntoIterator<Item = &'a ObservedTask>) -> bool {
+    let own = tasks.into_iter().filter(|task| task.service_id == running.id);
+    let mut wanted = own.filter(|task| task.desired_state <= TaskState::Running);
+    let mut seen = BTreeSet::new();
+    let paused = running
+        .update_state
+        .as_deref()
+        .is_some_and(|state| state.ends_with("paused"));
+    paused && wanted.any(|task| task.is_left_over(running) || !seen.insert(replica_of(&running.spec, task)))
+}

@@ -94,7 +94,12 @@ pub async fn stop(
     within: Duration,
 ) -> Result<(), CloudError> {
     let is_off = |server: &&Server| matches!(server.status.as_str(), "SHUTOFF" | "SHELVED" | "SHELVED_OFFLOADED");
+    // Nova gives a guest 60 s to shut down. A stop that takes longer waits for its hypervisor.
+    let mut within = within.min(Duration::from_secs(90));
     if let Some(server) = watch.server(creator, host).await?.filter(|server| !is_off(&server)) {
+        if server.task_state.as_deref() == Some("powering-off") {
+            within = within.min(Duration::from_secs(10));
+        }
         act(creator, &server, "os-stop", "stop").await?;
     }
     watch

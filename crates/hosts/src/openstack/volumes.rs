@@ -21,6 +21,7 @@ use super::{CloudError, OpenstackProvider, group_inputs, mark, servers, survey};
 use crate::Host;
 use hoist_compose::model::cinder::CinderVolume;
 
+const DETACH_LIMIT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The volumes of one pool.
@@ -187,10 +188,22 @@ impl Cinder<'_> {
         let path = format!("servers/{}/os-volume_attachments/{}", host.id, volume.id);
         let request = CloudRequest::delete(
             CloudService::Compute,
-            path,
+            path.clone(),
             format!("detach volume `{volume}` from `{}`", host.name),
         );
-        self.change(volume, &request, |now| now.server().is_none()).await
+        let detached = self.change(volume, &request, |now| now.server().is_none()).await?;
+        // Nova releases the volume in Cinder before it deletes its own record, and refuses it until then.
+        let (request, deadline) = (
+            CloudRequest::get(CloudService::Compute, path, request.action),
+            Instant::now() + DETACH_LIMIT,
+        );
+        let polling = async {
+            while self.session.call(&request).await.is_ok() && Instant::now() < deadline {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            Ok(detached)
+        };
+        self.session.caller.wait(&request.action, polling).await
     }
 
     /// Grows a detached volume. Not all clouds can grow an attached one.

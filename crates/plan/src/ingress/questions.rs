@@ -1,5 +1,8 @@
 //! Defines what a router asks to find out whether a route serves, and judges the answers.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
 use super::NAME;
 use super::claims::{ClaimedRoute, RouteProtocol};
 use super::render::health_host;
@@ -70,7 +73,41 @@ pub fn command(questions: &[&Question]) -> Vec<String> {
         .collect()
 }
 
+fn refusal(port: u16) -> String {
+    format!("a replica accepts no connection on port {port}")
+}
+
 impl Question {
+    /// Returns whether the problem is that a replica accepts no connection.
+    #[doc(hidden)]
+    pub fn is_refused(&self, problem: &Problem) -> bool {
+        problem.text == refusal(self.port)
+    }
+
+    /// Adds to such a problem where the replica does listen.
+    #[doc(hidden)]
+    pub fn with_listeners(&self, problem: &Problem, all: &BTreeSet<SocketAddr>) -> Problem {
+        let on_port = Vec::from_iter(all.iter().filter(|own| own.port() == self.port).map(SocketAddr::ip));
+        // It may have begun to listen after the question.
+        if all.is_empty()
+            || on_port
+                .iter()
+                .any(|own| own.is_unspecified() || own.to_string() == self.address)
+        {
+            return problem.clone();
+        }
+        let advice = match on_port.first() {
+            None => "",
+            Some(own) if own.is_loopback() => "; make it listen on 0.0.0.0",
+            Some(_) => "; make it listen on 0.0.0.0, which for Next.js is `HOSTNAME: 0.0.0.0` in `environment`",
+        };
+        let all = Vec::from_iter(all.iter().take(8).map(ToString::to_string)).join(", ");
+        Problem {
+            text: format!("{}; it listens on {all}{advice}", problem.text),
+            may_be_starting: on_port.is_empty(),
+        }
+    }
+
     /// Returns what is wrong with the answer to the question with this number, in the output of
     /// [`command`].
     pub fn problem(&self, number: usize, output: &str) -> Option<Problem> {
@@ -78,7 +115,7 @@ impl Question {
         let answer = output.lines().filter_map(|line| line.strip_prefix(&start)).next_back();
         let (port, status) = (self.port, answer.and_then(|answer| answer.parse::<u16>().ok()));
         let (text, may_be_starting) = match (answer, &self.request, self.is_check) {
-            (None | Some("closed"), _, true) => (format!("a replica accepts no connection on port {port}"), true),
+            (None | Some("closed"), _, true) => (refusal(port), true),
             (None | Some("closed"), _, false) => (format!("the ingress accepts no connection on port {port}"), false),
             (Some("no-replica"), _, false) => ("the routers find no replica that passes their check".to_owned(), false),
             (Some("no-route" | "cut"), _, false) => (format!("the routers do not serve it on port {port}"), false),
@@ -107,6 +144,14 @@ mod tests {
 
     fn route(json: &str) -> ClaimedRoute {
         serde_json::from_str(&format!(r#"{{"port":8000,"listen":80,"protocol":"http"{json}}}"#)).unwrap()
+    }
+
+    #[test]
+    fn listener_on_the_other_network_gets_the_hint_for_next_js() {
+        let question = route("").check("10.0.0.3");
+        let refused = question.problem(0, "0 closed").unwrap();
+        let told = question.with_listeners(&refused, &["10.0.1.3:8000".parse().unwrap()].into());
+        assert!(told.text.contains("on 10.0.1.3:8000") && told.text.contains("`HOSTNAME: 0.0.0.0`"));
     }
 
     #[test]

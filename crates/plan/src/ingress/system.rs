@@ -232,6 +232,8 @@ fn config(stem: &str, content: String) -> SystemConfig {
     }
 }
 
+const REPORT: &str = include_str!("../../../../provision/ingress/report.sh");
+
 /// One system service, which runs on every host.
 struct SystemService<'a> {
     name: String,
@@ -301,7 +303,8 @@ impl SystemService<'_> {
             ..Default::default()
         });
         let seconds = |seconds| Some(nanoseconds(Duration::from_secs(seconds)));
-        let probe = ["CMD", "bash", "-c", READY, "ready", &self.monitor.to_string()].map(str::to_owned);
+        let script = [if self.name == NAME { REPORT } else { "" }, READY].concat();
+        let probe = ["CMD", "bash", "-c", &script, "ready", &self.monitor.to_string()].map(str::to_owned);
         models::TaskSpec {
             container_spec: Some(models::TaskSpecContainerSpec {
                 command: Some(["haproxy", "-db", "-f", CONFIGURATION].map(str::to_owned).to_vec()),

@@ -22,7 +22,7 @@ pub use difference::{DiffSection, Side, ValueChange, differences};
 pub use failed::{FailedChange, FailedResult};
 pub use prune::{Obsolete, obsolete};
 pub use redaction::Redaction;
-pub use unverified::{are_same, before_failure, unrecorded, without_unverified};
+pub use unverified::{are_same, before_failure, changed_since, unrecorded, way_back, without_unverified};
 
 use crate::digest;
 use crate::resources::{images, objects, own_names};

@@ -34,6 +34,18 @@ impl ImageOptions {
     }
 }
 
+/// Returns the image of a task for people. The service knows only the name of its present image.
+#[doc(hidden)]
+pub fn shown_for(service: &ObservedService, task: &hoist_engine::observation::ObservedTask) -> String {
+    let own = ImageName::parse(&task.image);
+    match service.labels.get(hoist_engine::labels::STACK_IMAGE) {
+        Some(name) if image_of(service).is_none_or(|present| present == own) => name.clone(),
+        _ if own.is_id() => short_id(&task.image),
+        _ if is_in_no_registry(&own) => task.image.rsplit('/').next().unwrap_or_default().to_owned(),
+        _ => task.image.split('@').next().unwrap_or_default().to_owned(),
+    }
+}
+
 /// Returns the services whose images are additional contexts of a service's build.
 pub fn context_services(service: &Service) -> Vec<&str> {
     let contexts = service

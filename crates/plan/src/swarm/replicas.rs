@@ -1,13 +1,11 @@
 //! Decides by the replicas of a Swarm service whether it is settled, or must run again.
 
-use std::collections::BTreeSet;
-
 use crate::{Readiness, ServicePlan};
 use hoist_compose::model::{Project, Restart, RestartCondition, Service};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Observation, labels, models};
 
-pub use hoist_engine::replicas::{Replicas, is_job, replica_of};
+pub use hoist_engine::replicas::{Replicas, is_half_updated as is_stopped, is_job, replica_of};
 
 /// Returns the failed tasks of replicas that should run, and that Swarm does not restart.
 pub fn missing<'a>(
@@ -93,20 +91,6 @@ pub(crate) fn why_run_again(
     }
     let stopped = replicas.completed > 0 && replicas.current < wanted;
     (stopped && serves(service)).then_some("not running")
-}
-
-/// Returns whether the cluster paused an update before it finished: a replica has an outdated task,
-/// or two tasks. If a host fails during a start-first update, Swarm restarts both the old and the
-/// new task, and only an update stops one of them.
-pub fn is_stopped<'a>(running: &ObservedService, tasks: impl IntoIterator<Item = &'a ObservedTask>) -> bool {
-    let own = tasks.into_iter().filter(|task| task.service_id == running.id);
-    let mut wanted = own.filter(|task| task.desired_state <= TaskState::Running);
-    let mut seen = BTreeSet::new();
-    let paused = running
-        .update_state
-        .as_deref()
-        .is_some_and(|state| state.ends_with("paused"));
-    paused && wanted.any(|task| task.is_left_over(running) || !seen.insert(replica_of(&running.spec, task)))
 }
 
 /// Returns whether a replica that exits with code 0 has done its work, and is not down.

@@ -29,6 +29,8 @@ pub(crate) struct ServiceInputs {
     pub has_data: bool,
     /// The service runs to completion: it is a job, or a dependent waits for its completion.
     pub one_shot: bool,
+    /// The deployed service has its healthcheck turned off.
+    pub is_unchecked: bool,
     /// No replica runs any more, so an update interrupts nothing.
     pub ended: bool,
     /// Reason why a replica and its successor cannot run at the same time. `None` if they can.
@@ -107,6 +109,9 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
     }
     // Set after the digest: a changed number of hosts does not change the definition.
     let (update_config, rollback_config) = (spec.update_config.clone(), spec.rollback_config.clone());
+    if around.is_unchecked {
+        drop_image_check(project, service, &mut spec);
+    }
     if around.apart.is_some() {
         updates::stop_first(&mut spec);
     }
@@ -131,6 +136,30 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
         update_config,
         rollback_config,
     }
+}
+
+/// Turns off the `HEALTHCHECK` of the image for a service that runs to its end, which Swarm would kill.
+/// This is no part of the digest, so that it runs no completed service again.
+pub(crate) fn drop_image_check(project: &Project, service: &Service, spec: &mut models::ServiceSpec) {
+    let completes =
+        service.job.is_some() || crate::plan_builder::readiness(project, service) == crate::Readiness::Completed;
+    if completes && service.healthcheck.is_none() {
+        let container = spec
+            .task_template
+            .get_or_insert_default()
+            .container_spec
+            .get_or_insert_default();
+        container.health_check.get_or_insert_default().test = Some(vec!["NONE".to_owned()]);
+    }
+}
+
+/// Returns whether a service has its healthcheck turned off.
+pub(crate) fn is_unchecked(spec: &models::ServiceSpec) -> bool {
+    let test = spec
+        .task_template
+        .as_ref()
+        .and_then(|own| own.container_spec.as_ref()?.health_check.as_ref()?.test.as_ref());
+    test.is_some_and(|words| *words == ["NONE"])
 }
 
 /// Removes the number of replicas, which is compared separately: scaling does not change a

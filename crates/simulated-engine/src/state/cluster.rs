@@ -294,3 +294,16 @@ impl SimulatedHost {
         format!("192.0.2.{}", index + 1)
     }
 }
+
+impl State {
+    /// Returns the names of the services with ingress routes, each with its label.
+    pub(super) fn routed_services(&self) -> Vec<(&str, &str)> {
+        let all = self.cluster.iter().flat_map(|cluster| cluster.services.values());
+        all.filter_map(|own| {
+            own.spec["Name"]
+                .as_str()
+                .zip(own.spec["Labels"]["dev.hoist.ingress"].as_str())
+        })
+        .collect()
+    }
+}

@@ -90,6 +90,7 @@ pub fn deployments() -> Vec<Sample> {
                 id: "4f2a91c0".into(),
                 part: "dump".into()
             })
+            | Unattended(UnattendedError::NoController)
             | Unattended(UnattendedError::OtherHost { host: "lab-2".into() })
             | Unattended(UnattendedError::Unusable {
                 service: "db".into(),

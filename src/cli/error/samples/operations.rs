@@ -110,6 +110,10 @@ pub fn upgrades() -> Vec<Sample> {
             needed: 4,
             hosts: 3
         },
+        NoWayBack {
+            old: "db".into(),
+            volume: "data".into()
+        },
         ClusterPort {
             old: "web".into(),
             new: "web2".into(),

@@ -1,24 +1,14 @@
 //! Checks what the managers report: their quorum, the versions of engines, and stuck tasks. Also
 //! finds containers that should run.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::examination::{ClusterState, Examination, is_serving};
+use super::examination::{ClusterState, Examination};
 use super::{Check, Finding, Severity, for_service, hoist_for, some_of};
+use hoist_engine::health::{self, Facts, Fault};
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_plan::engine_releases;
-use hoist_plan::swarm::replicas;
-use hoist_plan::swarm::stopped;
-
-/// Seconds after which a task that no node has accepted is stuck.
-const UNASSIGNED_LIMIT: f64 = 60.0;
-/// The same for a task that pulls its image or waits for its healthcheck. `up` waits as long.
-const START_LIMIT: f64 = 600.0;
-/// A replica that has failed twice within this number of seconds keeps failing.
-const FAILURE_PERIOD: f64 = 300.0;
-/// A replica that has run for this number of seconds has recovered.
-const RECOVERED_AFTER: f64 = 60.0;
 
 pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let unknown = |reason: &str| {
@@ -44,15 +34,19 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let mut findings = versions(state);
     findings.extend(quorum(state));
     findings.extend(containers(examined));
-    let mut tasks: BTreeMap<&String, Vec<&ObservedTask>> = BTreeMap::new();
-    (state.tasks.iter()).for_each(|task| tasks.entry(&task.service_id).or_default().push(task));
-    for service in state.services.iter().filter(|service| !stopped::is_stopped(service)) {
-        findings.extend(of_service(
-            examined,
-            service,
-            tasks.get(&service.id).map_or(&[], Vec::as_slice),
-        ));
-    }
+    findings.extend(
+        state
+            .services
+            .iter()
+            .filter_map(|service| of_service(examined, state, service)),
+    );
+    let stalled = hoist_plan::controller::stall(
+        &state.services,
+        &state.jobs,
+        &state.nodes,
+        state.now.unwrap_or(examined.now),
+    );
+    findings.extend(stalled.map(|own| Finding::new(own.severity, Check::Task, &own.subject, own.cause, own.command)));
     findings
 }
 
@@ -147,13 +141,34 @@ fn containers(examined: &Examination) -> impl Iterator<Item = Finding> {
     })
 }
 
-fn of_service(examined: &Examination, service: &ObservedService, tasks: &[&ObservedTask]) -> Option<Finding> {
-    #[expect(clippy::cast_precision_loss, reason = "Unix times are far below 2^52")]
-    let age = |task: &ObservedTask| examined.now as f64 - task.since;
-    let reason = |task: &ObservedTask| task.message.clone().unwrap_or_else(|| "no reason given".to_owned());
-    let severity = match tasks.iter().any(|task| is_serving(task)) {
-        true => Severity::Warning,
-        false => Severity::Error,
+fn of_service(examined: &Examination, state: &ClusterState, service: &ObservedService) -> Option<Finding> {
+    // These have results, and no health.
+    if [labels::RUN, labels::READS_SECRETS]
+        .iter()
+        .any(|label| service.labels.contains_key(*label))
+    {
+        return None;
+    }
+    let facts = Facts {
+        tasks: &state.tasks,
+        nodes: &state.nodes,
+        now: state.now.unwrap_or(examined.now),
+        unserved: Some(&state.unserved),
+        ..Facts::default()
+    };
+    let verdict = health::judge(service, facts);
+    let reason = |task: &ObservedTask| {
+        verdict
+            .reason
+            .clone()
+            .or(task.message.clone())
+            .unwrap_or_else(|| "no reason given".to_owned())
+    };
+    let fault = *verdict.faults.first()?;
+    let severity = if verdict.ready == 0 || matches!(fault, Fault::Unserved(_)) {
+        Severity::Error
+    } else {
+        Severity::Warning
     };
     let finding = |cause, command| Finding::new(severity, Check::Task, &service.name, cause, command);
     let logs = || for_service(examined, service, "logs --tail 50", "logs --tail 50");
@@ -161,57 +176,32 @@ fn of_service(examined: &Examination, service: &ObservedService, tasks: &[&Obser
         Some(project) => format!("{} up", hoist_for(project, examined)),
         None => for_service(examined, service, "ps", "ps --no-trunc"),
     };
-    let is_updating = matches!(service.update_state.as_deref(), Some("updating" | "rollback_started"));
-    let is_stuck = |task: &&&ObservedTask| match task.state {
-        _ if task.desired_state != TaskState::Running => false,
-        // Swarm renews the time whenever it tries again. During an update, the task may only wait
-        // for the port of its predecessor.
-        TaskState::Pending if task.error.is_some() && !is_updating => true,
-        TaskState::New | TaskState::Allocated | TaskState::Pending | TaskState::Assigned => {
-            age(task) > UNASSIGNED_LIMIT
+    Some(match fault {
+        // `leftovers` and `ingress` have more to say about these.
+        Fault::Moving => return None,
+        Fault::Unserved(_) if super::ingress::has_no_replica(examined, service) => return None,
+        // Replicas that start for the first time are on their way.
+        Fault::Lacking if verdict.reason.is_none() && !verdict.is_half_updated() => return None,
+        Fault::Unserved(_) | Fault::Lacking => finding(format!("it {verdict}"), logs()),
+        Fault::Crashing(task) => finding(format!("a replica keeps failing: {}", reason(task)), logs()),
+        Fault::Stuck(task) => {
+            let why = match task.state {
+                TaskState::New => "a network of the service may have no free address".to_owned(),
+                _ => reason(task),
+            };
+            let state = format!("{:?}", task.state).to_lowercase();
+            finding(format!("a task cannot leave the state `{state}`: {why}"), up()).with_evidence([&task.id])
         }
-        state => state < TaskState::Running && age(task) > START_LIMIT,
-    };
-    let stuck: Vec<&&ObservedTask> = tasks.iter().filter(is_stuck).collect();
-    if let Some(task) = stuck.first() {
-        let why = match task.state {
-            TaskState::New => "a network of the service may have no free address".to_owned(),
-            _ => reason(task),
-        };
-        let state = format!("{:?}", task.state).to_lowercase();
-        let cause = format!("{} of its tasks cannot leave the state `{state}`: {why}", stuck.len());
-        return Some(finding(cause, up()).with_evidence(stuck.iter().map(|task| &task.id)));
-    }
-    if replicas::is_job(&service.spec) {
-        return None;
-    }
-    let has_failed = |task: &ObservedTask| matches!(task.state, TaskState::Failed | TaskState::Rejected);
-    let mut by_replica: BTreeMap<_, Vec<&ObservedTask>> = BTreeMap::new();
-    for task in tasks.iter().filter(|task| task.desired_state != TaskState::Remove) {
-        by_replica
-            .entry(replicas::replica_of(&service.spec, task))
-            .or_default()
-            .push(task);
-    }
-    for own in by_replica.values() {
-        // Failures of an earlier definition do not count against the current one.
-        let recent =
-            (own.iter()).filter(|task| has_failed(task) && age(task) < FAILURE_PERIOD && task.spec == own[0].spec);
-        let recent: Vec<_> = recent.collect();
-        if recent.len() > 1 && !own.iter().any(|task| is_serving(task) && age(task) > RECOVERED_AFTER) {
-            let cause = format!("a replica keeps failing: {}", reason(recent[0]));
-            return Some(finding(cause, logs()));
+        Fault::Ended(task) => {
+            let cause = format!(
+                "a replica has ended, and its restart policy does not replace it: {}",
+                reason(task)
+            );
+            finding(cause, for_service(examined, service, "start", "update --force")).with_evidence([&task.id])
         }
-    }
-    if let Some(task) = replicas::missing(service, tasks.iter().copied(), examined.nodes()).first() {
-        let cause = format!(
-            "a replica has failed, and its restart policy does not replace it: {}",
-            reason(task)
-        );
-        let command = for_service(examined, service, "start", "update --force");
-        return Some(finding(cause, command).with_evidence([&task.id]));
-    }
-    let is_paused = replicas::is_stopped(service, tasks.iter().copied());
-    let message = service.update_message.as_deref().unwrap_or_default();
-    is_paused.then(|| finding(format!("its update is paused: {message}"), up()))
+        Fault::HalfUpdated => {
+            let message = service.update_message.as_deref().unwrap_or_default();
+            finding(format!("its update is paused: {message}"), up())
+        }
+    })
 }

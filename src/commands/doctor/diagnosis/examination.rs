@@ -99,7 +99,12 @@ pub struct Arrival {
 /// The objects of all projects, as a manager reports them.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterState {
+    /// The time of the manager.
+    pub now: Option<i64>,
     pub acme: hoist_engine::acme::Store,
+    pub jobs: Vec<hoist_engine::jobs::JobState>,
+    /// The report of a router.
+    pub unserved: hoist_engine::routers::Unserved,
     pub nodes: Vec<ObservedNode>,
     pub services: Vec<ObservedService>,
     /// Newest first.

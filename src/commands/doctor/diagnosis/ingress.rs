@@ -117,6 +117,13 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     findings
 }
 
+/// Returns whether a probe has got the routers' answer for a service without replicas.
+pub(super) fn has_no_replica(examined: &Examination, found: &ObservedService) -> bool {
+    examined.results().any(|(probe, answer)| {
+        matches!((&probe.kind, answer), (ProbeKind::Published { service, .. }, Answer::Status(NO_REPLICA)) if *service == found.name)
+    })
+}
+
 /// Returns the problems of `tls: auto`, and a note with the next expiry.
 fn automatic_certificates(state: &ClusterState, now: i64) -> Vec<Finding> {
     let found = ObservedIngress {

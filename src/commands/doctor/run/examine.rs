@@ -20,7 +20,7 @@ use hoist_deploy::pool::lost_data;
 use hoist_deploy::pool::{self, trust};
 use hoist_deploy::state::paused_for_save;
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Engine, EngineError, Engines, Observation, labels, observe_reachable};
+use hoist_engine::{Engine, EngineError, Engines, Observation, labels, observe_reachable, routers};
 use hoist_plan::data::LostData;
 use hoist_plan::standing_notes::{no_encryption, no_ipvs};
 
@@ -89,6 +89,15 @@ pub(super) async fn examine(
         ),
         ..Examination::default()
     };
+    if let Some(Ok(state)) = &mut examined.cluster {
+        let answering = examined.hosts.iter().filter(|host| host.containers.is_ok());
+        state.unserved = routers::unserved(
+            answering
+                .filter_map(|host| survey.engines.hosts.get(&host.name))
+                .collect(),
+        )
+        .await;
+    }
     match Box::pin(lost_data(project, operator, &survey)).await {
         Ok(lost) => examined.lost_data = lost,
         Err(reason) => examined.data_unchecked = Some(reason),
@@ -116,7 +125,7 @@ async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Resul
 }
 
 async fn cluster_state(manager: &Engine) -> Result<ClusterState, EngineError> {
-    let (nodes, services, tasks, addresses, mut networks, locks, paused, acme) = tokio::try_join!(
+    let (nodes, services, tasks, addresses, mut networks, locks, paused, acme, jobs) = tokio::try_join!(
         manager.nodes(),
         manager.services(&[]),
         manager.tasks(&[]),
@@ -125,10 +134,14 @@ async fn cluster_state(manager: &Engine) -> Result<ClusterState, EngineError> {
         manager.configs(&[labels::LOCK]),
         paused_for_save::all(manager),
         manager.acme_store(),
+        manager.job_states(),
     )?;
     networks.retain(|network| network.host.is_none() && network.driver == "overlay");
     let locks: Vec<BTreeMap<String, String>> = locks.into_iter().map(|lock| lock.labels).collect();
     Ok(ClusterState {
+        now: manager.now().await,
+        jobs: jobs.into_iter().map(|(state, _)| state).collect(),
+        unserved: [].into(),
         acme,
         nodes,
         services,

@@ -83,7 +83,15 @@ pub(super) async fn create_missing_hosts(project: &Project, operator: &Operator)
     // are not waited for.
     if !pool::survey(project, operator).await?.difference.create.is_empty() {
         // The other hosts may be enough, and the progress has shown each failure.
-        make_ready::make_ready(project, operator, HostOptions::default()).await?;
+        make_ready::make_ready(
+            project,
+            operator,
+            HostOptions {
+                keep_hosts: true,
+                ..HostOptions::default()
+            },
+        )
+        .await?;
     }
     Ok(())
 }

@@ -5,6 +5,7 @@ mod cases;
 mod certificates;
 mod image_stores;
 mod markers;
+mod removals;
 mod session;
 mod status;
 mod unattended;

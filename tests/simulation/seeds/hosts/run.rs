@@ -110,12 +110,38 @@ async fn run_prepared(
     if rival_has_failed && let Some(repeated) = run_rival("op2-again", Duration::ZERO).await {
         checks.push((Invariant::Converges, unless(repeated == Ending::Succeeded, &repeated)));
     }
+    let members = || {
+        Vec::from_iter(
+            HOSTS
+                .into_iter()
+                .filter(|host| pool.with(|state| state.cluster_of(host).is_some())),
+        )
+    };
+    let dry_run = match repeats_at_once {
+        true => None,
+        false => Some((
+            members(),
+            command
+                .planned_removals(&prepared.project, &machines, state.path())
+                .await,
+        )),
+    };
     let (repeated, _) = command.run("again", &prepared.project, &machines, state.path()).await;
     observed::settle(pool).await;
     checks.push((Invariant::Converges, unless(repeated == Ending::Succeeded, &repeated)));
     if repeated == Ending::Succeeded {
         let difference = observed::difference(&summary(&machines), &prepared.after);
         checks.push((Invariant::Converges, difference));
+        // A dry run cannot repair an engine in order to ask it.
+        if let Some((before, Ok(removed))) = dry_run {
+            let wrong = before
+                .iter()
+                .find(|host| members().contains(host) == removed.contains(**host));
+            checks.push((
+                Invariant::AsPlanned,
+                wrong.map(|host| format!("{host}: the dry run removes {removed:?}")),
+            ));
+        }
     }
     if scenario == HostScenario::Reboot {
         let skipped = machines.list().into_iter().find(|machine| machine.boot == 0);

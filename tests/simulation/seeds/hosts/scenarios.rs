@@ -1,15 +1,15 @@
 //! The scenarios that change hosts: their files, their commands, and their results without faults.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::time::Duration;
 
-use hoist::deploy::commands::{manage_hosts, patch_hosts, up};
+use hoist::deploy::commands::{manage_hosts, patch_hosts, plan_up, up};
 use hoist::deploy::event::{Event, Events};
-use hoist::deploy::{DeployError, HostOptions, Operator};
-use hoist::plan::UpOptions;
+use hoist::deploy::{DeployError, HostOptions, Operator, pipeline};
 use hoist::plan::operations::host_patches::PatchRequest;
+use hoist::plan::{Action, Plan, UpOptions};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::labels;
@@ -213,6 +213,37 @@ impl HostCommand {
         run_command(user, &format!("{self:?}"), machines, state, work).await
     }
 
+    /// Returns the hosts that the command's dry run removes.
+    pub async fn planned_removals(
+        self,
+        project: &Arc<Project>,
+        machines: &Machines,
+        state: &Path,
+    ) -> Result<BTreeSet<String>, Ending> {
+        let mut plan = Plan::default();
+        let work = async |operator: &Operator| {
+            let operator = &Operator {
+                read_only: true,
+                ..operator.clone()
+            };
+            plan = match self {
+                HostCommand::Up => plan_up::plan(project, operator, &(&UpOptions::default()).into(), |_| ()).await?,
+                HostCommand::HostsUp => {
+                    pipeline::dry_run(project, operator, &HostOptions::default(), &mut plan)
+                        .await?
+                        .plan
+                }
+                HostCommand::HostsDown => manage_hosts::planned_down(project, operator, true, None).await?,
+                HostCommand::Reboot => Plan::default(),
+            };
+            Ok(())
+        };
+        match run_command("planner", "a dry run", machines, state, work).await.0 {
+            Ending::Succeeded => Ok(removed_hosts(&plan)),
+            other => Err(other),
+        }
+    }
+
     async fn call(self, project: &Arc<Project>, operator: &Operator) -> Result<(), DeployError> {
         match self {
             HostCommand::Up => up::up(Arc::clone(project), operator, &UpOptions::default()).await,
@@ -227,6 +258,14 @@ impl HostCommand {
             }
         }
     }
+}
+
+pub fn removed_hosts(plan: &Plan) -> BTreeSet<String> {
+    let hosts = plan.steps.iter().filter_map(|step| match &step.action {
+        Action::RemoveHost { host } => Some(host.clone()),
+        _ => None,
+    });
+    hosts.collect()
 }
 
 /// Does the same as [`HostCommand::run`] for any command.
@@ -245,6 +284,9 @@ pub async fn run_command(
         wait_for_lock: true,
         service_timeout: Duration::from_secs(120),
         events: Events::new(move |event| {
+            if let Event::Note { message, .. } = &event {
+                pool.note(format_args!("{name} notes: {message}"));
+            }
             if let Event::Warning { message, hint } = event {
                 let warning = format!("{message}; {}", hint.unwrap_or_default());
                 pool.note(format_args!("{name} warns: {warning}"));

@@ -10,11 +10,11 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::{SnapshotChoice, named_source, on_spare_host, reading_session, snapshots};
-use crate::commands::cp::{paths::in_container, unpack::CopyTarget};
 use crate::error::{BackupError, DeployError, UnattendedError};
 use crate::operator::Operator;
 use hoist_compose::Project;
 use hoist_engine::archive::ChunkReader;
+use hoist_engine::{cp_paths::in_container, unpack::CopyTarget};
 
 /// What to take from a snapshot.
 #[derive(Debug, Clone, Copy)]

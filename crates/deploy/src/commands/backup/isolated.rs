@@ -78,6 +78,9 @@ impl Scratch<'_> {
         let id = Box::pin(self.create(service, mounts.collect(), network)).await?;
         self.engine.start_container(&id).await?;
         let (started, serves) = (Instant::now(), !isolation::must_complete(project, service));
+        let wait = self
+            .context
+            .wait("a service to start on the backup", Duration::MAX, INTERVAL);
         let reason = loop {
             let state = self.engine.inspect_container(&id).await?.state.unwrap_or_default();
             let health = state.health.as_ref().and_then(|health| health.status);
@@ -87,16 +90,16 @@ impl Scratch<'_> {
                 (_, Some(HealthStatusEnum::HEALTHY)) if serves => return Ok((id, "is healthy")),
                 (_, Some(HealthStatusEnum::UNHEALTHY)) if serves => break "its healthcheck fails".to_owned(),
                 (_, None) if serves && started.elapsed() > STEADY => return Ok((id, "runs, and has no healthcheck")),
-                _ if started.elapsed() > self.context.timeout => {
+                _ if !wait.again().await.map_err(|stop| stop.during("the restore"))? => {
                     break format!("it is not up after {} s", self.context.timeout.as_secs());
                 }
-                _ => tokio::time::sleep(INTERVAL).await,
+                _ => {}
             }
         };
         Err(unusable(
             service,
             reason,
-            failure_log::of_container(&self.engine, &id).await,
+            failure_log::of_container(&self.context, &self.engine, &id).await,
         ))
     }
 

@@ -274,7 +274,7 @@ impl<'a> Scratch<'a> {
                 if part.stderr {
                     errors.push(&part.bytes)
                 } else if let Some(reader) = &reader {
-                    let _reports_its_own_error = reader.send(part.bytes.into()).await;
+                    let _reports_its_own_error = reader.send(part.bytes).await;
                 } else {
                     printed.extend(part.bytes)
                 }

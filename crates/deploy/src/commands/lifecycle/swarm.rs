@@ -96,11 +96,10 @@ pub(super) async fn restart(targets: &Targets, service: &str, timeout: Option<Du
 /// Waits until a service is healthy, or has completed.
 pub(super) async fn await_up(targets: &Targets, service: &str) -> Result<(), StepError> {
     match targets.swarm.get(service) {
-        Some(found) if targets.is_partial() && stopped::is_stopped(found) => Err(StepError::ServiceFailed {
-            service: service.to_owned(),
-            reason: "it is stopped, and another service depends on it".to_owned(),
-            log: Vec::new(),
-        }),
+        Some(found) if targets.is_partial() && stopped::is_stopped(found) => Err(StepError::failed(
+            service,
+            "it is stopped, and another service depends on it",
+        )),
         Some(found) => services::wait_for(&targets.context, &resumed(targets, service, found), &found.id).await,
         None => Ok(()),
     }

@@ -165,13 +165,10 @@ impl JobSummary {
             ("not deployed", ..) => ("has no schedule in the pool".to_owned(), "up"),
             ("stopped", ..) => ("is stopped".to_owned(), "start"),
             (_, Some(error), _) => (format!("has failed: {error}"), "logs --tail 20"),
-            (_, _, Some(missed)) if is_only_scheduled => (missed.to_string(), "logs --tail 20"),
-            (_, _, missed) => (missed.as_ref()?.to_string(), "run"),
+            (_, _, missed) => return Some(controller::of_missed(&self.name, missed.as_ref()?, is_only_scheduled)),
         };
-        let (cause, command) = (
-            format!("{} {cause}", jobs::title(&self.name)),
-            format!("hoist {command} {}", word(&self.name)),
-        );
+        let cause = format!("{} {cause}", jobs::title(&self.name));
+        let command = format!("hoist {command} {}", word(&self.name));
         Some(Problem::new(Severity::Warning, &self.name, cause, command))
     }
 }
@@ -214,41 +211,7 @@ pub(super) fn backups(project: &Project, observed: &Observation) -> Vec<BackupSu
 }
 
 pub(super) fn problems(project: &Project, jobs: &[JobSummary], observed: &Observation) -> Vec<Problem> {
-    let (own, mut all) = (&observed.unattended, Vec::new());
-    if (jobs.iter().any(|job| job.schedule.is_some()) || !own.receivers.is_empty())
-        && !controller::runs(&observed.ingress)
-    {
-        all.push(controller::missing(
-            observed.nodes(),
-            "there are no scheduled runs and no alerts",
-        ));
-    }
-    if own.receivers.is_empty() && project.notify != Default::default() && observed.target().is_cluster() {
-        all.push(Problem::new(
-            Severity::Warning,
-            "pool",
-            "the pool lacks the file's receivers of alerts",
-            "hoist up",
-        ));
-    }
-    for (name, delivery) in &own.alerts.deliveries {
-        let cause = delivery
-            .error
-            .as_ref()
-            .map(|error| format!("{name} gets no alerts: {error}"));
-        all.extend(cause.map(|cause| Problem::new(Severity::Warning, "pool", cause, "hoist notify test")));
-    }
-    // Hoist cannot see the version of the program in an image that a file names.
-    let is_misread = |found: &ObservedService| {
-        let needed = controller::Duties::of([found], &[]).format();
-        (own.states.iter()).any(|state| state.is_of(found) && Some(state.format) < needed)
-    };
-    if observed.services.iter().any(is_misread) {
-        let cause = "the controller is too old for these jobs or backups; update any `x-pool.controller.image`";
-        all.push(Problem::new(Severity::Warning, "pool", cause, "hoist up"));
-    }
-    let warning = JobState::of_backups(&own.states, &project.name).and_then(|state| state.last.as_ref()?.warning());
-    all.extend(warning.map(|cause| Problem::new(Severity::Warning, BACKUP, cause, "hoist backup ls")));
+    let mut all = controller::problems(project, observed);
     all.extend(jobs.iter().filter_map(|job| job.problem(project)));
     all
 }

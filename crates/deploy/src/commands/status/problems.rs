@@ -1,7 +1,5 @@
 //! Finds the problems of a summary, and the command for each.
 
-use std::collections::BTreeSet;
-
 use super::services::{ServiceState, ServiceSummary};
 use crate::commands::lists::HostStatus;
 use crate::error::LeaderLoss;
@@ -9,13 +7,12 @@ use crate::lock::Holder;
 use crate::pool::PoolSurvey;
 use hoist_compose::Project;
 use hoist_engine::Observation;
-use hoist_engine::observation::{ObservedNode, ObservedService, TaskState};
+use hoist_engine::observation::ObservedNode;
 use hoist_plan::operations::in_service::UpgradeState;
 use hoist_plan::problem::Problem;
 use hoist_plan::problem::Severity::{Error, Note, Warning};
 use hoist_plan::shell::word;
-use hoist_plan::swarm::replicas;
-use hoist_plan::{ingress, standing_notes};
+use hoist_plan::standing_notes;
 
 pub(super) fn of_pool(project: &Project, survey: &PoolSurvey, hosts: &[HostStatus]) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -72,44 +69,6 @@ fn of_host(host: &HostStatus) -> Option<Problem> {
     ))
 }
 
-/// Names the hosts that lack a listener or a router of the project's routes.
-pub(super) fn of_ingress(observed: &Observation) -> Option<Problem> {
-    let serving = observed.services.iter().filter(|found| found.replicas != Some(0));
-    let routes = serving.flat_map(|found| ingress::ClaimedRoute::of_spec(&found.spec));
-    let ports = routes.flat_map(|route| route.required_ports());
-    let needed =
-        BTreeSet::from_iter(ports.flat_map(|port| [ingress::NAME.to_owned(), format!("{}-{port}", ingress::NAME)]));
-    let mut hosts = BTreeSet::new();
-    for name in needed {
-        let Some(service) = observed.ingress.system.iter().find(|found| found.name == name) else {
-            return Some(Problem::new(
-                Error,
-                "pool",
-                format!("the ingress lacks its service `{name}`"),
-                "hoist up",
-            ));
-        };
-        let running = observed
-            .ingress
-            .tasks
-            .iter()
-            .filter(|task| task.service_id == service.id && task.state == TaskState::Running);
-        let lacks = |node: &&ObservedNode| {
-            node.ready && node.active && !running.clone().any(|task| task.node_id.as_ref() == Some(&node.id))
-        };
-        hosts.extend(observed.nodes().iter().filter(lacks).map(ObservedNode::host_name));
-    }
-    let hosts = Vec::from_iter(hosts).join(", ");
-    (!hosts.is_empty()).then(|| {
-        Problem::new(
-            Error,
-            "pool",
-            format!("the ingress does not run on {hosts}"),
-            "hoist doctor",
-        )
-    })
-}
-
 pub(super) fn of_interrupted(holder: &Holder, unlock: &str) -> Problem {
     let cause = format!("the change of {holder} has ended without removing its lock; repeat it, or remove the lock");
     Problem::new(Warning, "project", cause, unlock)
@@ -123,10 +82,8 @@ pub(super) fn of_services(services: &[ServiceSummary], observed: &Observation) -
         return vec![Problem::new(Error, "project", "no service is deployed", "hoist up")];
     }
     let of_service = |service: &ServiceSummary| {
-        let found = observed.service(&service.name);
-        let replicas = of_replicas(service, found.is_some()).or_else(|| of_crashes(service, found?, observed));
-        let is_paused = found.is_some_and(|found| replicas::is_stopped(found, &observed.tasks));
-        replicas.into_iter().chain(of_update(service, is_paused))
+        let replicas = of_replicas(service, observed.service(&service.name).is_some());
+        replicas.into_iter().chain(of_update(service))
     };
     services.iter().flat_map(of_service).collect()
 }
@@ -142,6 +99,8 @@ fn of_replicas(service: &ServiceSummary, is_in_swarm: bool) -> Option<Problem> {
         .unwrap_or_default();
     let lacking = format!("{ready} of {wanted} replicas are ready{reason}");
     let (cause, command) = match service.state {
+        ServiceState::Stopped if service.fault.is_some() => (service.fault.clone()?, "up --wait"),
+        _ if service.fault.is_some() => (service.fault.clone()?, "logs --tail 20"),
         ServiceState::Stopped if *wanted > 0 => ("the service is stopped".to_owned(), "start"),
         ServiceState::Paused => ("replicas are paused".to_owned(), "unpause"),
         ServiceState::Down | ServiceState::Degraded if service.has_failed => (lacking, "logs --tail 20"),
@@ -149,7 +108,11 @@ fn of_replicas(service: &ServiceSummary, is_in_swarm: bool) -> Option<Problem> {
         ServiceState::Down | ServiceState::Degraded => (lacking, "up --wait"),
         _ => return None,
     };
-    let severity = if *ready == 0 { Error } else { Warning };
+    let severity = if *ready == 0 || service.state == ServiceState::Down {
+        Error
+    } else {
+        Warning
+    };
     Some(Problem::new(
         severity,
         name,
@@ -158,23 +121,9 @@ fn of_replicas(service: &ServiceSummary, is_in_swarm: bool) -> Option<Problem> {
     ))
 }
 
-fn of_crashes(service: &ServiceSummary, found: &ObservedService, observed: &Observation) -> Option<Problem> {
-    let crashed = hoist_engine::replicas::crash_loop(found, &observed.tasks, jiff::Timestamp::now().as_second());
-    let repeats = service.state == ServiceState::Running && crashed.is_some();
-    let command = format!("hoist logs --tail 20 {}", word(&service.name));
-    repeats.then(|| {
-        Problem::new(
-            Warning,
-            &service.name,
-            "replicas keep failing and are started again",
-            command,
-        )
-    })
-}
-
-fn of_update(service: &ServiceSummary, is_paused: bool) -> Option<Problem> {
+fn of_update(service: &ServiceSummary) -> Option<Problem> {
     let Some(upgrade) = service.upgrade else {
-        return is_paused.then(|| {
+        return service.is_half_updated.then(|| {
             Problem::new(
                 Warning,
                 &service.name,

@@ -6,12 +6,12 @@ use crate::commands::ps::ReplicaStatus;
 use crate::wait::published;
 use hoist_compose::Project;
 use hoist_engine::Observation;
-use hoist_engine::observation::{Health, ObservedService};
+use hoist_engine::health::{self, Facts, Fault, Verdict};
+use hoist_engine::observation::Health;
 use hoist_hosts::Host;
 use hoist_plan::operations::in_service::{self, UpgradeState};
 use hoist_plan::operations::revision::Revision;
-use hoist_plan::swarm::replicas::{self, Replicas};
-use hoist_plan::swarm::stopped;
+use hoist_plan::swarm::replicas::{self};
 
 /// One service of the file, of the last revision, or of the engines.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +27,9 @@ pub struct ServiceSummary {
     pub reason: Option<String>,
     /// Whether a replica has run, so that it may have a log.
     pub(super) has_failed: bool,
+    /// The fault that the numbers do not show.
+    pub(super) fault: Option<String>,
+    pub(super) is_half_updated: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,9 +37,11 @@ pub enum ServiceState {
     Running,
     /// A job that has done its work.
     Completed,
+    /// An update replaces the missing replicas.
+    Updating,
     /// Some replicas are ready.
     Degraded,
-    /// No replica is ready.
+    /// No replica is ready, or none passes the check of a route.
     Down,
     Paused,
     /// Stopped by a command, or scaled to no replicas.
@@ -50,6 +55,7 @@ impl ServiceState {
         match self {
             ServiceState::Running => "running",
             ServiceState::Completed => "completed",
+            ServiceState::Updating => "updating",
             ServiceState::Degraded => "degraded",
             ServiceState::Down => "down",
             ServiceState::Paused => "paused",
@@ -66,6 +72,7 @@ pub(super) fn all(
     rows: &[ReplicaStatus],
     hosts: &[Host],
     revision: Option<&Revision>,
+    facts: Facts<'_>,
 ) -> Vec<ServiceSummary> {
     let rows = || rows.iter().filter(|row| !row.container.is_one_off());
     let names = BTreeSet::from_iter(project.services.keys().chain(rows().map(|row| &row.service)));
@@ -75,23 +82,38 @@ pub(super) fn all(
     );
     let summary = |name: &String| {
         let own: Vec<&ReplicaStatus> = rows().filter(|row| row.service == *name).collect();
-        let counted = match observed.service(name) {
-            Some(found) => Counted::in_swarm(project, name, found, observed),
-            None => Counted::as_containers(project, name, &own, revision),
-        };
         let running = BTreeSet::from_iter(own.iter().filter(|row| row.is_ready()).map(|row| &row.name));
         let lacking = || {
             own.iter()
                 .filter(|row| !running.contains(&row.name) && !row.has_completed(project))
         };
-        let (ready, wanted) = (running.len() as u64 + counted.completed, counted.wanted);
-        let state = match counted.state {
-            Some(state) => state,
-            None if counted.completed >= wanted => ServiceState::Completed,
-            None if ready >= wanted => ServiceState::Running,
-            None if lacking().any(|row| row.container.state == "paused") => ServiceState::Paused,
-            None if ready == 0 => ServiceState::Down,
-            None => ServiceState::Degraded,
+        let may_complete = project
+            .services
+            .get(name)
+            .map(|own| replicas::may_complete(project, own));
+        let verdict = match observed.service(name) {
+            Some(found) => health::judge(found, Facts { may_complete, ..facts }),
+            None => {
+                // Only the revision knows of containers that were deleted, or whose host is down.
+                let applied = revision.and_then(|revision| revision.applied.services.get(name));
+                let numbers = BTreeSet::from_iter(own.iter().map(|row| row.number)).len() as u64;
+                let wanted = applied.map_or(0, |own| own.replicas.unwrap_or(1)).max(numbers);
+                let completed = own.iter().filter(|row| row.has_completed(project)).count();
+                Verdict::of_containers(running.len() as u64, completed as u64, wanted)
+            }
+        };
+        let Verdict { ready, wanted, .. } = verdict;
+        let state = match verdict.faults.first() {
+            _ if verdict.is_stopped => ServiceState::Stopped,
+            _ if wanted == 0 => ServiceState::NotDeployed,
+            None if verdict.completed >= wanted => ServiceState::Completed,
+            None if verdict.is_updating && ready < wanted => ServiceState::Updating,
+            None => ServiceState::Running,
+            Some(Fault::Unserved(_)) => ServiceState::Down,
+            _ if ready >= wanted => ServiceState::Running,
+            _ if lacking().any(|row| row.container.state == "paused") => ServiceState::Paused,
+            _ if ready == 0 => ServiceState::Down,
+            _ => ServiceState::Degraded,
         };
         let explained = lacking().find(|row| row.message.is_some()).or_else(|| lacking().next());
         let explained = explained.filter(|_| matches!(state, ServiceState::Down | ServiceState::Degraded));
@@ -110,6 +132,8 @@ pub(super) fn all(
             upgrade: upgrades.get(name).copied(),
             reason: explained.map(|row| row.message.as_ref().unwrap_or(&row.container.status).clone()),
             has_failed: explained.is_some_and(|row| has_failed(row)),
+            fault: verdict.hidden_fault(),
+            is_half_updated: verdict.is_half_updated(),
         }
     };
     names.into_iter().map(summary).collect()
@@ -121,56 +145,4 @@ fn has_failed(row: &ReplicaStatus) -> bool {
     (row.exit_code > 0 && !was_stopped)
         || row.container.state == "restarting"
         || matches!(row.container.health, Some(Health::Unhealthy | Health::Starting))
-}
-
-struct Counted {
-    wanted: u64,
-    completed: u64,
-    /// The state, if the numbers do not decide it.
-    state: Option<ServiceState>,
-}
-
-impl Counted {
-    fn in_swarm(project: &Project, name: &str, found: &ObservedService, observed: &Observation) -> Counted {
-        let now = Replicas::of(
-            &found.spec,
-            observed.tasks.iter().filter(|task| task.service_id == found.id),
-        );
-        let is_job = replicas::is_job(&found.spec);
-        let may_complete = is_job
-            || project
-                .services
-                .get(name)
-                .is_some_and(|own| replicas::may_complete(project, own));
-        let tasks = observed.tasks.iter().filter(|task| task.service_id == found.id);
-        let on_each_host = now.current + now.completed + replicas::missing(found, tasks, observed.nodes()).len() as u64;
-        let wanted = stopped::replicas_before(found)
-            .or(found.replicas)
-            .unwrap_or(on_each_host.max(1));
-        let state = if stopped::is_stopped(found) || wanted == 0 {
-            Some(ServiceState::Stopped)
-        } else {
-            // A job may run its replicas one after another.
-            (is_job && now.running > 0).then_some(ServiceState::Running)
-        };
-        Counted {
-            wanted,
-            completed: if may_complete { now.completed.min(wanted) } else { 0 },
-            state,
-        }
-    }
-
-    /// Only the revision knows of containers that were deleted, or whose host is down.
-    fn as_containers(project: &Project, name: &str, own: &[&ReplicaStatus], revision: Option<&Revision>) -> Counted {
-        let applied = revision.and_then(|revision| revision.applied.services.get(name));
-        let numbers = BTreeSet::from_iter(own.iter().map(|row| row.number));
-        let wanted = applied
-            .map_or(0, |applied| applied.replicas.unwrap_or(1))
-            .max(numbers.len() as u64);
-        Counted {
-            wanted,
-            completed: own.iter().filter(|row| row.has_completed(project)).count() as u64,
-            state: (wanted == 0).then_some(ServiceState::NotDeployed),
-        }
-    }
 }

@@ -119,7 +119,11 @@ pub async fn rescue(operator: &Operator, survey: &PoolSurvey) -> Result<usize, D
     else {
         return Ok(0);
     };
-    let wait = operator.wait(NOTICE_LIMIT, Duration::from_secs(1));
+    let wait = operator.wait_for(
+        "the cluster to notice a silent host with Cinder volumes",
+        NOTICE_LIMIT,
+        Duration::from_secs(1),
+    );
     loop {
         let nodes = manager.nodes().await?;
         let is_down =
@@ -134,5 +138,6 @@ pub async fn rescue(operator: &Operator, survey: &PoolSurvey) -> Result<usize, D
         providers: Some(&survey.providers),
         engines: &survey.engines,
     };
-    Ok(Box::pin(evacuation.move_volumes(&silent, Stranded::Stays)).await?.len())
+    let moved = Box::pin(evacuation.move_volumes(&silent, Stranded::Stays)).await;
+    super::tolerate_pending_stop(operator, moved.map(|all| all.len()))
 }

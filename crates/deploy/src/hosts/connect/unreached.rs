@@ -111,7 +111,12 @@ async fn with_leader(work: &HostChangeContext<'_>, ready: &[ReadyHost]) -> Resul
         )
     };
     Ok(
-        match work.operator.wait(REJOIN_TIMEOUT, INTERVAL).until(elected).await? {
+        match work
+            .operator
+            .wait_for("a leader", REJOIN_TIMEOUT, INTERVAL)
+            .until(elected)
+            .await?
+        {
             Ok(quorum) => Engines::led_by(hosts, &quorum),
             Err(_) => Engines { manager: None, hosts },
         },

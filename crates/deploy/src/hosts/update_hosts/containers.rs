@@ -46,7 +46,11 @@ pub(super) async fn bring_back(
                 _ => Progress::Ready(()),
             })
         };
-        let wait = operator.wait(LIMIT.min(operator.service_timeout), INTERVAL * 10);
+        let wait = operator.wait_for(
+            "a container to start again",
+            LIMIT.min(operator.service_timeout),
+            INTERVAL * 10,
+        );
         wait.until(runs)
             .await?
             .map_err(|error| HostFailureCause::NotRecovered {

@@ -9,7 +9,6 @@ use crate::error::StepError;
 use crate::state::format;
 use crate::step_context::StepContext;
 use crate::steps::images::{keepers, of_system};
-use crate::steps::remove_resource::remove_when_unused;
 use crate::steps::services;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
@@ -25,6 +24,22 @@ fn own_context(context: &StepContext) -> StepContext {
 
 /// Settles the controller without these secrets with receivers, and removes them.
 pub(crate) async fn settle(context: &StepContext, leaving: &BTreeSet<String>) -> Result<(), StepError> {
+    for _ in 1..super::ROUNDS {
+        let before = context.manager()?.secrets(&[labels::NOTIFY]).await?;
+        let Err(error) = Box::pin(settle_once(context, leaving)).await else {
+            return Ok(());
+        };
+        // The `up` of another project may have mounted these secrets again, or removed its own.
+        let is_mounted = matches!(&error, StepError::Engine(own) if own.is_in_use());
+        if !is_mounted && context.manager()?.secrets(&[labels::NOTIFY]).await?.len() == before.len() {
+            return Err(error);
+        }
+        context.pause(std::time::Duration::from_secs(3)).await?;
+    }
+    settle_once(context, leaving).await
+}
+
+async fn settle_once(context: &StepContext, leaving: &BTreeSet<String>) -> Result<(), StepError> {
     let manager = context.manager()?;
     let (claims, _) = claimed(manager, &BTreeSet::new()).await?;
     let (nodes, all) = tokio::try_join!(manager.nodes(), manager.services(&[]))?;
@@ -42,7 +57,7 @@ pub(crate) async fn settle(context: &StepContext, leaving: &BTreeSet<String>) ->
         unless_missing(manager.remove_config(alerts::CONFIG).await)?;
     }
     for name in leaving {
-        remove_when_unused(context, || manager.remove_secret(name)).await?;
+        unless_missing(manager.remove_secret(name).await)?;
     }
     Ok(())
 }

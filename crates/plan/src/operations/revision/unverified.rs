@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{AppliedService, FailedChange, Revision, running};
+use crate::problem::{Problem, Severity};
 use crate::swarm::replicas::Replicas;
 use hoist_engine::{Observation, labels};
 
@@ -31,6 +32,42 @@ pub fn unrecorded(observed: &Observation, last: &BTreeMap<String, AppliedService
         .filter(differs)
         .map(|(name, _)| name)
         .collect()
+}
+
+/// Does the same as [`unrecorded`], without the upgrades that wait for a decision.
+#[doc(hidden)]
+pub fn changed_since(last: Option<&Revision>, observed: &Observation) -> Vec<String> {
+    let upgraded = crate::operations::in_service::states(observed);
+    let all = unrecorded(observed, last.map_or(&BTreeMap::new(), |own| &own.applied.services));
+    all.into_iter().filter(|name| !upgraded.contains_key(name)).collect()
+}
+
+impl FailedChange {
+    /// Returns the problem of the services that it has left behind.
+    #[doc(hidden)]
+    pub fn problem(&self, services: &[String], last: Option<&Revision>) -> Problem {
+        let cause = format!(
+            "`hoist {}` has stopped halfway, after it changed {}",
+            self.command,
+            services.join(", ")
+        );
+        let command = last.map_or("hoist up".to_owned(), |last| {
+            format!("hoist rollback --to {}", last.number)
+        });
+        Problem::new(Severity::Warning, "project", cause, command)
+    }
+}
+
+/// Names the revision before the last one, for a `rollback` that has nothing to undo.
+#[doc(hidden)]
+pub fn way_back(kept: &[Revision]) -> Option<crate::Note> {
+    let Revision {
+        number, command, at, ..
+    } = kept.iter().nth_back(1)?;
+    Some(crate::Note::of(format!(
+        "no failed change or unconfirmed upgrade is left to undo; `hoist rollback --to {number}` restores the \
+         revision before this one (`hoist {command}`, {at})"
+    )))
 }
 
 /// Returns the services for a new revision. One that is not `verified` may be what a failed command

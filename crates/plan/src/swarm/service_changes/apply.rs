@@ -24,6 +24,7 @@ pub(super) fn apply(builder: &mut PlanBuilder<'_>, placed: &PlacedService<'_>, o
         ipvs: placed.ipvs,
         has_data: placed.has_data,
         one_shot: readiness(project, service) == Readiness::Completed,
+        is_unchecked: placed.running.is_some_and(|own| service_spec::is_unchecked(&own.spec)),
         ended: placed.has_ended,
         apart: placed.overlap_blocker.clone(),
         replicas: placed.replicas,

@@ -194,6 +194,9 @@ impl<'a> PlacedService<'a> {
         }
         let mut before = builder.prerequisites(self.service);
         if let Some(reason) = &change {
+            if self.running.is_none() || planned.force || comparison::replaces_replicas(&reason.differences) {
+                crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
+            }
             self.pre_start(builder, &mut planned, reason, &mut before);
         }
         let no_start = builder.intent().has(|options| options.no_start);

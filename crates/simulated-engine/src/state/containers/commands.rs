@@ -67,6 +67,9 @@ impl State {
         if let ["bash", "-c", _, "ask", questions @ ..] = &words[..] {
             return Some(self.answer_questions(questions));
         }
+        if let ["bash", "-c", _, "ready", _] = &words[..] {
+            return Some(self.unserved().into_bytes());
+        }
         let ["cat" | "/bin/cat", paths @ ..] = &words[..] else {
             return None;
         };

@@ -117,6 +117,12 @@ impl State {
     pub(in crate::state) fn inspect_container(&self, host: usize, wanted: &str) -> ApiResult {
         let container = &self.hosts[host].containers[&self.container_id(host, wanted)?];
         let (own, api) = (&self.hosts[host], self.hosts[host].api);
+        if container.service == "hoist-ingress" && container.is_ready() {
+            let mut report = own.container_report(details(container));
+            report["State"]["Health"]["Log"] =
+                json!([{"Start": NEVER, "End": NEVER, "ExitCode": 0, "Output": self.unserved()}]);
+            return SimulatedResponse::ok(form("ContainerInspect", report, api)?);
+        }
         let report = container.report(api, || {
             form("ContainerInspect", own.container_report(details(container)), api)
         });

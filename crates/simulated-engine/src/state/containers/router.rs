@@ -1,7 +1,8 @@
 //! Answers the questions of `provision/ingress/ask.sh`, as a router of the ingress would.
 //!
 //! A running replica answers every path on every port, with the status in its variable `STATUS` or
-//! else 200. It begins to listen after the `sleep` commands of its script.
+//! else 200. It begins to listen after the `sleep` commands of its script, and ends that after the
+//! seconds in `LISTENS_FOR`.
 
 use super::ending::sleep_time;
 use super::{RunState, SimulatedContainer};
@@ -25,6 +26,19 @@ impl State {
         lines.collect::<String>().into_bytes()
     }
 
+    /// Returns the output of `provision/ingress/report.sh`.
+    pub(super) fn unserved(&self) -> String {
+        let entries = self.routed_services().into_iter().filter_map(|(name, routes)| {
+            let mut own = self
+                .listening()
+                .filter(|found| found.is_ready() && found.service == name);
+            let passes = own.any(|found| status(found) == "200" || !routes.contains("\"health\""));
+            let port = routes.split("\"port\":").nth(1)?.split([',', '}']).next()?;
+            (!passes).then(|| format!(" {name}={port}"))
+        });
+        format!("unserved:{}\n", String::from_iter(entries))
+    }
+
     /// Returns the number of ready replicas of a service that answer with status 200.
     pub fn answering(&self, service: &str) -> usize {
         let own = self
@@ -37,10 +51,12 @@ impl State {
         let all = self.hosts.values().flat_map(|host| host.containers.values());
         all.map(|container| &**container).filter(|container| {
             let listens_from = |started| started + sleep_time(container.config.texts("Cmd"));
+            let seconds = variable(container, "LISTENS_FOR=").and_then(|own| own.parse::<i64>().ok());
+            let has_ended = |started| seconds.is_some_and(|own| self.now.duration_since(started).as_secs() > own);
             container.state == RunState::Running
                 && container
                     .started
-                    .is_some_and(|started| listens_from(started) <= self.now)
+                    .is_some_and(|started| listens_from(started) <= self.now && !has_ended(started))
         })
     }
 }
@@ -52,9 +68,10 @@ fn has_address(container: &SimulatedContainer, address: &str) -> bool {
         .any(|endpoint| endpoint.text("IPAddress") == address)
 }
 
+fn variable<'a>(container: &'a SimulatedContainer, start: &str) -> Option<&'a str> {
+    container.config.texts("Env").find_map(|own| own.strip_prefix(start))
+}
+
 fn status(container: &SimulatedContainer) -> &str {
-    let mut variables = container.config.texts("Env");
-    variables
-        .find_map(|variable| variable.strip_prefix("STATUS="))
-        .unwrap_or("200")
+    variable(container, "STATUS=").unwrap_or("200")
 }

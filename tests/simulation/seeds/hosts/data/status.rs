@@ -25,17 +25,17 @@ const SERVICES: &str = "
   agent: {image: agent, x-runtime: container, deploy: {mode: global}}";
 const TIME: &str = "2026-05-04T10:11:12Z";
 
-fn deployed(work: impl AsyncFnOnce(&mut Session)) {
+pub fn deployed(services: &str, work: impl AsyncFnOnce(&mut Session)) {
     let start = &*EMPTY_POOL;
     in_virtual_time(async {
         let mut session = Session::new(start, DataScenario::Chain, 1);
-        session.services = SERVICES.to_owned();
+        session.services = services.to_owned();
         session.succeed(&[Step::Up]).await;
         Box::pin(work(&mut session)).await;
     });
 }
 
-async fn read<T>(
+pub async fn read<T>(
     session: &mut Session,
     work: impl AsyncFnOnce(Arc<hoist_compose::Project>, &hoist::deploy::Operator) -> T,
 ) -> T {
@@ -110,7 +110,7 @@ async fn screens(session: &mut Session) -> String {
 
 #[test]
 fn screens_fit_80_columns_healthy_and_in_trouble() {
-    deployed(async |session| {
+    deployed(SERVICES, async |session| {
         let mut settings = insta::Settings::clone_current();
         settings.set_prepend_module_to_snapshot(false);
         let _settings = settings.bind_to_scope();
@@ -124,7 +124,7 @@ fn screens_fit_80_columns_healthy_and_in_trouble() {
 
 #[test]
 fn change_in_progress_and_unconfirmed_upgrade_are_shown() {
-    deployed(async |session| {
+    deployed(SERVICES, async |session| {
         let during = read(session, async |project, operator| {
             lock::while_holding("shop", operator, "scale web=9", async |lock, operator| {
                 lock.take(&pool::reached(&project, operator).await?).await?;
@@ -154,7 +154,7 @@ fn change_in_progress_and_unconfirmed_upgrade_are_shown() {
 
 #[test]
 fn update_that_has_failed_halfway_is_a_warning() {
-    deployed(async |session| {
+    deployed(SERVICES, async |session| {
         session.services = "web: {image: web, deploy: {replicas: 3}}".to_owned();
         session.succeed(&[Step::Up]).await;
         session.services = session
@@ -168,7 +168,7 @@ fn update_that_has_failed_halfway_is_a_warning() {
 
 #[test]
 fn missing_service_ingress_and_leader_are_errors() {
-    deployed(async |session| {
+    deployed(SERVICES, async |session| {
         let delete = |session: &Session, path: &str| {
             drop(
                 session

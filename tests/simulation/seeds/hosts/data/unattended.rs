@@ -2,9 +2,11 @@
 
 mod alerts;
 mod dependencies;
+mod health;
 mod plans;
 mod retention;
 mod schedules;
+mod waits;
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -164,6 +166,19 @@ impl Lab {
             all.len() == starts.len() && all.iter().zip(starts).all(|(one, start)| one.starts_with(start)),
             "{all:#?}"
         );
+    }
+
+    /// Changes the program of a Swarm service without Hoist.
+    fn set_command(&self, service: &str, program: &str) {
+        self.world.pool.with(|state| {
+            let mut found = state
+                .send("lab-1", "GET", &format!("/services/{service}"), &Value::Null)
+                .unwrap();
+            let path = format!("/services/{service}/update?version={}", found["Version"]["Index"]);
+            found["Spec"]["TaskTemplate"]["ContainerSpec"]["Command"] = [program].into();
+            found["Spec"]["UpdateConfig"] = serde_json::json!({"FailureAction": "continue"});
+            state.send("lab-1", "POST", &path, &found["Spec"]).unwrap();
+        });
     }
 
     /// Returns the number of containers of a job that have started.

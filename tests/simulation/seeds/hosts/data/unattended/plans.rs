@@ -34,7 +34,7 @@ impl Lab {
         read.await.unwrap()
     }
 
-    async fn problems(&mut self) -> String {
+    pub async fn problems(&mut self) -> String {
         let mut text = String::new();
         let status = self.session.command("status", async |operator| {
             text = format!("{:?}", summary::summary(&self.project, operator).await?.problems);
@@ -45,7 +45,7 @@ impl Lab {
     }
 
     /// Returns the services, and the numbers of runs, states and secrets with receivers.
-    async fn objects(&self) -> String {
+    pub async fn objects(&self) -> String {
         let list = self.connected(async |engine| {
             let mut names = Vec::from_iter(engine.services(&[]).await?.into_iter().map(|found| found.name));
             names.sort();

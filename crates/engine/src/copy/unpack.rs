@@ -12,7 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use tar::{EntryType, Header};
 
-use super::paths::located;
+use super::cp_paths::located;
 
 /// The destination of a copy on this machine.
 pub struct CopyTarget {

@@ -13,15 +13,15 @@ pub enum PathState {
 
 /// The file or folder to copy.
 pub struct CopySource {
-    pub(super) path: PathBuf,
+    pub path: PathBuf,
     /// The name of the copy if the destination is an existing folder; empty if only the content of
     /// the source is copied. It comes from the command line, never from a container.
-    pub(super) name: PathBuf,
+    pub name: PathBuf,
     is_folder: bool,
 }
 
 impl CopySource {
-    pub(super) fn new(written: &str, path: PathBuf, is_folder: bool) -> CopySource {
+    pub fn new(written: &str, path: PathBuf, is_folder: bool) -> CopySource {
         let last = written.trim_end_matches('/').rsplit('/').next();
         let name = last.filter(|name| !matches!(*name, "." | "..")).unwrap_or_default();
         CopySource {
@@ -33,7 +33,7 @@ impl CopySource {
 
     /// Returns the folder that receives the copy, and its name there. The arguments describe the
     /// destination.
-    pub(super) fn resolve_target(
+    pub fn resolve_target(
         &self,
         written: &str,
         path: &Path,

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
-use hoist_engine::logs::LogLine;
+use crate::api::logs::LogLine;
 
 /// Bytes in the queue of one log. A log whose queue is full is not read.
 const CAPACITY: usize = 128 * 1024;
@@ -24,10 +24,10 @@ const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// The free space of a queue.
 #[derive(Clone)]
-pub(super) struct Space(Arc<Semaphore>);
+pub struct Space(Arc<Semaphore>);
 
 /// A line that occupies space in its queue.
-pub(super) struct AdmittedLine {
+pub struct AdmittedLine {
     pub line: LogLine,
     _space: Option<OwnedSemaphorePermit>,
 }
@@ -48,7 +48,7 @@ impl Space {
 }
 
 /// The queues by container id.
-pub(super) struct Merge {
+pub struct Merge {
     queues: BTreeMap<String, LineQueue>,
     /// How long to wait for a silent log. `None` if all logs end by themselves.
     delay: Option<Duration>,

@@ -1,0 +1,45 @@
+//! Finds what keeps the ingress itself from serving a project.
+
+use std::collections::BTreeSet;
+
+use crate::ingress;
+use crate::problem::{Problem, Severity::Error};
+use hoist_engine::observation::{Observation, ObservedNode, TaskState};
+
+/// Names the hosts that lack a listener or a router of the project's routes.
+pub fn problem(observed: &Observation) -> Option<Problem> {
+    let serving = observed.services.iter().filter(|found| found.replicas != Some(0));
+    let routes = serving.flat_map(|found| ingress::ClaimedRoute::of_spec(&found.spec));
+    let ports = routes.flat_map(|route| route.required_ports());
+    let needed =
+        BTreeSet::from_iter(ports.flat_map(|port| [ingress::NAME.to_owned(), format!("{}-{port}", ingress::NAME)]));
+    let mut hosts = BTreeSet::new();
+    for name in needed {
+        let Some(service) = observed.ingress.system.iter().find(|found| found.name == name) else {
+            return Some(Problem::new(
+                Error,
+                "pool",
+                format!("the ingress lacks its service `{name}`"),
+                "hoist up",
+            ));
+        };
+        let running = observed
+            .ingress
+            .tasks
+            .iter()
+            .filter(|task| task.service_id == service.id && task.state == TaskState::Running);
+        let lacks = |node: &&ObservedNode| {
+            node.ready && node.active && !running.clone().any(|task| task.node_id.as_ref() == Some(&node.id))
+        };
+        hosts.extend(observed.nodes().iter().filter(lacks).map(ObservedNode::host_name));
+    }
+    let hosts = Vec::from_iter(hosts).join(", ");
+    (!hosts.is_empty()).then(|| {
+        Problem::new(
+            Error,
+            "pool",
+            format!("the ingress does not run on {hosts}"),
+            "hoist doctor",
+        )
+    })
+}

@@ -1,0 +1,111 @@
+//! Tests that removals, restarts and replacements pass the checks of the pipeline.
+
+use std::sync::Arc;
+
+use hoist::deploy::commands::{down, lifecycle, rolling_upgrade};
+
+use super::session::Step;
+use super::status::{deployed, read};
+use crate::deploy::load_as;
+use crate::seeds::commands::{Command, Ending, all_services, web_to_next};
+use crate::seeds::hosts::scenarios::removed_hosts;
+use crate::seeds::observed;
+
+const ON_THIRD: &str = "a: {image: a, deploy: {placement: {constraints: [node.labels.dev.hoist.host == lab-3]}}}";
+
+#[test]
+fn dry_run_of_down_names_surplus_and_dead_hosts() {
+    deployed("a: {image: a}", async |session| {
+        let project = load_as("shop", &session.file(Some("lab-3")));
+        session.power_off("lab-2").await;
+        let options = down::DownOptions {
+            hosts: true,
+            force: true,
+            ..Default::default()
+        };
+        let plan = read(session, async |_, operator| {
+            down::plan(&project, operator, &options).await.unwrap()
+        })
+        .await;
+        assert_eq!(Vec::from_iter(removed_hosts(&plan)), ["lab-1", "lab-2", "lab-3"]);
+    });
+}
+
+#[test]
+fn removal_of_a_host_announces_its_outage() {
+    for step in [Step::Remove("lab-3"), Step::UpWithout("lab-3")] {
+        deployed(ON_THIRD, async |session| {
+            session.services = "a: {image: a}".to_owned();
+            session.succeed(&[step]).await;
+            let trace = session.machines.pool.trace();
+            let warned = trace
+                .iter()
+                .position(|line| line.contains("op2 warns") && line.contains("shop_a is interrupted"));
+            let changed = trace
+                .iter()
+                .position(|line| line.contains("op2") && line.contains("POST /nodes/"));
+            assert!(warned.is_some() && warned < changed, "{step:?}: {:?}", session.warnings);
+        });
+    }
+}
+
+#[test]
+fn up_keeps_a_host_if_the_plan_of_the_services_fails() {
+    deployed("a: {image: a}", async |session| {
+        session.services = ON_THIRD.to_owned();
+        assert!(matches!(session.run(Step::UpWithout("lab-3")).await, Ending::Failed(_)));
+        assert_eq!(session.machines.pool.with(|state| state.managers().len()), 3);
+    });
+}
+
+#[test]
+fn start_and_restart_return_when_the_route_answers() {
+    deployed(
+        "web: {image: web, command: [sh, -c, 'sleep 20; httpd'], x-ingress: {port: 80}}",
+        async |session| {
+            let (all, pool) = (&all_services(session.project()), session.machines.pool.clone());
+            let ending = session.command("restart", async |operator| {
+                lifecycle::restart(all, operator, &Default::default()).await?;
+                assert_eq!(pool.with(observed::broken_route), None);
+                lifecycle::stop(all, operator, &Default::default()).await?;
+                lifecycle::start(all, operator, false).await?;
+                assert_eq!(pool.with(observed::broken_route), None);
+                Ok(())
+            });
+            assert_eq!(ending.await, Ending::Succeeded);
+        },
+    );
+}
+
+#[test]
+fn upgrade_never_has_two_writers_on_a_volume() {
+    deployed("web: {<<: *all, volumes: ['data:/data']}", async |session| {
+        for (program, survivor) in [("false", "shop_web"), ("httpd", "shop_next")] {
+            session.services = format!("next: {{<<: *all, volumes: ['data:/data'], command: ['{program}']}}");
+            let (project, pool, request) = (
+                session.project(),
+                session.machines.pool.clone(),
+                web_to_next(Command::Upgrade),
+            );
+            let watching = async {
+                while pool
+                    .with(|state| observed::containers(state, "shop"))
+                    .iter()
+                    .filter(|own| own.is_running)
+                    .count()
+                    < 2
+                {
+                    tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+                }
+            };
+            let upgrading = session.command("upgrade", async |operator| {
+                tokio::select! {
+                    () = watching => panic!("both run"),
+                    outcome = rolling_upgrade::rolling_upgrade(Arc::clone(&project), operator, &request) => outcome,
+                }
+            });
+            assert_eq!(upgrading.await == Ending::Succeeded, program == "httpd");
+            assert_eq!(pool.with(|state| state.ready(survivor)), 1);
+        }
+    });
+}
