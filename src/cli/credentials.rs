@@ -12,12 +12,10 @@ use tempfile::TempDir;
 
 use super::error::CliError;
 use super::settings::Settings;
+use crate::commands::Command as Own;
 use hoist_deploy::commands::ci::Credentials;
 
 pub const VARIABLE: &str = "HOIST_CREDENTIALS";
-
-/// The commands whose results would be lost with the state directory.
-const NOT_FOR_PIPELINES: [&str; 3] = ["ci", "context", "pki"];
 
 /// Dropping it deletes the keys.
 pub struct CiSession {
@@ -27,8 +25,10 @@ pub struct CiSession {
 
 impl CiSession {
     /// Unpacks the value of the variable, and makes `settings` use it.
-    pub fn start(value: &str, command: &str, settings: &mut Settings) -> Result<CiSession, CliError> {
-        if NOT_FOR_PIPELINES.contains(&command) {
+    pub fn start(value: &str, command: &Own, settings: &mut Settings) -> Result<CiSession, CliError> {
+        // Their results would be lost with the state directory.
+        if matches!(command, Own::Ci(_) | Own::Context(_) | Own::Pki(_)) {
+            let command = command.name();
             return Err(CliError::Usage {
                 message: format!("`{command}` keeps keys on this machine, so it does not run with `{VARIABLE}`"),
                 hint: Some("run it on the machine of an operator, without the variable".to_owned()),

@@ -19,6 +19,23 @@ pub async fn decide(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if settings.dry_run {
+        let operator = settings.read_only_operator(output);
+        let planned = hoist_deploy::commands::in_service::planned(&project, &operator, decision, services).await?;
+        let effect = match decision {
+            Decision::Confirm => "keeps its new version; the previous one is removed",
+            Decision::RollBack => "returns to its previous version",
+            Decision::Cancel => "stops its upgrade where it is",
+            Decision::Resume => "continues its upgrade",
+        };
+        for name in &planned.sequence {
+            output.data(&format!("~ service {name} {effect}"));
+        }
+        if planned.sequence.is_empty() || !planned.plan.is_empty() {
+            output.data(&crate::ui::plan::render(&planned.plan));
+        }
+        return Ok(());
+    }
     let progress = settings.progress(output);
     let operator = waiting.operator(settings, progress.events());
     let outcome = hoist_deploy::commands::in_service::decide(project, &operator, decision, services).await;

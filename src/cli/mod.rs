@@ -9,6 +9,7 @@ mod commands_page;
 pub mod completion;
 mod credentials;
 pub(crate) mod discovery;
+pub(crate) mod dry_run;
 pub mod error;
 pub(crate) mod foreground;
 pub(crate) mod help;
@@ -67,8 +68,7 @@ impl Arguments {
                 .exit(),
             _ => refusals::explain(&root, &words, error).exit(),
         });
-        let parsed = refusals::check_dry_run(&matches).and_then(|()| Self::from_arg_matches(&matches));
-        let parsed = parsed.unwrap_or_else(|error| error.exit());
+        let parsed = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         Arguments {
             docker_variables,
             ..parsed
@@ -89,12 +89,6 @@ Examples:
   hoist down                        remove services, keep data and hosts
   hoist down --volumes --hosts      remove everything";
 
-/// Commands that exit with 1 after any failure, like those of Docker Compose.
-const WITH_COMPOSE_EXIT_CODES: &[&str] = &[
-    "attach", "build", "commit", "cp", "create", "debug", "events", "exec", "export", "images", "kill", "ls", "pause",
-    "port", "pull", "push", "restart", "rm", "run", "start", "stats", "stop", "top", "unpause", "wait", "watch",
-];
-
 /// Runs one command and returns its exit code.
 pub async fn run(mut arguments: Arguments) -> u8 {
     let mut environment = settings::Environment::of_this_process();
@@ -114,7 +108,7 @@ pub async fn run(mut arguments: Arguments) -> u8 {
     let started = completed.and_then(|()| {
         log::start(&arguments.global, &settings.environment, &output)?;
         secret
-            .map(|value| CiSession::start(&value, &arguments.command.name(), &mut settings))
+            .map(|value| CiSession::start(&value, &arguments.command, &mut settings))
             .transpose()
     });
     let pipeline = match started {
@@ -130,7 +124,7 @@ pub async fn run(mut arguments: Arguments) -> u8 {
         name = %arguments.command.name(),
         project = tracing::field::Empty
     );
-    let as_compose = WITH_COMPOSE_EXIT_CODES.contains(&arguments.command.name().as_str());
+    let as_compose = arguments.command.exits_like_compose();
     // These keep Hoist's exit codes for other failures.
     let is_list = matches!(
         arguments.command,

@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 
+use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
-use clap::{ArgMatches, Command};
 
 /// A command, or some of its options.
 pub struct UnsupportedUsage {
@@ -73,33 +73,4 @@ pub(super) fn explain(root: &Command, words: &[OsString], error: clap::Error) ->
         error.kind(),
         format!("`{command}{option}` is not supported: {reason}\n  hint: {hint}\n"),
     )
-}
-
-/// Commands that change nothing, or that honour `--dry-run`. All others refuse it.
-const WITH_DRY_RUN: &str = "attach,audit,build,commit,config,cp,create,debug,diff,down,events,exec,export,history,\
-    history prune,hosts ls,hosts survive,images,kill,logs,ls,monitor,pause,pki status,plan,port,ps,pull,push,rebalance,restart,rm,\
-    run,scale,start,stats,status,stop,top,unpause,upgrade,version,volumes,volumes ls,volumes move,wait,watch,\
-    backup ls,backup restore,drill,jobs ls,image ls,image prune,image push,image rm,image to-glance";
-
-/// Fails if a command would change something in spite of `--dry-run`.
-pub(super) fn check_dry_run(matches: &ArgMatches) -> Result<(), clap::Error> {
-    let (mut names, mut own) = (Vec::new(), matches);
-    while let Some((name, next)) = own.subcommand() {
-        names.push(name);
-        own = next;
-    }
-    let name = names.join(" ");
-    let has_dry_run = match name.as_str() {
-        "up" => !own.get_flag("rollback") && !own.get_flag("confirm_upgrade"),
-        "doctor" => !own.get_flag("heal"),
-        "rollback" => own.contains_id("to"),
-        name => WITH_DRY_RUN.split(',').any(|known| known == name),
-    };
-    if has_dry_run || !matches.get_flag("dry_run") {
-        return Ok(());
-    }
-    let message = format!(
-        "this `{name}` command has no `--dry-run`, so nothing was done\n  hint: `hoist plan` shows how the project differs from its files\n"
-    );
-    Err(clap::Error::raw(ErrorKind::ArgumentConflict, message))
 }

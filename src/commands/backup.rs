@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use jiff::Timestamp;
 
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::scope::parse_time;
@@ -102,7 +103,23 @@ impl From<ChoiceFlags> for SnapshotChoice {
 /// Loads the project, and runs one of the commands.
 pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_to_deploy(settings, output)?;
+    let for_each_volume = |change: &str| {
+        backup::check_file(&project)?;
+        dry_run::show(
+            hoist_plan::backups::sources(&project)
+                .iter()
+                .map(|own| format!("+ {change} of `{}`", own.key)),
+            output,
+        )
+    };
     match arguments.command {
+        BackupCommand::Now if settings.dry_run => for_each_volume("a snapshot")?,
+        BackupCommand::Verify { .. } if settings.dry_run => for_each_volume("a temporary restore")?,
+        BackupCommand::Cp {
+            source, destination, ..
+        } if settings.dry_run => {
+            dry_run::show([format!("+ a copy of {source} at {}", destination.display())], output)?;
+        }
         BackupCommand::Ls { format } => {
             let all = settings
                 .with_progress(output, None, async |operator| backup::list(&project, operator).await)

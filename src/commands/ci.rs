@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -37,6 +38,25 @@ enum CiCommand {
 /// Loads the project, and enrols or revokes a pipeline of its pool.
 pub async fn ci(arguments: CiArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load(settings, output)?;
+    if settings.dry_run {
+        let change = match &arguments.command {
+            CiCommand::Create { name } => format!("admits a new SSH key and certificate of pipeline `{name}`"),
+            CiCommand::Revoke { name } => {
+                super::pki::check_known(
+                    &[format!("{name}@{}", hoist_bootstrap::pki::Enrolment::PIPELINE)],
+                    &project,
+                    settings,
+                    output,
+                )
+                .await?;
+                format!("refuses the SSH keys of pipeline `{name}`, {}", super::pki::NEW_CA)
+            }
+        };
+        return dry_run::show(
+            dry_run::on_hosts(&change, &[], &project, settings, output).await?,
+            output,
+        );
+    }
     match arguments.command {
         CiCommand::Create { name } => {
             let command = async |operator: &Operator| create(&project, operator, &name).await;

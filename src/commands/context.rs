@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -49,6 +50,13 @@ pub async fn context(arguments: ContextArguments, settings: &Settings, output: &
             message: format!("Docker context `{name}` exists and does not belong to this pool"),
             hint: Some(format!("run `docker context rm {name}` if you no longer need it")),
         });
+    }
+    if settings.dry_run {
+        let stale = own
+            .iter()
+            .filter(|name| wanted.iter().all(|context| context.name != **name));
+        let written = wanted.iter().map(|context| format!("+ context {}", context.name));
+        return dry_run::show(written.chain(stale.map(|name| format!("- context {name}"))), output);
     }
     let failed = |name: &str| {
         let path = store.description(name);

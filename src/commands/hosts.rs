@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 
 use super::{patch, survive};
 use crate::bootstrap;
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::project;
@@ -108,6 +109,9 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
         HostsCommand::Ssh(arguments) => {
             let operator = settings.read_only_operator(output);
             let host = hoist_deploy::commands::read_state::host(&project, &operator, &arguments.name).await?;
+            if settings.dry_run {
+                return dry_run::show([format!("~ host {} runs the command, or a shell", host.name)], output);
+            }
             if matches!(host.login.host_key, crate::hosts::HostKey::AcceptNew(_)) {
                 // Unlike `ssh`, this shows the fingerprint. `ssh` reports failures, or asks for a
                 // password.

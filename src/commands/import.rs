@@ -77,7 +77,7 @@ pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) 
     };
     let imported = hoist_import::import(&request).map_err(CliError::Compose)?;
     diagnostics::report(output, &imported.warnings);
-    match arguments.output {
+    match arguments.output.filter(|_| !settings.dry_run) {
         Some(path) => {
             let written = std::fs::write(here.join(&path), imported.text);
             written.map_err(|source| CliError::FileUnwritable { path, source })

@@ -25,10 +25,16 @@ pub struct ManArguments {
 }
 
 /// Prints one page, or writes all.
-pub fn man(arguments: ManArguments, output: &Output) -> Result<(), CliError> {
+pub fn man(arguments: ManArguments, is_dry_run: bool, output: &Output) -> Result<(), CliError> {
     let mut command = without_help(help::command());
     command.build();
     if let Some(directory) = arguments.directory {
+        if is_dry_run {
+            return crate::cli::dry_run::show(
+                [format!("+ a page for each command in {}", directory.display())],
+                output,
+            );
+        }
         return std::fs::create_dir_all(&directory)
             .and_then(|()| clap_mangen::generate_to(command, &directory))
             .map_err(|source| CliError::FileUnwritable {

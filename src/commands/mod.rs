@@ -215,12 +215,45 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Import(arguments) => import::import(arguments, settings, output),
         Command::Completion(arguments) => completion::completion(arguments, output),
         Command::DockerCliPluginMetadata => plugin::metadata(output),
-        Command::Man(arguments) => man::man(arguments, output),
+        Command::Man(arguments) => man::man(arguments, settings.dry_run, output),
         Command::Version(arguments) => version::version(arguments, output),
     }
 }
 
 impl Command {
+    /// Returns whether it exits with 1 after any failure, like the same command of Docker Compose.
+    pub fn exits_like_compose(&self) -> bool {
+        matches!(
+            self,
+            Command::Attach(_)
+                | Command::Build(_)
+                | Command::Commit(_)
+                | Command::Cp(_)
+                | Command::Create(_)
+                | Command::Debug(_)
+                | Command::Events(_)
+                | Command::Exec(_)
+                | Command::Export(_)
+                | Command::Images(_)
+                | Command::Kill(_)
+                | Command::Ls(_)
+                | Command::Pause(_)
+                | Command::Port(_)
+                | Command::Pull(_)
+                | Command::Push(_)
+                | Command::Restart(_)
+                | Command::Rm(_)
+                | Command::Run(_)
+                | Command::Start(_)
+                | Command::Stats(_)
+                | Command::Stop(_)
+                | Command::Top(_)
+                | Command::Unpause(_)
+                | Command::Wait(_)
+                | Command::Watch(_)
+        )
+    }
+
     /// Returns the name of the command for the log.
     pub fn name(&self) -> String {
         // The variants are named after the commands.

@@ -3,6 +3,7 @@
 use clap::{ArgGroup, Args, Subcommand};
 
 use crate::bootstrap::pki::Protection;
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::project;
@@ -98,7 +99,7 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
         PkiCommand::Rotate { ca: true, .. } => Rotation::Ca,
         PkiCommand::Rotate { hosts, .. } => Rotation::Hosts(hosts),
         PkiCommand::Revoke { operators } => Rotation::Revoke(operators),
-        PkiCommand::Migrate { yes } => return migrate(yes, &project, settings, output).await,
+        PkiCommand::Migrate { yes } => return migrate(yes && !settings.dry_run, &project, settings, output).await,
         PkiCommand::Status { format } => {
             let identities = status::status(&project, &reader).await?;
             output.data(&format.choose(ui::pki::status(&identities), ui::pki::status_json(&identities))?);
@@ -110,6 +111,15 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
                 None if arguments.none => Protection::None,
                 None => Protection::Passphrase,
             };
+            if settings.dry_run {
+                return dry_run::show(
+                    [format!(
+                        "~ this machine stores the CA key of pool {} with this protection",
+                        project.pool.name
+                    )],
+                    output,
+                );
+            }
             protect(&project, &reader, protection)?;
             output.remark(if arguments.none {
                 "the CA key is not encrypted"
@@ -119,8 +129,47 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
             return Ok(());
         }
     };
+    if settings.dry_run {
+        let (change, hosts, revoked): (_, &[String], &[String]) = match &rotation {
+            Rotation::Hosts(hosts) => (
+                "gets a new key and certificate, and restarts its engine in turn",
+                hosts,
+                &[],
+            ),
+            Rotation::Ca => (NEW_CA, &[], &[]),
+            Rotation::Revoke(operators) => (NEW_CA, &[], operators),
+        };
+        check_known(revoked, &project, settings, output).await?;
+        let hosts = dry_run::on_hosts(change, hosts, &project, settings, output).await?;
+        return dry_run::show(
+            revoked.iter().map(|name| format!("- operator {name}")).chain(hosts),
+            output,
+        );
+    }
     let command = async |operator: &Operator| rotate(&project, operator, rotation).await;
     Ok(settings.with_progress(output, None, command).await?)
+}
+
+pub(super) const NEW_CA: &str = "changes to a new CA, and restarts its engine in turn";
+
+/// Fails a dry run unless `pki status` lists these names or fingerprints.
+pub(super) async fn check_known(
+    names: &[String],
+    project: &Project,
+    settings: &Settings,
+    output: &Output,
+) -> Result<(), CliError> {
+    let all = status::status(project, &settings.read_only_operator(output)).await?;
+    let is_known = |name: &String| {
+        all.iter()
+            .any(|one| one.name == *name || one.fingerprint.as_ref() == Some(name))
+    };
+    names.iter().find(|name| !is_known(name)).map_or(Ok(()), |name| {
+        Err(CliError::Usage {
+            message: format!("the pool knows no operator or request `{name}`"),
+            hint: Some("run `hoist pki status` to list them".to_owned()),
+        })
+    })
 }
 
 async fn migrate(yes: bool, project: &Project, settings: &Settings, output: &Output) -> Result<(), CliError> {
@@ -144,6 +193,19 @@ pub async fn trust(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if settings.dry_run {
+        let change = match &arguments.approve {
+            Some(fingerprint) => {
+                check_known(arguments.approve.as_slice(), project, settings, output).await?;
+                format!("admits the operator {fingerprint}")
+            }
+            None => "gets a request of this machine, unless that is enrolled".to_owned(),
+        };
+        return dry_run::show(
+            dry_run::on_hosts(&change, &[], project, settings, output).await?,
+            output,
+        );
+    }
     let command = async |operator: &Operator| {
         Ok::<_, CliError>(match &arguments.approve {
             Some(fingerprint) => format!(

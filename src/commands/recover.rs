@@ -31,7 +31,7 @@ pub async fn recover(arguments: RecoverArguments, settings: &Settings, output: &
     let project = project::load_to_deploy(settings, output)?;
     let from = arguments.host.as_deref();
     let pool = project.pool.name.clone();
-    let recovered = if arguments.yes {
+    let recovered = if arguments.yes && !settings.dry_run {
         let progress = settings.progress(output);
         let operator = settings.operator(progress.events(), None);
         let outcome = hoist_deploy::commands::recover::recover(project, &operator, from).await;

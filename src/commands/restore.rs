@@ -10,6 +10,7 @@ use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::commands::save_file::file::Identities;
+use crate::commands::save_file::inventory::lost_volumes;
 use crate::commands::save_file::output as shown;
 use crate::commands::save_file::passphrase;
 use crate::commands::save_file::restoring;
@@ -57,6 +58,14 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
     };
     let inventory = if arguments.check {
         restoring::check(&arguments.backup, &identities).await?
+    } else if settings.dry_run {
+        let mut inventory = restoring::check(&arguments.backup, &identities).await?;
+        if !arguments.volume.is_empty() {
+            let project = project::load_to_deploy(settings, output)?;
+            lost_volumes::select(&project, &mut inventory, &arguments.volume)
+                .map_err(hoist_deploy::DeployError::from)?;
+        }
+        inventory
     } else if !arguments.volume.is_empty() {
         let project = project::load_to_deploy(settings, output)?;
         let progress = settings.progress(output);

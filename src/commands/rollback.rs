@@ -29,9 +29,6 @@ pub struct RollbackArguments {
     /// Restore the services of this revision and remove services added later; hosts do not change
     #[arg(long, value_name = "REVISION", conflicts_with = "services")]
     to: Option<u64>,
-    /// Show the changes without making them
-    #[arg(long, requires = "to")]
-    dry_run: bool,
     #[command(flatten)]
     waiting: WaitFlags,
 }
@@ -41,7 +38,7 @@ pub async fn rollback(arguments: RollbackArguments, settings: &Settings, output:
     let project = project::load_or_recall(settings, output)?;
     let waiting = &arguments.waiting;
     if let Some(number) = arguments.to {
-        if arguments.dry_run {
+        if settings.dry_run {
             let plan = hoist_deploy::commands::history::planned(&project, &settings.read_only_operator(output), number)
                 .await?;
             output.data(&shown::render(&plan));

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::lock::LockArguments;
@@ -63,6 +64,23 @@ pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output
         live: arguments.live,
         skip_unreachable: arguments.skip_unreachable,
     };
+    if settings.dry_run {
+        let pool = hoist_deploy::pool::reached(&project, &settings.read_only_operator(output)).await?;
+        let projects = hoist_deploy::lock::projects_in_cluster(&pool.engines)
+            .await
+            .map_err(hoist_deploy::DeployError::from)?;
+        let pause = if options.live {
+            ""
+        } else {
+            "; containers with data are paused meanwhile"
+        };
+        return dry_run::show(
+            projects
+                .iter()
+                .map(|name| format!("+ project {name} in {}{pause}", arguments.backup.display())),
+            output,
+        );
+    }
     let progress = settings.progress(output);
     let operator = arguments.lock.apply(settings.operator(progress.events(), None));
     let outcome = saving::save(&project, &operator, &arguments.backup, recipients, options).await;

@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -26,6 +27,16 @@ pub struct UnlockArguments {
 pub async fn unlock(arguments: UnlockArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_or_recall(settings, output)?;
     let operator = settings.read_only_operator(output);
+    if settings.dry_run {
+        let pool = hoist_deploy::pool::reached(&project, &operator).await?;
+        let name = if arguments.pool {
+            hoist_engine::labels::LOCK_OF_POOL
+        } else {
+            &project.name
+        };
+        let held = lock::peek(name, &operator, &pool.engines).await?;
+        return dry_run::show(held.map(|(holder, _)| format!("- the lock of {holder}")), output);
+    }
     let (unlocked, name) = match arguments.pool {
         true => (
             lock::unlock_pool(&project, &operator).await?,

@@ -93,12 +93,6 @@ pub struct UpArguments {
 /// Loads the project, applies it and prints the addresses of its services.
 pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     if let Some(decision) = arguments.decision() {
-        if settings.dry_run {
-            return Err(CliError::Usage {
-                message: "`--dry-run` does not work with `--confirm-upgrade` or `--rollback`".to_owned(),
-                hint: None,
-            });
-        }
         let project = project::load_or_recall(settings, output)?;
         let waiting = &arguments.waiting;
         return in_service::decide(project, decision, &arguments.services, waiting, settings, output).await;

@@ -47,7 +47,7 @@ pub async fn doctor(arguments: DoctorArguments, settings: &Settings, output: &Ou
     let project = project::load_or_recall(settings, output)?;
     let mut reader = settings.read_only_operator(output);
     let mut found = diagnose(&project, &reader).await?;
-    if arguments.heal {
+    if arguments.heal && !settings.dry_run {
         match diagnosis::cure(&found.findings) {
             Ok(Some(cure)) => {
                 output.remark(&format!("restarting {}", output::restarted(cure)));

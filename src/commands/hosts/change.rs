@@ -2,6 +2,7 @@
 
 use clap::Args;
 
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
@@ -89,6 +90,9 @@ pub async fn up(
         rejoin: arguments.rejoin,
         ..HostOptions::default()
     };
+    if settings.dry_run {
+        return dry_run::of_planner(&options, project, settings, output).await;
+    }
     let story = async |operator: &Operator| manage_hosts::up(project, operator, options).await;
     let flags = [
         ("--replace-hosts", arguments.replace_hosts),
@@ -106,6 +110,37 @@ pub async fn drain(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if settings.dry_run {
+        let planned =
+            manage_hosts::planned_drain(project, &settings.read_only_operator(output), &arguments.names).await?;
+        let mut lines = Vec::new();
+        for (node, effects) in &planned.sequence {
+            lines.push(format!(
+                "~ host {} takes no replicas, and its routes stop answering",
+                node.host_name()
+            ));
+            for one in &effects.moves {
+                lines.push(format!(
+                    "~ service {} moves {}",
+                    one.service,
+                    crate::ui::plural::count(one.here as usize, "replica")
+                ));
+                lines.extend(
+                    one.data
+                        .iter()
+                        .map(|paths| format!("- service {} loses its data at {paths}", one.service)),
+                );
+            }
+            lines.extend(
+                effects
+                    .stays
+                    .iter()
+                    .map(|one| format!("  {} cannot leave: {}", one.what, one.why)),
+            );
+        }
+        lines.extend(planned.outages.iter().map(|outage| format!("- {outage}")));
+        return dry_run::show(lines, output);
+    }
     let story = async |operator: &Operator| manage_hosts::drain(project, operator, &arguments.names).await;
     let words = command_text::of("hosts drain", &[], &arguments.names);
     shown(project, &words, settings, output, arguments.timeout, story).await
@@ -118,6 +153,13 @@ pub async fn activate(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if settings.dry_run {
+        let change = "takes replicas again, and starts those of global services";
+        return dry_run::show(
+            dry_run::on_hosts(change, &arguments.names, project, settings, output).await?,
+            output,
+        );
+    }
     let story = async |operator: &Operator| manage_hosts::activate(project, operator, &arguments.names).await;
     let words = command_text::of("hosts activate", &[], &arguments.names);
     shown(project, &words, settings, output, None, story).await
@@ -142,6 +184,13 @@ pub async fn label(
             None => change.remove.push(key),
         }
     }
+    if settings.dry_run {
+        let change = format!("changes its labels: {}", named[1..].join(" "));
+        return dry_run::show(
+            dry_run::on_hosts(&change, &named[..1], project, settings, output).await?,
+            output,
+        );
+    }
     let story = async |operator: &Operator| manage_hosts::label(project, operator, &arguments.name, &change).await;
     let words = command_text::of("hosts label", &[], &named);
     shown(project, &words, settings, output, None, story).await
@@ -154,6 +203,13 @@ pub async fn rm(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if settings.dry_run {
+        let planner = manage_hosts::Removing {
+            names: &arguments.names,
+            force: arguments.force,
+        };
+        return dry_run::of_planner(&planner, project, settings, output).await;
+    }
     let story =
         async |operator: &Operator| manage_hosts::remove(project, operator, &arguments.names, arguments.force).await;
     let words = command_text::of("hosts rm", &[("--force", arguments.force)], &arguments.names);
@@ -167,6 +223,13 @@ pub async fn down(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if settings.dry_run {
+        manage_hosts::needs_groups(project)?;
+        let plan =
+            manage_hosts::planned_down(project, &settings.read_only_operator(output), arguments.force, None).await?;
+        output.data(&crate::ui::plan::render(&plan));
+        return Ok(());
+    }
     let story = async |operator: &Operator| manage_hosts::down(project, operator, arguments.force).await;
     let words = command_text::of("hosts down", &[("--force", arguments.force)], &[]);
     shown(project, &words, settings, output, None, story).await

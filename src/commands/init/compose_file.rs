@@ -105,7 +105,7 @@ impl ComposeFile {
     }
 
     /// Writes the file with the keys of `pool`, if the project still loads as far as before.
-    pub fn add(&self, pool: &Value, before: &Content, output: &Output) -> Result<Content, CliError> {
+    pub fn add(&self, pool: &Value, before: &Content, is_dry_run: bool, output: &Output) -> Result<Content, CliError> {
         let Some(text) = insertion::insert(self.text(), pool) else {
             output.data(&format!("{pool:#}").replace('$', "$$"));
             return Err(usage(
@@ -116,6 +116,10 @@ impl ComposeFile {
         let after = self.load(&text)?;
         if let (Ok(_), Err(errors)) = (&before.loaded, &after.loaded) {
             return Err(CliError::Compose(errors.clone()));
+        }
+        if is_dry_run {
+            output.data(&text);
+            return Ok(after);
         }
         let (written, action) = if self.is_new {
             (create(&self.path, &text), "Wrote")

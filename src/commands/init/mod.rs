@@ -60,10 +60,13 @@ pub async fn init(arguments: InitArguments, settings: &Settings, output: &Output
             HostChoice::Local(count) => host_choice::local_pool(*count),
             HostChoice::Openstack(name) => Box::pin(cloud::pool(name.as_deref(), &before, settings, output)).await?,
         };
-        let after = file.add(&pool, &before, output)?;
+        let after = file.add(&pool, &before, settings.dry_run, output)?;
         differences::report(&before, &after, output);
         choice
     };
+    if settings.dry_run {
+        return Ok(());
+    }
     let command = next_command::up(&choice.ssh_hosts()?, settings);
     output.remark(&format!("\nNext, run `{command}`"));
     Ok(())

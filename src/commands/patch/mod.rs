@@ -7,6 +7,7 @@ pub mod run;
 use clap::{ArgGroup, Args};
 
 use self::host_patches::PatchRequest;
+use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::lock::LockArguments;
@@ -71,6 +72,19 @@ pub async fn patch(
         allow_downgrade: arguments.allow_downgrade,
         reboot: arguments.reboot,
     };
+    if settings.dry_run {
+        let due = run::planned(
+            project,
+            &settings.read_only_operator(output),
+            &arguments.names,
+            &request,
+        )
+        .await?;
+        return dry_run::show(
+            due.iter().map(|host| format!("~ host {host} is patched in its turn")),
+            output,
+        );
+    }
     let progress = settings.progress(output);
     let operator = (arguments.lock).apply(settings.operator(progress.events(), arguments.timeout));
     let outcome = run::patch(project, &operator, &arguments.names, &request).await;

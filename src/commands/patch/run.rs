@@ -69,6 +69,51 @@ pub fn check<'a>(
     })
 }
 
+/// Returns the hosts that [`patch`] would change. Like [`check`], it may refresh their package lists.
+pub(super) async fn planned(
+    project: &Project,
+    operator: &Operator,
+    names: &[String],
+    request: &PatchRequest,
+) -> Result<Vec<String>, DeployError> {
+    needs_groups(project)?;
+    check_file(project, request)?;
+    let (survey, now) = (survey(project, operator).await?, jiff::Timestamp::now().as_second());
+    let asked = ask(
+        project,
+        operator,
+        &chosen(project, &survey, names)?,
+        request.os || request.engine.is_some(),
+    )
+    .await?;
+    let mut record = RebootRecord::read(&survey.nodes, now);
+    Ok(
+        due_patches(project, operator, request, &asked.complete()?, &mut record, now)?
+            .into_keys()
+            .collect(),
+    )
+}
+
+fn due_patches(
+    project: &Project,
+    operator: &Operator,
+    request: &PatchRequest,
+    statuses: &[(String, PatchStatus)],
+    record: &mut RebootRecord,
+    now: i64,
+) -> Result<BTreeMap<String, HostPatch>, DeployError> {
+    let mut patches: BTreeMap<String, HostPatch> = BTreeMap::new();
+    for (host, status) in statuses {
+        let rebooted = request.reboot && record.reboots.request(host, &status.boot, now);
+        let patch = host_patches::patch(host, request, project.pool.docker.install, status, rebooted);
+        match patch.map_err(|refusal| refused(request, refusal))? {
+            Some(patch) => drop(patches.insert(host.clone(), patch)),
+            None => operator.report_host(host, HostProgress::UpToDate),
+        }
+    }
+    Ok(patches)
+}
+
 /// Patches the named hosts, or all. Skips those that need nothing.
 ///
 /// # Errors
@@ -180,15 +225,7 @@ async fn patch_with_locks(
 
     let now = jiff::Timestamp::now().as_second();
     let mut record = RebootRecord::read(&pool.nodes, now);
-    let mut patches: BTreeMap<String, HostPatch> = BTreeMap::new();
-    for (host, status) in &statuses {
-        let rebooted = request.reboot && record.reboots.request(host, &status.boot, now);
-        let patch = host_patches::patch(host, request, project.pool.docker.install, status, rebooted);
-        match patch.map_err(|refusal| refused(request, refusal))? {
-            Some(patch) => drop(patches.insert(host.clone(), patch)),
-            None => operator.report_host(host, HostProgress::UpToDate),
-        }
-    }
+    let patches = due_patches(project, operator, request, &statuses, &mut record, now)?;
     let due = hosts.iter().filter(|host| patches.contains_key(&host.name));
     let due: Vec<Host> = due.cloned().collect();
     report_pending_settings(operator, &survey, &patches);
@@ -231,7 +268,11 @@ fn chosen(project: &Project, survey: &PoolSurvey, names: &[String]) -> Result<Ve
 /// Surveys the pool until a manager answers and the hosts of an interrupted turn are back. At
 /// its time limit, returns the last survey: the rules of the turns then refuse what is not safe.
 async fn settled_survey(project: &Project, operator: &Operator, hosts: &[Host]) -> Result<PoolSurvey, DeployError> {
-    let wait = operator.wait(REJOIN_TIMEOUT, Duration::from_secs(1));
+    let wait = operator.wait_for(
+        "the host to return to the cluster",
+        REJOIN_TIMEOUT,
+        Duration::from_secs(1),
+    );
     loop {
         let survey = survey(project, operator).await?;
         if is_settled(&survey, hosts).await || !wait.again().await.map_err(|_| interrupted())? {

@@ -1,7 +1,6 @@
 //! Gives the pages the commands. An action is parsed and run as if the operator had typed it.
 
 use std::collections::BTreeMap;
-use std::slice::from_ref;
 use std::sync::Arc;
 
 use clap::Parser;
@@ -13,16 +12,13 @@ use crate::cli::settings::Settings;
 use crate::commands::survive::failures::FailureFlags;
 use crate::commands::survive::survival::FailureDomain;
 use crate::commands::{Command, carry_out, survive};
+use crate::ui::history;
 use crate::ui::output::{Capabilities, Output};
 use crate::ui::progress::ProgressMode;
 use crate::ui::tables::TERMINAL_WIDTH;
-use crate::ui::{history, plan, plural};
 use hoist_compose::Project;
 use hoist_deploy::Operator;
 use hoist_deploy::commands::history::RevisionComparison;
-use hoist_deploy::commands::in_service;
-use hoist_deploy::commands::manage_hosts;
-use hoist_plan::operations::in_service::Decision;
 use hoist_web::{Action, Answer, Commands, Transcript};
 
 pub(super) struct CommandLine<'a> {
@@ -102,53 +98,6 @@ impl CommandLine<'_> {
             Err(text.text())
         }
     }
-
-    async fn plan_decision(&self, decision: Decision, service: &String, effect: &str) -> Result<String, String> {
-        let planned = in_service::planned(&*self.project()?, self.operator, decision, from_ref(service))
-            .await
-            .map_err(shown)?;
-        let mut text = String::from_iter(
-            planned
-                .sequence
-                .iter()
-                .map(|name| format!("~ service {name} {effect}\n")),
-        );
-        if text.is_empty() || !planned.plan.is_empty() {
-            text.extend(anstream::adapter::strip_str(&plan::render(&planned.plan)));
-        }
-        Ok(text)
-    }
-
-    async fn plan_drain(&self, host: &String) -> Result<String, String> {
-        let planned = manage_hosts::planned_drain(&*self.project()?, self.operator, from_ref(host))
-            .await
-            .map_err(shown)?;
-        let mut lines = vec![format!(
-            "~ host {host} takes no replicas, and its routes stop answering"
-        )];
-        for (_, effects) in &planned.sequence {
-            for one in &effects.moves {
-                lines.push(format!(
-                    "~ service {} moves {}",
-                    one.service,
-                    plural::count(one.here as usize, "replica")
-                ));
-                lines.extend(
-                    one.data
-                        .iter()
-                        .map(|paths| format!("- service {} loses its data at {paths}", one.service)),
-                );
-            }
-            lines.extend(
-                effects
-                    .stays
-                    .iter()
-                    .map(|one| format!("  {} cannot leave: {}", one.what, one.why)),
-            );
-        }
-        lines.extend(planned.outages.iter().map(|outage| format!("- {outage}")));
-        Ok(lines.join("\n"))
-    }
 }
 
 impl Commands for CommandLine<'_> {
@@ -209,28 +158,7 @@ impl Commands for CommandLine<'_> {
     }
 
     fn preview<'a>(&'a self, action: &'a Action) -> Answer<'a, String> {
-        Box::pin(async move {
-            match action {
-                Action::Scale(..) | Action::Restart(_) => self.dry_run(&self.words(action)).await,
-                Action::RollBackTo(_) => self.dry_run(&(self.words(action) + " --dry-run")).await,
-                Action::Confirm(name) => {
-                    self.plan_decision(
-                        Decision::Confirm,
-                        name,
-                        "keeps its new version; the previous one is removed",
-                    )
-                    .await
-                }
-                Action::RollBack(name) => {
-                    self.plan_decision(Decision::RollBack, name, "returns to its previous version")
-                        .await
-                }
-                Action::Drain(host) => self.plan_drain(host).await,
-                Action::Activate(host) => Ok(format!(
-                    "~ host {host} takes replicas again, and starts those of global services"
-                )),
-            }
-        })
+        Box::pin(async move { self.dry_run(&self.words(action)).await })
     }
 
     fn run<'a>(&'a self, action: &'a Action, output: Transcript) -> LocalBoxFuture<'a, bool> {

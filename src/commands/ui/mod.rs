@@ -61,6 +61,8 @@ pub async fn ui(arguments: UiArguments, settings: &Settings, output: &Output) ->
         operator: &operator,
         first: project.clone(),
     };
-    server.run(project, &operator, &commands, arguments.read_only).await;
+    server
+        .run(project, &operator, &commands, arguments.read_only || settings.dry_run)
+        .await;
     Ok(())
 }
