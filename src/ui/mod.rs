@@ -37,6 +37,7 @@ mod timings;
 pub mod volume_move;
 mod words;
 
-pub use crate::public_paths::ui::*;
+// Former paths.
+pub use crate::public_paths::ui::{backup, doctor, drill, host_patches, survival};
 pub use output::{ColourChoice, Output, Stream};
 pub use progress::{ProgressDisplay, ProgressMode};

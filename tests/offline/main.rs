@@ -10,6 +10,7 @@ mod loading;
 mod log;
 mod packing;
 mod planning;
+mod released_paths;
 mod silent_cloud;
 mod simulated_engine;
 mod ui;
