@@ -4,11 +4,13 @@
 
 mod backup_losses;
 mod backups;
+mod dry_runs;
 mod jobs;
 mod outage;
 mod pruning;
 mod replacing;
 mod servers;
+mod verdicts;
 
 use hoist_test_support::{CommandResult, LocalHost, Project, json, try_inside};
 use serde_json::Value;

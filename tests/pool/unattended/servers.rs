@@ -35,6 +35,9 @@ async fn take(request: Request<Incoming>, calls: Arc<Calls>) -> Result<Response<
     if path.starts_with("json") && calls.is_down.load(Ordering::SeqCst) {
         return Err("down".into());
     }
+    if path.starts_with("slack") && body.contains("too long for a chat") {
+        return Ok(Response::builder().status(400).body(String::new())?);
+    }
     calls.taken.lock().unwrap().push((path, body));
     Ok(Response::default())
 }
@@ -99,7 +102,7 @@ fn free_ports<const N: usize>() -> [u16; N] {
 }
 
 /// Provides the images, and returns the path of SeaweedFS.
-fn tools() -> String {
+pub fn tools() -> String {
     run(&mut Command::new(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/setup/backup-tools"
