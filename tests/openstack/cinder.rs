@@ -141,9 +141,11 @@ fn volumes_follow_grow_and_go_only_with_down_volumes() {
     );
     lab.succeed(&["up"]);
     lab.edit("m1.small", "m1.medium");
+    let replica = || lab.hoist(&["ps", "-q", "app"]).succeeds().stdout.clone();
+    let untouched = replica();
     let refused = lab.hoist(&["up", "--replace-hosts"]).exits(19).output();
     assert!(
-        refused.contains("no other host has it free") && !refused.contains("stops"),
+        refused.contains("no other host has it free") && replica() == untouched,
         "{refused}"
     );
     lab.succeed(&["down", "both"]);

@@ -30,7 +30,7 @@ const FAILURES: usize = 3;
 /// How long a replica may wait without a matching host before the service counts as failed.
 const NO_HOST: Duration = Duration::from_secs(15);
 /// Time within which the cluster starts an update if it has replicas to replace.
-const UPDATE_BEGINS: Duration = Duration::from_secs(5);
+pub(super) const UPDATE_BEGINS: Duration = Duration::from_secs(5);
 
 /// The state of a service's tasks at one point in time.
 struct TaskSummary {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::condition::INTERVAL;
 use super::{converge, swarm_update};
 use crate::error::StepError;
 use crate::step_context::StepContext;
@@ -9,7 +10,7 @@ use hoist_engine::Observation;
 use hoist_engine::health::{self, Facts, Fault};
 use hoist_engine::observation::{ObservedContainer, ObservedService};
 use hoist_plan::ServicePlan;
-use hoist_plan::swarm::replicas::{self};
+use hoist_plan::swarm::replicas::{self, Replicas};
 
 /// Waits for the missing replicas of a Swarm service.
 pub(crate) async fn replicas(
@@ -31,9 +32,24 @@ pub(crate) async fn replicas(
     match verdict.faults.last() {
         Some(Fault::HalfUpdated) => Err(swarm_update::explain(context, service, found, None).await?),
         _ if replicas::is_job(&found.spec) || verdict.is_stopped || verdict.ready >= verdict.wanted => Ok(()),
-        Some(Fault::Ended(task)) => Err(converge::failure(context, &planned, task).await),
+        Some(Fault::Ended(task)) if !gets_successors(context, found, verdict.wanted).await? => {
+            Err(converge::failure(context, &planned, task).await)
+        }
         _ => converge::converge(context, &planned, &found.id, &BTreeSet::new()).await,
     }
+}
+
+/// Returns whether an update that was just sent replaces ended tasks, as after the move of a Cinder volume.
+async fn gets_successors(context: &StepContext, found: &ObservedService, wanted: u64) -> Result<bool, StepError> {
+    let wait = context.wait("a new replica", converge::UPDATE_BEGINS, INTERVAL);
+    while wait.again().await? {
+        let tasks = context.manager()?.tasks_of(&[&found.id]).await?;
+        let now = Replicas::of(&found.spec, &tasks);
+        if now.current + now.completed >= wanted {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns a container of a service that has failed, and how.
