@@ -236,7 +236,7 @@ fn killed_host(shop: &Shop) {
     );
     browser.shows(".services .state.down", "");
     browser.shows(".unplaced .failed", "db.1");
-    browser.shows(".problems .error", "no suitable node");
+    browser.shows(".problems .error", "shop_data is on host lab-3");
     browser.shows(".verdict", "2 problems");
     shop.examine("trouble");
 }
