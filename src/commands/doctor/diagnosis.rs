@@ -178,6 +178,8 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
         let cause = format!("cannot check whether data is lost: {reason}");
         Finding::new(Severity::Unknown, Check::Data, "pool", cause, "hoist doctor".to_owned())
     }));
+    let unchecked = |cause| Finding::new(Severity::Unknown, Check::Task, "pool", cause, "hoist doctor".to_owned());
+    findings.extend(examined.routes_unchecked.clone().map(unchecked));
     for lost in &examined.lost_data {
         let name = hoist_plan::swarm::service_spec::name(&examined.project, &lost.service);
         // That finding would advise `hoist up`, which refuses.

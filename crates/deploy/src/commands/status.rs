@@ -275,7 +275,11 @@ impl Summary {
         let (unserved, now) = tokio::join!(routers::of_project(engines, &observed), now);
         observed.unattended.now = now.unwrap_or(observed.unattended.now);
         let mut facts = Facts::of(&observed);
-        facts.unserved = Some(&unserved);
+        facts.unserved = unserved.as_ref().ok();
+        if let Err(cause) = &unserved {
+            self.problems
+                .push(Problem::new(Severity::Unknown, "pool", cause, "hoist doctor"));
+        }
         self.services = services::all(defined, &observed, &rows, &hosts, self.revision.as_ref(), facts);
         self.jobs = jobs::all(defined, &observed, engines).await;
         self.backups = jobs::backups(project, &observed);

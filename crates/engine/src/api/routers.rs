@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use crate::error::EngineError;
+use crate::error::{EngineError, cause_chain};
 use crate::models;
 use crate::state::acme::ROUTERS;
 use crate::state::observation::{Health, Observation};
@@ -21,17 +21,33 @@ fn parse(output: &str) -> Unserved {
 }
 
 /// Returns the report of the first of these hosts whose router answers.
-pub async fn unserved(hosts: Vec<&Engine>) -> Unserved {
+///
+/// # Errors
+///
+/// No host gives a report, and one of them could not be asked. The text is for the operator.
+pub async fn unserved(hosts: Vec<&Engine>) -> Result<Unserved, String> {
+    let mut outcome = Ok(Unserved::new());
     for host in hosts {
-        if let Ok(Some(report)) = host.unserved().await {
-            return report;
+        match host.unserved().await {
+            Ok(Some(report)) => return Ok(report),
+            Ok(None) => {}
+            Err(error) => {
+                outcome = Err(format!(
+                    "cannot check whether the routes answer: {}",
+                    cause_chain(&error)
+                ))
+            }
         }
     }
-    Unserved::new()
+    outcome
 }
 
 /// Does the same as [`unserved`] if a project has routes. The first host is busy with the cluster's calls.
-pub async fn of_project(engines: &Engines, observed: &Observation) -> Unserved {
+///
+/// # Errors
+///
+/// The same.
+pub async fn of_project(engines: &Engines, observed: &Observation) -> Result<Unserved, String> {
     let has_routes = observed
         .services
         .iter()

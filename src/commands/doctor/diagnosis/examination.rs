@@ -28,6 +28,8 @@ pub struct Examination {
     pub lost_data: Vec<hoist_plan::data::LostData>,
     /// Why [`Self::lost_data`] is not known.
     pub data_unchecked: Option<String>,
+    /// Why the report of the routers is not known.
+    pub routes_unchecked: Option<String>,
     /// What the kernels of the hosts cannot do.
     pub kernel_notes: Vec<hoist_plan::problem::Problem>,
     /// The running containers on overlay networks.

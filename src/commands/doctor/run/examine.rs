@@ -91,12 +91,11 @@ pub(super) async fn examine(
     };
     if let Some(Ok(state)) = &mut examined.cluster {
         let answering = examined.hosts.iter().filter(|host| host.containers.is_ok());
-        state.unserved = routers::unserved(
-            answering
-                .filter_map(|host| survey.engines.hosts.get(&host.name))
-                .collect(),
-        )
-        .await;
+        let engines = answering.filter_map(|host| survey.engines.hosts.get(&host.name));
+        match routers::unserved(engines.collect()).await {
+            Ok(unserved) => state.unserved = unserved,
+            Err(cause) => examined.routes_unchecked = Some(cause),
+        }
     }
     match Box::pin(lost_data(project, operator, &survey)).await {
         Ok(lost) => examined.lost_data = lost,

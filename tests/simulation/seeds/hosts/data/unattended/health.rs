@@ -1,7 +1,8 @@
 //! Tests that `status` and the alerts notice what visitors notice, and nothing else.
 
-use hoist::deploy::commands::{read_state, summary, up};
+use hoist::deploy::commands::{doctor, read_state, summary, up};
 use hoist::plan::UpOptions;
+use hoist_simulated_engine::{Fault, Faults, PlannedFault};
 
 use super::{Lab, deployed, pass};
 use crate::seeds::commands::{Ending, all_services};
@@ -28,6 +29,31 @@ fn program_that_stops_listening_is_an_outage() {
             lab.assert_sent(&["service: problem: service `shop/web` has no replica that passes"]);
         },
     );
+}
+
+#[test]
+fn routers_without_a_report_are_not_taken_for_healthy() {
+    deployed(1, "web: {image: web, x-ingress: {port: 80}}", "", async |lab| {
+        let failure = |skip| PlannedFault {
+            call: "GET /containers/*/json",
+            skip,
+            fault: Fault::Error,
+        };
+        let faults = Faults {
+            planned: (0..200).map(failure).collect(),
+            ..Faults::default()
+        };
+        lab.world.pool.inject(faults.clone());
+        let cause = "cannot check whether the routes answer";
+        lab.assert_problem(cause).await;
+        lab.world.pool.inject(faults);
+        let examining = lab.session.command("doctor", async |operator| {
+            let findings = doctor::diagnose(&lab.project, operator).await?.findings;
+            assert!(findings.iter().any(|own| own.cause.starts_with(cause)), "{findings:?}");
+            Ok(())
+        });
+        assert_eq!(examining.await, Ending::Succeeded);
+    });
 }
 
 #[test]
