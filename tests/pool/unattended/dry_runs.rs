@@ -22,6 +22,7 @@ const LINES: &str = "hosts up --rejoin | nothing
     pki rotate --host lab-1 | new key
     pki protect --none | CA key
     pki migrate --yes | pool
+    pki revoke first | - operator first
     ci create second | pipeline `second`
     ci revoke first | pipeline `first`
     context export | + context
@@ -29,6 +30,7 @@ const LINES: &str = "hosts up --rejoin | nothing
     confirm | service web keeps its new version
     rollback | service web returns
     up --confirm-upgrade | service web keeps
+    resume | nothing
     backup now | a snapshot of `data`
     backup verify | restore of `data`
     backup cp data copy | a copy of data

@@ -13,7 +13,7 @@ mod unattended;
 use std::sync::OnceLock;
 
 use self::session::{Session, Step};
-use super::run::faults;
+use super::run::{contradiction, faults};
 use super::scenarios::Start;
 use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::commands::Ending;
@@ -109,6 +109,7 @@ async fn run_steps(seed: u64, scenario: DataScenario, start: &Start) -> Report<D
             violations.push((Invariant::Ends, format!("{step:?}")));
         }
     }
+    let (after_faults, project) = (Start::of(&session.machines, session.state.path()), session.project());
     let way_on = if random.bool() { Step::Restore } else { Step::StartEmpty };
     violations.extend(
         follow_hints(&mut session, way_on)
@@ -122,6 +123,11 @@ async fn run_steps(seed: u64, scenario: DataScenario, start: &Start) -> Report<D
             .problems
             .iter()
             .map(|problem| (Invariant::KeepsData, problem.clone())),
+    );
+    violations.extend(
+        contradiction(&after_faults, &project)
+            .await
+            .map(|found| (Invariant::OneVerdict, found)),
     );
     Report {
         seed,

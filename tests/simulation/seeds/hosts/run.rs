@@ -7,14 +7,15 @@ use hoist_engine::labels;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault, State, VirtualPool};
 use tokio::sync::Notify;
 
+use super::connections::run_as;
 use super::machine::{Machines, POOL_KEY};
-use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, machine_summary, summary};
+use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, Start, machine_summary, summary};
 use crate::seeds::aged_pool::in_virtual_time;
-use crate::seeds::commands::Ending;
+use crate::seeds::commands::{Ending, operator};
 use crate::seeds::files::HOSTS;
 use crate::seeds::invariants::{Invariant, Violation};
-use crate::seeds::observed;
 use crate::seeds::run::Report;
+use crate::seeds::{observed, verdicts};
 
 /// What happens to a scenario in place of the choices of a seed.
 pub struct Planned {
@@ -103,6 +104,7 @@ async fn run_prepared(
     }
 
     machines.repair();
+    let after_faults = Start::of(&machines, state.path());
     match repeats_at_once {
         true => pool.with(remove_locks),
         false => observed::settle(pool).await,
@@ -163,6 +165,10 @@ async fn run_prepared(
     // Hoist may get over such a refusal, but real engines would have done something else.
     let unknown = trace.iter().find(|line| line.contains("(501)"));
     checks.push((Invariant::Converges, unknown.cloned()));
+    checks.push((
+        Invariant::OneVerdict,
+        contradiction(&after_faults, &prepared.project).await,
+    ));
     let report = Report {
         seed,
         scenario,
@@ -174,6 +180,13 @@ async fn run_prepared(
         trace,
     };
     (report, ending)
+}
+
+/// Compares the [verdicts] on a copy of the hosts.
+pub async fn contradiction(of: &Start, project: &hoist_compose::Project) -> Option<String> {
+    let (machines, state) = (Machines::new(&of.hosts, 0, 1..=1), of.state_directory());
+    let asking = verdicts::on_copy(&machines.pool, project, operator(state.path()));
+    run_as("judges", &machines, Box::pin(asking)).await.unwrap()
 }
 
 /// On the machine of a killed command, the next one takes over its locks at once. Here all commands

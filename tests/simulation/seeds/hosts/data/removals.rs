@@ -109,3 +109,23 @@ fn upgrade_never_has_two_writers_on_a_volume() {
         }
     });
 }
+
+#[test]
+fn upgrade_keeps_containers_that_could_not_return() {
+    deployed(
+        "web: {<<: *all, x-runtime: container, volumes: ['data:/data']}",
+        async |session| {
+            session.services = session.services.replace("web", "next");
+            let (project, request) = (session.project(), web_to_next(Command::Upgrade));
+            let upgrading = session.command("upgrade", async |operator| {
+                rolling_upgrade::rolling_upgrade(project, operator, &request).await
+            });
+            let ending = upgrading.await;
+            assert!(
+                matches!(&ending, Ending::Failed(error) if error.contains("could not return")),
+                "{ending:?}"
+            );
+            assert_eq!(session.machines.pool.with(|state| state.ready("shop_web")), 1);
+        },
+    );
+}
