@@ -29,7 +29,7 @@ use super::units;
 /// The maximum number of hosts in a group.
 const MOST: i128 = 100;
 
-const DEFAULT_IMAGE: &str = "debian:12";
+const DEFAULT_IMAGE: &str = "debian:13";
 
 /// Returns the groups of `x-hosts`.
 pub fn groups(
@@ -122,6 +122,7 @@ fn group(
     let provider = match provider {
         "local" => GroupProvider::Local(LocalHosts {
             image: text(settings, "image").unwrap_or_else(|| DEFAULT_IMAGE.to_owned()),
+            has_default_image: settings.get("image").is_none(),
             bare: settings.get("bare").is_some_and(Node::is_true),
         }),
         "ssh" => GroupProvider::Ssh(ssh::hosts(name, settings, base, findings)),

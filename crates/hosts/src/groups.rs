@@ -78,6 +78,13 @@ pub fn creation_settings(settings: &GroupProvider) -> BTreeMap<String, String> {
 /// Describes how the host differs from its group's settings; `None` if nothing differs or the
 /// host's properties are unknown.
 fn differs(host: &Host, settings: &GroupProvider) -> Option<Reason> {
+    let has_former_default = host
+        .creation_settings
+        .get("image")
+        .is_some_and(|image| image == "debian:12");
+    if has_former_default && matches!(settings, GroupProvider::Local(local) if local.has_default_image) {
+        return None;
+    }
     let wanted = creation_settings(settings);
     let compared = host
         .creation_settings
@@ -240,6 +247,7 @@ mod tests {
             count,
             labels: [("tier".to_owned(), name.to_owned())].into(),
             provider: GroupProvider::Local(LocalHosts {
+                has_default_image: false,
                 image: "debian:12".into(),
                 bare: false,
             }),
@@ -322,6 +330,24 @@ mod tests {
         let difference = difference(&[group("web", 2)].into(), &pool(), &existing);
         assert_eq!(names(&difference.keep), ["web-1", "web-3"]);
         assert!(difference.create.is_empty() && difference.remove.is_empty());
+    }
+
+    #[test]
+    fn host_of_the_former_default_image_stays() {
+        for (image, has_default_image, stays) in [
+            ("debian:12", true, true),
+            ("debian:12", false, false),
+            ("own", true, false),
+        ] {
+            let mut host = host("web", 1);
+            host.creation_settings.insert("image".into(), image.into());
+            let local = LocalHosts {
+                image: "debian:13".into(),
+                has_default_image,
+                bare: false,
+            };
+            assert_eq!(differs(&host, &GroupProvider::Local(local)).is_none(), stays);
+        }
     }
 
     #[test]

@@ -48,6 +48,7 @@ fn changes(count: u32, existing: &[Host]) -> HostDifference {
         count,
         labels: [].into(),
         provider: GroupProvider::Local(LocalHosts {
+            has_default_image: false,
             image: "debian:12".into(),
             bare: false,
         }),

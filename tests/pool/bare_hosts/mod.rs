@@ -26,6 +26,7 @@ pub fn request(pool: &str, name: &str, image: &str) -> HostRequest {
         pool: pool.to_owned(),
         labels: [("tier".to_owned(), "front".to_owned())].into(),
         settings: GroupProvider::Local(LocalHosts {
+            has_default_image: false,
             image: image.to_owned(),
             bare: true,
         }),

@@ -196,7 +196,7 @@ x-openstack: {cloud: mycloud, floating_ip: false}
     let GroupProvider::Local(local) = &web.provider else {
         panic!("{web:?}")
     };
-    assert_eq!(local.image, "debian:12");
+    assert_eq!(local.image, "debian:13");
     let db = &project.hosts["db"];
     assert_eq!(db.count, 2);
     let GroupProvider::Ssh(hosts) = &db.provider else {

@@ -35,8 +35,10 @@ pub enum GroupProvider {
 /// The settings in `local`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LocalHosts {
-    /// The base image; the default is `debian:12`.
+    /// The base image; the default is `debian:13`.
     pub image: String,
+    /// Whether the file names no image. Hosts of the former default, `debian:12`, then stay.
+    pub has_default_image: bool,
     /// Whether new hosts start without Docker, so that bootstrap installs it as on a new server.
     pub bare: bool,
 }

@@ -240,6 +240,7 @@ mod tests {
             pool: "dev".into(),
             labels: [("tier".to_owned(), "front".to_owned())].into(),
             settings: GroupProvider::Local(LocalHosts {
+                has_default_image: false,
                 image: "debian:12".into(),
                 bare: false,
             }),

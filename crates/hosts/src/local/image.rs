@@ -227,7 +227,11 @@ mod tests {
         let images = HostImages::with_docker(Some("true".to_owned()));
         for bare in [false, true] {
             let image = "debian:12".to_owned();
-            let dockerfile = render(images.inputs(&LocalHosts { image, bare }));
+            let dockerfile = render(images.inputs(&LocalHosts {
+                image,
+                bare,
+                has_default_image: false,
+            }));
             assert_eq!(dockerfile.contains("COPY install-docker"), !bare);
         }
     }

@@ -20,7 +20,9 @@ pub async fn missing(
     let mut bases: Vec<&LocalHosts> = Vec::new();
     for request in hosts.create.iter().chain(&hosts.replace) {
         if let GroupProvider::Local(settings) = &request.settings
-            && !bases.contains(&settings)
+            && !bases
+                .iter()
+                .any(|own| own.image == settings.image && own.bare == settings.bare)
         {
             bases.push(settings);
         }

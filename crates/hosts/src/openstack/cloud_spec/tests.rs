@@ -54,6 +54,7 @@ fn cloud_spec_is_empty_without_openstack_groups() {
         count: 1,
         labels: [].into(),
         provider: GroupProvider::Local(LocalHosts {
+            has_default_image: false,
             image: "debian:12".into(),
             bare: false,
         }),
