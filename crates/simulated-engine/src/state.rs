@@ -79,6 +79,7 @@ pub struct State {
     changes: u64,
     /// Whether containers with a healthcheck stay `starting`.
     holds_health: bool,
+    has_streams: bool,
     timeline: Option<timeline::Timeline>,
     measurements: measurements::Measurements,
 }
@@ -128,6 +129,7 @@ impl State {
             now,
             changes: 0,
             holds_health: false,
+            has_streams: false,
             timeline: None,
             measurements: measurements::Measurements::default(),
         };

@@ -42,6 +42,7 @@ impl State {
             ("POST", ["containers", "create"]) => self.create_container(host, call),
             ("GET", ["containers", name, "json"]) => self.inspect_container(host, name),
             ("POST", ["containers", name, "start"]) => self.start_container(host, name),
+            ("GET", ["containers", name, "stats"]) => self.measure_container(host, name),
             ("POST", ["containers", name, "stop"]) => self.stop_container(host, name, call),
             ("POST", ["containers", name, "kill"]) => self.kill_container(host, name, call),
             ("POST", ["containers", name, "pause"]) => self.pause_container(host, name, true),

@@ -25,6 +25,8 @@ pub(super) type Replica = (u64, Option<String>);
 #[derive(Debug, Clone)]
 pub(super) struct SimulatedTask {
     pub service: String,
+    /// The labels of its service when it was created.
+    service_labels: Option<Value>,
     /// The number of the replica; 0 for a global service.
     pub slot: u64,
     pub node: Option<String>,
@@ -119,6 +121,7 @@ impl State {
         }
         let task = SimulatedTask {
             service: service.to_owned(),
+            service_labels: found.spec.field("Labels").cloned(),
             slot,
             node,
             template,

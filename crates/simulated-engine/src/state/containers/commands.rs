@@ -70,11 +70,15 @@ impl State {
         if let ["bash", "-c", _, "ready", _] = &words[..] {
             return Some(self.unserved().into_bytes());
         }
+        if let ["getent", _, name] = &words[..] {
+            return Some(self.resolve(name).into_bytes());
+        }
         let ["cat" | "/bin/cat", paths @ ..] = &words[..] else {
             return None;
         };
         let container = self.hosts[host].containers.get(command.text("ContainerID"))?;
         let contents = paths.iter().map(|path| match *path {
+            "/proc/meminfo" => Some(b"MemAvailable: 1000000 kB\n".into()),
             "/etc/hostname" => Some(format!("{}\n", container.config.text("Hostname")).into_bytes()),
             _ => self.mounted_secret(container.task()?, path.strip_prefix("/run/secrets/")?),
         });

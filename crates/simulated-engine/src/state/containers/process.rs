@@ -19,6 +19,8 @@ const BRIEF: RangeInclusive<i64> = 20..=250;
 const HEALTH_INTERVAL: SignedDuration = SignedDuration::from_secs(30);
 const HEALTH_START_INTERVAL: SignedDuration = SignedDuration::from_secs(5);
 const HEALTH_RETRIES: i32 = 3;
+/// How long HAProxy takes to finish short requests.
+const SOFT_STOP: SignedDuration = SignedDuration::from_secs(8);
 const FIRST_RESTART_DELAY: SignedDuration = SignedDuration::from_millis(100);
 const LONGEST_RESTART_DELAY: SignedDuration = SignedDuration::from_secs(60);
 /// The time between the stop signal and `SIGKILL`, unless a container or a call names another.
@@ -66,8 +68,8 @@ impl State {
         }
     }
 
-    /// Sends the stop signal to a running container. Only a process under an init process handles
-    /// it; any other is killed after the grace period.
+    /// Sends the stop signal to a running container. Only HAProxy and a process under an init process
+    /// handle it; any other is killed after the grace period.
     pub(in crate::state) fn begin_stop(&mut self, host: usize, id: &str, grace_period: SignedDuration) {
         let container = &mut self.hosts[host].containers[id];
         if std::mem::replace(&mut container.is_stopping, true) {
@@ -75,6 +77,9 @@ impl State {
         }
         let delay = match container.host_config.flag("Init") || container.state == RunState::Restarting {
             true => SignedDuration::ZERO,
+            false if container.config.text("StopSignal") == "SIGUSR1" && !self.has_streams => {
+                grace_period.min(SOFT_STOP)
+            }
             false => grace_period,
         };
         self.measure_ready(host, id);

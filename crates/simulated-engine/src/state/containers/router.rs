@@ -6,6 +6,7 @@
 
 use super::ending::sleep_time;
 use super::{RunState, SimulatedContainer};
+use crate::call::{ApiResult, SimulatedResponse};
 use crate::fields::Fields;
 use crate::state::State;
 
@@ -24,6 +25,26 @@ impl State {
             format!("{number} {}\n", answer.unwrap_or("closed"))
         });
         lines.collect::<String>().into_bytes()
+    }
+
+    /// Gives each router and listener that stops from now on a connection that never ends.
+    pub fn open_streams(&mut self) {
+        self.has_streams = true;
+    }
+
+    /// Returns the addresses of `tasks.SERVICE` or `tasks.SERVICE.NETWORK`.
+    pub(super) fn resolve(&self, name: &str) -> String {
+        let all = self.hosts.values().flat_map(|host| host.containers.values());
+        let own = all.filter(|found| found.is_ready() && name.split('.').nth(1) == Some(&found.service));
+        own.flat_map(|found| found.endpoints.values())
+            .map(|own| own.text("IPAddress").to_owned() + "\n")
+            .collect()
+    }
+
+    /// Reports the bytes in the variable `MEMORY`, or else 10 MB.
+    pub(in crate::state) fn measure_container(&self, host: usize, wanted: &str) -> ApiResult {
+        let bytes = variable(self.container(host, wanted)?, "MEMORY=").and_then(|own| own.parse::<u64>().ok());
+        SimulatedResponse::ok(serde_json::json!({"memory_stats": {"usage": bytes.unwrap_or(10_000_000)}}))
     }
 
     /// Returns the output of `provision/ingress/report.sh`.

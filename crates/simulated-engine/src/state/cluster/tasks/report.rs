@@ -103,12 +103,10 @@ impl State {
             };
             let node = task.node.as_deref().unwrap_or_default();
             let hostname = cluster.nodes.get(node).map_or("", |node| self.hostname(node));
-            // A filter for labels also finds those of the service.
-            let own = service.and_then(|service| service.spec.field("Labels"));
             any("service", &[&task.service, name])
                 && any("desired-state", &[task.desired_word()])
                 && any("node", &[node, hostname])
-                && has_labels(own, filters.get("label"))
+                && has_labels(task.service_labels.as_ref(), filters.get("label"))
         });
         let is_listed = |task: &SimulatedTask| {
             if self.is_timed() {
