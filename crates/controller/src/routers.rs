@@ -6,6 +6,7 @@
 use crate::{now, record};
 use hoist_engine::acme::{Certificate, ROUTERS, Store, Wanted};
 use hoist_engine::observation::ObservedService;
+use hoist_engine::routers::{MOST_OLD, old_beyond};
 use hoist_engine::services::ServiceChange;
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -101,8 +102,10 @@ impl<'a> Routers<'a> {
         }
         let (nodes, locks) = tokio::try_join!(self.engine.nodes(), self.engine.configs(&[labels::LOCK]))?;
         // `up` holds its lock while it waits for a first certificate.
-        let is_locked = !locks.is_empty() && changes.iter().all(|(old, new)| is_renewal(old, new));
-        Ok(is_locked || state == "updating" || nodes.iter().any(|node| node.unknown))
+        let can_wait = changes.iter().all(|(old, new)| is_renewal(old, new));
+        // Only a command can end the old routers of other hosts.
+        let is_full = !old_beyond(&self.engine.tasks_of(&[&routers.id]).await?, MOST_OLD - 1).is_empty();
+        Ok(can_wait && (is_full || !locks.is_empty()) || state == "updating" || nodes.iter().any(|node| node.unknown))
     }
 
     async fn remove_old(&self, store: &Store) -> Result<(), EngineError> {

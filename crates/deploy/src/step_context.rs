@@ -3,6 +3,7 @@
 pub(crate) mod container_watch;
 pub(crate) mod definitions;
 mod named_locks;
+pub(crate) mod task_history;
 pub(crate) mod task_watch;
 
 use std::collections::HashMap;

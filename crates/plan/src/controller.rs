@@ -142,6 +142,7 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
             Readiness::Created
         },
         in_service: None,
+        release: Default::default(),
     })
 }
 

@@ -153,6 +153,11 @@ pub(crate) fn exclusive(project: &Project, service: &Service) -> Vec<DataSource>
         .collect()
 }
 
+/// Returns whether a source is a volume with `x-shared`.
+pub(crate) fn has_several_writers(project: &Project, source: &DataSource) -> bool {
+    project.volumes.get(&source.key).is_some_and(|own| own.shared)
+}
+
 /// Does the same as [`of_service`] for all services.
 pub fn of_project(project: &Project) -> BTreeSet<DataSource> {
     let services = project.services.values();

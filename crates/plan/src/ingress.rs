@@ -21,7 +21,10 @@ mod difference;
 mod error;
 mod networks;
 mod notes;
+#[doc(hidden)]
+pub mod old_routers;
 mod options;
+mod other_projects;
 mod problems;
 pub mod questions;
 pub mod redirects;
@@ -45,6 +48,7 @@ pub use validate::valid_claims;
 pub(super) use certificates::missing as missing_certificates;
 pub(super) use claims::{of_service, parse_label};
 pub(super) use difference::{certificates, check, connect_routers_first, release_port, settle, settle_with_notes};
+pub(super) use other_projects::is_their_change;
 pub(super) use system::secret_reference;
 
 /// Name of the overlay network between listeners and routers, and of the routers' service.

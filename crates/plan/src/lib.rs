@@ -413,6 +413,8 @@ pub struct ServicePlan {
     /// Options of an upgrade in place. If set, the previous specification is kept until the
     /// operator confirms the change or rolls it back.
     pub in_service: Option<in_service::InService>,
+    #[doc(hidden)]
+    pub release: swarm::release::Release,
 }
 
 impl ServicePlan {
@@ -434,6 +436,7 @@ impl ServicePlan {
                 false => Readiness::Running,
             },
             in_service: None,
+            release: Default::default(),
             spec,
         }
     }

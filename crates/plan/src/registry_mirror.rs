@@ -135,6 +135,7 @@ fn service(
         replicas: replicas.map(u64::from),
         must_be: Readiness::Running,
         in_service: None,
+        release: Default::default(),
     }
 }
 

@@ -6,6 +6,7 @@ use crate::ui::{measure, plural, style};
 use hoist_engine::jobs::Definition;
 use hoist_plan::ingress::{IngressChange, IngressPlan};
 use hoist_plan::resources::project_files;
+use hoist_plan::swarm::release::quick_checks;
 use hoist_plan::{Action, ContainerReplacement, ObjectKind, Plan, Reason, ServicePlan, Step, UpdatePace};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,7 +76,7 @@ pub(super) struct PlanLine {
 /// Returns the lines of a plan. All steps for the same image share one line.
 pub(super) fn all_lines(plan: &Plan) -> Vec<PlanLine> {
     let mut all: Vec<PlanLine> = Vec::new();
-    for line in plan.steps.iter().flat_map(lines) {
+    for line in plan.steps.iter().flat_map(|step| lines_with_order(plan, step)) {
         let is_same =
             |other: &&mut PlanLine| [line.group, other.group] == [PlanSection::Images; 2] && other.name == line.name;
         match all.iter_mut().find(is_same) {
@@ -88,6 +89,36 @@ pub(super) fn all_lines(plan: &Plan) -> Vec<PlanLine> {
         }
     }
     all
+}
+
+/// Adds to the lines of a step the hooks of other services that it waits for.
+fn lines_with_order(plan: &Plan, step: &Step) -> Vec<PlanLine> {
+    let mut waits = Vec::from_iter(
+        step.after
+            .iter()
+            .filter_map(|before| match &plan.steps.get(*before)?.action {
+                Action::PreStart { hook } if step.action.service()? != hook.service => {
+                    Some(format!("after {}.pre_start", hook.service))
+                }
+                _ => None,
+            }),
+    );
+    waits.dedup();
+    let mut all = lines(step);
+    for line in all.iter_mut().filter(|_| !waits.is_empty()) {
+        line.about = Some(Vec::from_iter(line.about.iter().chain(&waits).cloned()).join(", "));
+    }
+    all
+}
+
+/// Continues a list with the defaults of a release.
+fn defaults(plan: &ServicePlan) -> String {
+    let together = plan.release.together.then(|| ", together after a trial".to_owned());
+    let checks = plan
+        .release
+        .quick_checks
+        .then(|| format!(", start_interval defaults to {:?}", quick_checks::INTERVAL));
+    together.into_iter().chain(checks).collect()
 }
 
 /// Returns the lines of containers that are replaced.
@@ -134,10 +165,12 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
     let image = |action, name: &str| of(PlanSection::Images, Effect::Create, action, "image", name);
     let resource = |effect, action, kind, name: &str| of(PlanSection::Resources, effect, action, kind, name);
     let service = |effect, action, plan: &ServicePlan| PlanLine {
-        about: Some(match differences::consequence(&step.reason) {
-            Some(consequence) => format!("{}, {consequence}", replicas(plan)),
-            None => replicas(plan),
-        }),
+        about: Some(
+            match differences::consequence(&step.reason) {
+                Some(consequence) => format!("{}, {consequence}", replicas(plan)),
+                None => replicas(plan),
+            } + &defaults(plan),
+        ),
         ..of(PlanSection::Services, effect, action, "service", &plan.service)
     };
     let container = |effect, action, name: &str, service: &str, host: &str| PlanLine {

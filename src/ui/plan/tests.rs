@@ -54,6 +54,7 @@ fn service(name: &str, replicas: Option<u64>) -> Box<ServicePlan> {
         replicas,
         must_be: Readiness::Running,
         in_service: None,
+        release: Default::default(),
     })
 }
 

@@ -1,5 +1,7 @@
 //! Releases versions that fail, are stale or were rolled back, on one pool of two hosts.
 
+mod defaults;
+
 use std::time::Duration;
 
 use hoist_engine::labels::KEEPS_IMAGE;

@@ -4,8 +4,9 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::body::{Body, Incoming};
+use futures_util::{StreamExt, stream};
+use http_body_util::{BodyExt, StreamBody};
+use hyper::body::{Body, Frame, Incoming};
 use hyper::server::conn::{http1, http2};
 use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -45,7 +46,7 @@ pub fn start(ca: &Ca) -> String {
     format!("image: hoist-test-relay, command: [sh, -c, {command:?}], stop_grace_period: 3s")
 }
 
-/// Returns the request as text, its header `large`, and a trailer as gRPC has it.
+/// Returns the request as text, its header `large`, and a trailer as gRPC has it. `/stream` repeats it forever.
 async fn answer(
     request: Request<Incoming>,
 ) -> Result<Response<impl Body<Data = Bytes, Error = Infallible>>, hyper::http::Error> {
@@ -62,9 +63,8 @@ async fn answer(
     }
     let trailers = HeaderMap::from_iter([("grpc-status".parse().unwrap(), 7.into())]);
     // Like a stream of gRPC, the body has no known length.
-    response.body(
-        Full::from(text)
-            .map_frame(|frame| frame)
-            .with_trailers(std::future::ready(Some(Ok(trailers)))),
-    )
+    let repetitions = if request.uri().path() == "/stream" { u64::MAX } else { 0 };
+    let parts = stream::iter(0..=repetitions).then(|number| tokio::time::sleep(Duration::from_secs(number.min(1))));
+    let body = StreamBody::new(parts.map(move |()| Ok(Frame::data(Bytes::from(text.clone())))));
+    response.body(body.with_trailers(std::future::ready(Some(Ok(trailers)))))
 }

@@ -5,6 +5,7 @@ pub mod ca;
 mod certificates;
 mod clients;
 mod routes;
+mod streams;
 
 use std::process::Command;
 use std::time::Duration;

@@ -162,6 +162,13 @@ pub fn summary(state: &mut State) -> Summary {
     let mut all = Summary::new();
     for mut service in list(state, "/services") {
         let title = format!("service {}", text(&service["Spec"]["Name"]));
+        // Only the last update of a release has its pace.
+        if service["Spec"]["Labels"]
+            .as_object_mut()
+            .is_some_and(|own| own.remove(labels::PACE_OF_RELEASE).is_some())
+        {
+            service["Spec"]["UpdateConfig"]["Parallelism"] = 1.into();
+        }
         flatten(&mut all, title, service["Spec"].take());
     }
     for node in list(state, "/nodes") {
@@ -228,6 +235,8 @@ fn flatten(all: &mut Summary, title: String, value: Value) {
     .map(|end| title.ends_with(end));
     match value {
         _ if is_id.contains(&true) => {}
+        // It is from the last replacement of the routers.
+        Value::String(text) if text.starts_with("IDLE=") => {}
         // Each `restart` counts here, also a repeated one.
         Value::Number(count) if title.ends_with("ForceUpdate") => drop(all.insert(title, (count != 0.into()).into())),
         Value::Object(fields) => {

@@ -10,7 +10,7 @@ use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use crate::step_context::engine_of;
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedContainer, SetAside};
+use hoist_engine::observation::{ObservedContainer, ObservedTask, SetAside};
 use hoist_engine::{Engine, EngineError, Engines, labels, observe};
 
 /// The part of a project that a command acts on.
@@ -39,7 +39,7 @@ pub struct Replica {
 
 /// The containers of a selection.
 pub struct SelectedContainers {
-    /// In any state, sorted by service and number. Running containers come before ended ones with
+    /// In any state, sorted by service and number. Running containers come before stopping and ended ones with
     /// the same number.
     pub replicas: Vec<Replica>,
     /// The errors of hosts that did not answer.
@@ -141,9 +141,16 @@ impl Selection {
         silent.extend(hosts.filter_map(|host| engine_of(&engines, &host.name).err()));
         self.check_services(pool, &containers).await?;
         containers.retain(|container| self.has(container));
+        let stopping = self.stopping(pool, &containers).await;
         containers.sort_by_cached_key(|found| {
             let replica_key = (found.service().to_owned(), found.is_one_off(), found.number());
-            (replica_key, !found.is_running(), found.host.clone(), -found.created)
+            (
+                replica_key,
+                !found.is_running(),
+                stopping.contains(&found.id),
+                found.host.clone(),
+                -found.created,
+            )
         });
         let replicas = containers.into_iter().filter_map(|container| {
             let engine = engines.hosts.get(&container.host)?.clone();
@@ -153,6 +160,26 @@ impl Selection {
             replicas: replicas.collect(),
             silent,
         })
+    }
+
+    /// Returns the ids of the containers that a release has replaced. Asks only if a replica runs twice.
+    async fn stopping(&self, pool: &Pool, containers: &[ObservedContainer]) -> BTreeSet<String> {
+        let mut seen = BTreeSet::new();
+        let runs_twice = containers.iter().any(|found| {
+            found.is_task() && found.is_running() && !seen.insert((found.service(), found.number().ok_or(&found.host)))
+        });
+        let Some(manager) = pool.engines.manager.as_ref().filter(|_| runs_twice) else {
+            return BTreeSet::new();
+        };
+        // These commands also work in a cluster without a leader.
+        let tasks = tokio::time::timeout(std::time::Duration::from_secs(3), manager.tasks(&[&self.label()])).await;
+        tasks
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(ObservedTask::is_stopping)
+            .filter_map(|task| task.container_id)
+            .collect()
     }
 
     /// Returns the running replica with the lowest number.

@@ -32,6 +32,7 @@ use crate::operator::Operator;
 use crate::polling::interruptible;
 use crate::step_context::task_watch::TaskWatch;
 use crate::steps::images::from_hosts;
+use crate::steps::ingress::old_routers;
 use hoist_bootstrap::BootstrapError;
 use hoist_engine::models::ServiceSpec;
 use hoist_engine::nodes::{Availability, NodeChange};
@@ -188,7 +189,7 @@ pub fn drain<'a>(
             ..NodeChange::default()
         };
         let drains = manager.change_node(&node.id, &close).await;
-        let changed = drains.map_err(draining_it)?;
+        let (changed, drained) = (drains.map_err(draining_it)?, Instant::now());
         // Swarm now replaces the stopped replicas. Wait until all run: scaling back down removes
         // replicas from the hosts that have the most, whether they run or not.
         let all_run = ahead
@@ -196,7 +197,7 @@ pub fn drain<'a>(
             .map(|one| wait_elsewhere(manager, &node.id, &one.id, one.running + one.here, operator));
         let _ = interruptible(&operator.interrupt, join_all(all_run)).await;
         put_numbers_back(manager).await.map_err(draining_it)?;
-        wait_until_empty(host, manager, &node.id, operator).await?;
+        wait_until_empty(host, engines, manager, &node.id, drained, operator).await?;
         let awaited = found
             .moves
             .iter()
@@ -329,15 +330,24 @@ async fn provide_images(host: &str, moves: &[ServiceMove], engines: &Engines) ->
 
 async fn wait_until_empty(
     host: &str,
+    engines: &Engines,
     manager: &Engine,
     node: &str,
+    drained: Instant,
     operator: &Operator,
 ) -> Result<(), HostFailureCause> {
+    let of_routers = old_routers::drain_time(manager)
+        .await
+        .map_err(|source| during(host, source))?;
     let waited = operator
         .wait_for("the drain", operator.service_timeout, INTERVAL)
         .until(|| async {
-            let left = manager.tasks_on(node).await?.len();
-            Ok(match left {
+            let mut left = manager.tasks_on(node).await?;
+            if drained.elapsed() > of_routers {
+                old_routers::end(engines, manager, &left).await?;
+                left.retain(|task| !old_routers::is_old(task));
+            }
+            Ok(match left.len() {
                 0 => Waiting::Ready(()),
                 left => {
                     operator.report_host(host, HostProgress::Draining { left: left as u64 });

@@ -249,6 +249,8 @@ async fn one_turn(
         serving::announce_ports(&host.name, &mesh_ports, operator);
         if !(ours && work.project.pool.host_updates.drain && empties(&manager, node, &nodes).await?) {
             serving::announce_ports(&host.name, &serving::ports(&manager, &node.id).await?, operator);
+            // An engine that shuts down waits for the tasks that are stopping.
+            crate::steps::ingress::old_routers::end(&engines, &manager, &manager.tasks_on(&node.id).await?).await?;
             continue;
         }
         if let Err(error) = drain_host::drain(&host.name, &engines, operator, Purpose::Update).await {

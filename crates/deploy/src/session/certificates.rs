@@ -9,7 +9,10 @@ use futures_util::future::join_all;
 
 use super::Session;
 use crate::error::DeployError;
+use crate::wait::routers;
 use hoist_engine::Observation;
+use hoist_engine::acme::Certificate;
+use hoist_engine::models::{ServiceSpec, TaskSpec};
 use hoist_plan::controller;
 use hoist_plan::ingress::NAME;
 use hoist_plan::ingress::automatic::{self, CertificateState, CertificateStatus};
@@ -32,13 +35,30 @@ fn is_ordering(observed: &Observation) -> bool {
     controller::runs(&observed.ingress) && statuses(observed).iter().any(is_open)
 }
 
-/// An old router accepts connections for some seconds after it was told to stop.
+/// Returns whether a router that takes new connections lacks the first certificate of one of the project's names.
 fn replaces_routers(observed: &Observation) -> bool {
     let routers = observed.ingress.system.iter().find(|found| found.name == NAME);
-    let mut tasks = observed.ingress.tasks.iter().filter(|task| task.may_run());
     let is_ready = |id: &String| observed.nodes().iter().any(|node| node.id == *id && node.ready);
+    let issuers = |task_template: Option<TaskSpec>| {
+        let spec = ServiceSpec {
+            task_template,
+            ..ServiceSpec::default()
+        };
+        let mounted = |one: &CertificateStatus| observed.ingress.acme.mounted(&one.name, &spec);
+        let is_valid = |own: &&Certificate| own.expires > jiff::Timestamp::now().as_second();
+        Vec::from_iter(
+            statuses(observed)
+                .iter()
+                .map(|one| mounted(one).filter(is_valid)?.directory.clone()),
+        )
+    };
     routers.is_some_and(|own| {
-        tasks.any(|task| task.service_id == own.id && !task.is_of(own) && task.node_id.as_ref().is_some_and(is_ready))
+        observed.ingress.tasks.iter().any(|task| {
+            task.service_id == own.id
+                && task.is_left_over(own)
+                && task.node_id.as_ref().is_some_and(is_ready)
+                && issuers(task.spec.as_deref().cloned()) != issuers(own.spec.task_template.clone())
+        })
     })
 }
 
@@ -49,10 +69,10 @@ impl Session {
         let is_pending = |observed: &Observation| {
             !statuses(observed).is_empty() && (is_ordering(observed) || replaces_routers(observed))
         };
-        if is_pending(&observed) {
-            let message = "waiting for certificates".to_owned();
-            self.operator.events.note(message);
+        if !is_pending(&observed) {
+            return Ok(observed);
         }
+        self.operator.events.note("waiting for certificates".to_owned());
         while is_pending(&observed)
             && wait
                 .again()
@@ -60,6 +80,10 @@ impl Session {
                 .map_err(|stop| stop.during("waiting for certificates"))?
         {
             observed = self.observe().await?;
+        }
+        if let Some(found) = observed.ingress.system.iter().find(|found| found.name == NAME) {
+            let bypassed = routers::until_old_are_bypassed(&self.step_context(), &found.id).await;
+            bypassed.map_err(|error| error.of_service(NAME))?;
         }
         Ok(observed)
     }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
+use super::task_history::{self, TaskHistory};
 use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -34,6 +35,7 @@ pub(crate) struct TaskWatch {
     nodes: Arc<Mutex<Nodes>>,
     /// The names of hosts, by node id. They do not change while steps run.
     hosts: Arc<Mutex<BTreeMap<String, String>>>,
+    histories: Arc<parking_lot::Mutex<BTreeMap<String, TaskHistory>>>,
 }
 
 #[derive(Clone)]
@@ -98,6 +100,7 @@ impl TaskWatch {
             last: Arc::default(),
             nodes: Arc::default(),
             hosts: Arc::default(),
+            histories: Arc::default(),
         }
     }
 
@@ -110,6 +113,11 @@ impl TaskWatch {
             hosts.extend(nodes.iter().map(|node| (node.id.clone(), node.host_name().to_owned())));
         }
         hosts.get(id).cloned()
+    }
+
+    /// Returns what the lists have shown since the last call.
+    pub(crate) fn take_histories(&self) -> Vec<TaskHistory> {
+        std::mem::take(&mut *self.histories.lock()).into_values().collect()
     }
 
     /// Returns the tasks, newest first, as they were at `since` or later.
@@ -138,6 +146,7 @@ impl TaskWatch {
             }
             nodes.give_up(&mut tasks, at);
         }
+        task_history::note(&mut self.histories.lock(), &tasks, at);
         let tasks = Arc::new(tasks);
         *last = Some((at, Arc::clone(&tasks)));
         Ok(tasks)

@@ -108,7 +108,10 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
                     context.working = CancellationToken::new();
                     working.push(context.working.clone().cancelled_owned());
                     let until_the_end = context.working.clone().drop_guard();
-                    let name = subject(&step.action);
+                    let name = match &step.action {
+                        Action::PreStart { hook } => format!("service `{}`: pre_start[{}]", hook.service, hook.index),
+                        other => subject(other),
+                    };
                     let step = async move { context.events.step(&name, Box::pin(carry_out(step, &context))).await };
                     let step = tokio::spawn(step.in_current_span());
                     running.push(async move {
@@ -148,6 +151,12 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
                 Err(panic) => std::panic::resume_unwind(panic.into_panic()),
             }
         }
+        Box::pin(super::replica_times::report(
+            plan,
+            context,
+            failed.is_empty() && waiting.is_empty(),
+        ))
+        .await;
         if !failed.is_empty() {
             return Err(DeployError::Steps { failed, skipped });
         }
@@ -166,7 +175,7 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
 /// Returns the service of the step `before` if it is an optional dependency (`required: false`) of
 /// the service of `action`.
 fn optional_dependency<'a>(context: &StepContext, action: &Action, before: &'a Action) -> Option<&'a str> {
-    if is_removal(action) || is_removal(before) {
+    if is_removal(action) || is_removal(before) || matches!(before, Action::PreStart { .. }) {
         return None;
     }
     let (service, other) = (context.project.services.get(action.service()?)?, before.service()?);

@@ -10,6 +10,7 @@ mod automatic;
 pub(super) mod controller;
 pub(super) mod image;
 mod networks;
+pub(crate) mod old_routers;
 mod redirects;
 
 use std::collections::BTreeSet;
@@ -21,7 +22,7 @@ use super::{remove_resource, services};
 use crate::error::StepError;
 use crate::event::Event;
 use crate::step_context::StepContext;
-use crate::wait::converge;
+use crate::wait::{converge, routers};
 use hoist_engine::observation::{ObservedIngress, ObservedService};
 use hoist_engine::{Engine, ImageName, labels, models};
 use hoist_plan::ServicePlan;
@@ -70,6 +71,9 @@ pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&In
                 automatic::mount_certificates(manager, &claims, &mut system.routers).await?;
                 redirects::yield_port(manager, &mut system, &found, planned).await?;
                 bring_up(&context, system, &found.system, refresh).await?;
+                if ingress::old_routers::has_takeover(&claims, &context.project.name) {
+                    old_routers::left_after(&context, old_routers::LAST_REQUEST, |_| true).await?;
+                }
             }
             Ok(None) => remove_all(&context, &found.system).await?,
         }
@@ -122,7 +126,7 @@ async fn bring_up(
         bring_up_service(context, &connector, find(&connector), image.clone()).await?;
     }
     let routers = system.routers_behind(&subnet);
-    bring_up_service(context, &routers, find(&routers), image.clone()).await?;
+    Box::pin(bring_up_routers(context, &routers, find(&routers), &image)).await?;
     if let Some(found) = manager.service(&connector.service).await? {
         services::remove(context, &found.name, &found.id).await?;
     }
@@ -165,7 +169,7 @@ async fn bring_up(
     for service in running.iter().filter(|service| !wanted.contains(service.name.as_str())) {
         services::remove(context, &service.name, &service.id).await?;
     }
-    networks::remove_own_if_unused(context, &system).await?;
+    networks::remove_unused(context, &system).await?;
     for config in manager.configs(&[&system_label()]).await? {
         if system.configs.iter().any(|wanted| wanted.name == config.name) {
             continue;
@@ -177,6 +181,23 @@ async fn bring_up(
         }
     }
     Ok(())
+}
+
+/// Returns once new connections reach only routers with this definition.
+async fn bring_up_routers(
+    context: &StepContext,
+    planned: &ServicePlan,
+    running: Option<&ObservedService>,
+    image: &ImageName,
+) -> Result<(), StepError> {
+    if running.is_some_and(|found| !planned.is_met_by(found) || image_of(found).as_ref() != Some(image)) {
+        old_routers::make_way(context).await?;
+    }
+    bring_up_service(context, planned, running, image.clone()).await?;
+    match running {
+        Some(found) => routers::until_old_are_bypassed(context, &found.id).await,
+        None => Ok(()),
+    }
 }
 
 fn config_of(spec: &models::ServiceSpec) -> Option<&String> {
@@ -236,8 +257,20 @@ pub(super) async fn bring_up_service(
 async fn remove_all(context: &StepContext, running: &[ObservedService]) -> Result<(), StepError> {
     let manager = context.manager()?;
     let removed = running.iter();
-    try_join_all(removed.map(|service| services::remove(context, &service.name, &service.id))).await?;
-    networks::remove(context, |_| true).await?;
+    let removing = try_join_all(removed.map(|service| services::remove(context, &service.name, &service.id)));
+    let mut removing = std::pin::pin!(removing);
+    while tokio::time::timeout(ingress::old_routers::LEAST_DRAIN, &mut removing)
+        .await
+        .ok()
+        .transpose()?
+        .is_none()
+    {
+        // Not the shared list of tasks, whose lock the removals may hold.
+        old_routers::end(&context.engines, manager, &manager.tasks(&[&system_label()]).await?).await?;
+    }
+    // An interrupted run may have removed their service.
+    old_routers::end(&context.engines, manager, &old_routers::list(context).await?).await?;
+    networks::remove_all(context).await?;
     for config in manager.configs(&[&system_label()]).await? {
         remove_resource::remove_when_unused(context, || manager.remove_config(&config.id)).await?;
     }

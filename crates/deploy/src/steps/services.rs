@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::{object_ids, previous_version};
+use super::{object_ids, previous_version, release};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
@@ -32,6 +32,7 @@ pub(crate) fn create<'a>(context: &'a StepContext, planned: &'a ServicePlan) -> 
         context.report_progress(&planned.service, ServiceProgress::Creating);
         let manager = context.manager()?;
         let mut spec = with_image(context, planned);
+        Box::pin(release::add_quick_checks(context, planned, &mut spec)).await?;
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
         let credentials = context.credentials.for_service(&spec).await;
         // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
@@ -73,6 +74,7 @@ pub(crate) fn update<'a>(
         context.report_progress(&planned.service, ServiceProgress::Updating);
         let manager = context.manager()?;
         let mut spec = with_image(context, planned);
+        Box::pin(release::add_quick_checks(context, planned, &mut spec)).await?;
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
         let credentials = context.credentials.for_service(&spec).await;
         let before = match manager.tasks_of(&[id]).await {

@@ -9,17 +9,19 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::{object_ids, services};
+use super::{object_ids, release, services};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
-use crate::wait::condition::at_most;
+use crate::wait::condition::{at_most, none_stopping};
 use crate::wait::failure_log;
 use crate::wait::failure_reason::{replica_ended, why_replica_failed};
+use crate::wait::routers;
 use crate::wait::routes::{self, RouteWatch};
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Progress, labels, models};
+use hoist_plan::swarm::release::capacity::Capacity;
 use hoist_plan::swarm::trial;
 use hoist_plan::{Reason, ServicePlan, comparison};
 
@@ -72,31 +74,89 @@ pub(super) async fn update(
     }
     context.report_progress(service, ServiceProgress::Updating);
     let first = start(context, planned, false).await?;
-    let verdict = judge(context, planned, &first).await;
+    let (verdict, capacity) = tokio::join!(judge(context, planned, &first), release::capacity(context, planned, id));
+    // A later step may remove a network that the old replicas have.
+    let may_leave = capacity.is_ample() && !reason.differences.iter().any(|own| own.path.starts_with("networks"));
     let rest = async {
         match verdict? {
-            Verdict::PassedLate => update_behind_trial(context, planned, id).await,
-            Verdict::Passed | Verdict::NotStarted => services::update(context, planned, id).await,
+            Verdict::NotStarted => services::update(context, planned, id).await,
+            verdict => Box::pin(replace(context, planned, id, verdict, capacity, may_leave)).await,
         }
     };
-    let (removed, updated) = tokio::join!(remove(context, service, &first), rest);
-    updated.and(removed)
+    let (removed, updated) = tokio::join!(context.manager()?.remove_service(&first), rest);
+    let ended = async {
+        unless_missing(removed)?;
+        if may_leave && updated.is_ok() {
+            Ok(())
+        } else {
+            context.wait_for_tasks(service, at_most(&first, 0)).await
+        }
+    };
+    let ended = ended.await;
+    updated.and(ended)
 }
 
-async fn update_behind_trial(context: &StepContext, planned: &ServicePlan, id: &str) -> Result<(), StepError> {
+/// Replaces the replicas with a version that has passed. `may_leave`: nothing needs what the old ones hold.
+async fn replace(
+    context: &StepContext,
+    planned: &ServicePlan,
+    id: &str,
+    verdict: Verdict,
+    capacity: Capacity,
+    may_leave: bool,
+) -> Result<(), StepError> {
+    let (service, mut planned) = (planned.service.as_str(), planned.clone());
+    planned.release.leaves_old = planned.release.shares > 0;
+    if verdict == Verdict::PassedLate {
+        // Together, they would leave all requests to one replica.
+        update_behind_trial(context, &planned, id, may_leave).await?;
+    } else {
+        if planned.release.together
+            && let Some(note) = capacity.pace(&mut planned)
+        {
+            context.events.note(note);
+        }
+        services::update(context, &planned, id).await?;
+    }
+    let (is_bypassed, ()) = tokio::try_join!(
+        routers::until_bypassed(context, id, planned.spec.name.as_deref().unwrap_or_default()),
+        routes::until_all_pass(context, service, id, &planned.spec)
+    )?;
+    if !is_bypassed {
+        context.wait_for_tasks(service, none_stopping(id)).await?;
+    }
+    context
+        .events
+        .note(format!("service `{service}`: the new version serves all requests"));
+    if may_leave {
+        Ok(())
+    } else {
+        context.wait_for_tasks(service, none_stopping(id)).await
+    }
+}
+
+async fn update_behind_trial(
+    context: &StepContext,
+    planned: &ServicePlan,
+    id: &str,
+    may_leave: bool,
+) -> Result<(), StepError> {
     let serving = start(context, planned, true).await?;
     let updated = async {
         judge(context, planned, &serving).await?;
         services::update(context, planned, id).await?;
         routes::until_all_pass(context, &planned.service, id, &planned.spec).await
     };
-    let updated = updated.await;
-    updated.and(remove(context, &planned.service, &serving).await)
+    match updated.await {
+        Ok(()) if may_leave => Ok(unless_missing(context.manager()?.remove_service(&serving).await).map(drop)?),
+        updated => updated.and(remove(context, &planned.service, &serving).await),
+    }
 }
 
 /// Creates a trial replica, and returns the id of its Swarm service.
 async fn start(context: &StepContext, planned: &ServicePlan, serves: bool) -> Result<String, StepError> {
-    let spec = services::with_image(context, planned);
+    let mut spec = services::with_image(context, planned);
+    Box::pin(release::add_quick_checks(context, planned, &mut spec)).await?;
     let spec = trial::specification(&context.project, &planned.service, spec, serves);
     create(context, &planned.service, spec).await
 }
@@ -133,7 +193,9 @@ async fn judge(context: &StepContext, planned: &ServicePlan, trial: &str) -> Res
             return Ok(Progress::Pending("the trial replica has no task".to_owned()));
         };
         match task.state {
-            TaskState::Failed | TaskState::Complete if task.exit_code.is_some() && !task.health_checked => {
+            TaskState::Failed | TaskState::Complete
+                if task.exit_code.is_some() && (planned.release.together || !task.health_checked) =>
+            {
                 Err(exited(context, service, task).await)
             }
             TaskState::Failed | TaskState::Complete | TaskState::Rejected => Ok(Progress::Ready(Verdict::NotStarted)),
@@ -146,6 +208,10 @@ async fn judge(context: &StepContext, planned: &ServicePlan, trial: &str) -> Res
             }
             TaskState::New | TaskState::Allocated | TaskState::Pending if started.elapsed() > PENDING_LIMIT => {
                 Ok(Progress::Ready(Verdict::NotStarted))
+            }
+            // After a failed update, the next one stops each old replica that has a successor, healthy or not.
+            TaskState::Starting if planned.release.together => {
+                Ok(Progress::Pending("the trial replica is not healthy yet".to_owned()))
             }
             state if state < TaskState::Starting => {
                 Ok(Progress::Pending("the trial replica has not started".to_owned()))

@@ -97,7 +97,7 @@ fn summarize(
         old: own
             .iter()
             .filter(|task| old.contains(&task.id))
-            .filter(|task| is_alive(task))
+            .filter(|task| is_alive(task) && !(planned.release.leaves_old && task.is_stopping()))
             .count(),
         kept: own
             .iter()
@@ -261,10 +261,19 @@ async fn until_up(
             // The cluster does not replace the remaining old tasks, so they already match the
             // specification. Either nothing differed, or an incomplete earlier update had not
             // reached them. The replicas that it had started may still be stopping.
-            context.wait_for_tasks(service, none_stopping(id)).await?;
+            if !planned.release.leaves_old {
+                context.wait_for_tasks(service, none_stopping(id)).await?;
+            }
             return Box::pin(converge(context, planned, id, &BTreeSet::new())).await;
         }
-        no_host_since = now.no_host.as_ref().map(|_| no_host_since.unwrap_or_else(Instant::now));
+        // In a release, the old replicas of each batch free what the next one needs.
+        let is_freeing =
+            planned.release.together && tasks.iter().any(|task| task.service_id == id && task.is_stopping());
+        no_host_since = now
+            .no_host
+            .as_ref()
+            .filter(|_| !is_freeing)
+            .map(|_| no_host_since.unwrap_or_else(Instant::now));
         if let (Some(since), Some(reason)) = (no_host_since, &now.no_host)
             && since.elapsed() > NO_HOST
         {

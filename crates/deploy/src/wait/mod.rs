@@ -8,6 +8,7 @@ pub(crate) mod failure_log;
 pub(crate) mod failure_reason;
 pub(crate) mod jobs;
 pub mod published;
+pub(crate) mod routers;
 pub(crate) mod routes;
 pub(crate) mod running;
 pub(crate) mod swarm_update;

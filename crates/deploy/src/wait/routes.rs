@@ -9,22 +9,20 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::failure_log;
+use super::routers::{self, Router};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
-use hoist_engine::error::cause_chain;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
-use hoist_engine::{Engine, Progress, models};
+use hoist_engine::{Progress, models};
+use hoist_plan::ingress::ClaimedRoute;
 use hoist_plan::ingress::questions::{self, Question};
-use hoist_plan::ingress::{ClaimedRoute, NAME};
 
 /// How long a replica that has finished starting may fail a check.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Pause after a failed check. Each check starts a process in a router.
 const PAUSE: Duration = Duration::from_millis(400);
-
-const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 
 /// Waits until each route of a service has a replica that passes its check, and a request to its
 /// port gets through. Does nothing for a service without routes or replicas.
@@ -50,14 +48,6 @@ pub(crate) async fn until_all_pass(
     spec: &models::ServiceSpec,
 ) -> Result<(), StepError> {
     RouteWatch::new(context, service, id, spec).wait(true).await
-}
-
-/// A running router.
-#[derive(Clone)]
-struct Router {
-    engine: Engine,
-    container: String,
-    networks: Vec<String>,
 }
 
 /// A check that has failed.
@@ -144,7 +134,10 @@ impl<'a> RouteWatch<'a> {
 
     /// Unless `every_replica` must pass, one for each route is enough, and the listeners are asked too.
     async fn check(&self, tasks: &[&ObservedTask], every_replica: bool) -> Result<Progress<()>, StepError> {
-        let Some(router) = self.router().await? else {
+        let Some(router) = self
+            .router(tasks.first().and_then(|task| task.node_id.as_ref()))
+            .await?
+        else {
             return self
                 .failed("no router of the ingress answers".to_owned(), None, false)
                 .await;
@@ -164,7 +157,8 @@ impl<'a> RouteWatch<'a> {
             }
             asked.extend((!every_replica).then(|| (index, None, route.request())));
         }
-        let output = match ask(&router, asked.iter().map(|(_, _, question)| question).collect()).await {
+        let command = questions::command(&Vec::from_iter(asked.iter().map(|(_, _, question)| question)));
+        let output = match router.run(command).await {
             Ok(output) => output,
             Err(reason) => {
                 // The router may have been replaced.
@@ -208,34 +202,21 @@ impl<'a> RouteWatch<'a> {
         }
     }
 
-    async fn router(&self) -> Result<Option<Router>, StepError> {
+    /// Prefers the router of `node`, which knows the address of a new replica there before the others.
+    async fn router(&self, node: Option<&String>) -> Result<Option<Router>, StepError> {
         if let Some(router) = self.seen().router.clone() {
             return Ok(Some(router));
         }
-        let manager = self.context.manager()?;
-        let Some(routers) = manager.service(NAME).await? else {
+        let Some(mut all) = routers::running(self.context).await? else {
             return Err(self
                 .error("the pool has no ingress; `hoist up` creates it".to_owned(), None)
                 .await);
         };
-        let ids = [routers.id.as_str()];
-        let (tasks, nodes) = tokio::try_join!(manager.tasks_of(&ids), manager.nodes())?;
-        let runs = |task: &&ObservedTask| task.state == TaskState::Running && task.desired_state == TaskState::Running;
-        let mut all: Vec<Router> = (tasks.iter().filter(runs))
-            .filter_map(|task| {
-                let node = nodes.iter().find(|node| Some(&node.id) == task.node_id.as_ref())?;
-                let networks = task.spec.as_ref()?.networks.iter().flatten();
-                Some(Router {
-                    engine: self.context.engine(node.host_name()).ok()?.with_timeout(ANSWER_LIMIT),
-                    container: task.container_id.clone()?,
-                    networks: networks.filter_map(|network| network.target.clone()).collect(),
-                })
-            })
-            .collect();
         let mut seen = self.seen();
         // After a failure of one router, another one gets its turn.
+        let near = all.iter().position(|own| seen.turn == 0 && Some(&own.node) == node);
         seen.turn += 1;
-        seen.router = (!all.is_empty()).then(|| all.swap_remove(seen.turn % all.len()));
+        seen.router = (!all.is_empty()).then(|| all.swap_remove(near.unwrap_or(seen.turn % all.len())));
         Ok(seen.router.clone())
     }
 
@@ -296,25 +277,5 @@ impl<'a> RouteWatch<'a> {
         };
         let service = self.service.to_owned();
         StepError::RouteFailed { service, reason, log }
-    }
-}
-
-/// Returns the output of the script, or why the router did not run it.
-async fn ask(router: &Router, all: Vec<&Question>) -> Result<String, String> {
-    let command = models::ExecConfig {
-        cmd: Some(questions::command(&all)),
-        ..models::ExecConfig::default()
-    };
-    let mut output = Vec::new();
-    let asking = router.engine.exec(&router.container, command, |chunk| {
-        if !chunk.stderr {
-            output.extend_from_slice(&chunk.bytes);
-        }
-    });
-    match tokio::time::timeout(ANSWER_LIMIT, asking).await {
-        Ok(Ok(0)) => Ok(String::from_utf8_lossy(&output).into_owned()),
-        Ok(Ok(code)) => Err(format!("the check exited with code {code}")),
-        Ok(Err(error)) => Err(cause_chain(&error)),
-        Err(_) => Err(format!("{} takes too long", router.engine.name)),
     }
 }

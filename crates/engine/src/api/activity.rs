@@ -66,7 +66,18 @@ impl Engine {
 
     /// Measures a container. The engine takes two samples, one second apart.
     pub async fn usage(&self, container: &str) -> Result<ContainerUsage, EngineError> {
+        self.sample(container, false).await
+    }
+
+    /// Returns [`ContainerUsage::memory`] at once.
+    #[doc(hidden)]
+    pub async fn memory_of(&self, container: &str) -> Result<u64, EngineError> {
+        Ok(self.sample(container, true).await?.memory)
+    }
+
+    async fn sample(&self, container: &str, once: bool) -> Result<ContainerUsage, EngineError> {
         let target = RequestTarget::new(format!("/containers/{container}/stats")).with("stream", "0");
+        let target = if once { target.with("one-shot", "1") } else { target };
         let report: Value = self
             .get_json(&format!("measure container `{container}`"), target)
             .await?;

@@ -6,11 +6,22 @@ use std::net::{IpAddr, SocketAddr};
 use crate::error::{EngineError, cause_chain};
 use crate::models;
 use crate::state::acme::ROUTERS;
-use crate::state::observation::{Health, Observation};
+use crate::state::observation::{Health, Observation, ObservedTask};
 use crate::transport::connection::{Engine, Engines};
 
 /// The Swarm services with a route whose check no replica passes, each with the port of that route.
 pub type Unserved = BTreeMap<String, u16>;
+
+/// The most routers on one host that have been replaced and still finish their connections.
+pub const MOST_OLD: usize = 12;
+
+/// Returns the stopping routers that their host has in addition to the newest `kept`. `tasks`: newest first.
+pub fn old_beyond(tasks: &[ObservedTask], kept: usize) -> Vec<&ObservedTask> {
+    let mut counts = BTreeMap::<_, usize>::new();
+    let old = tasks.iter().filter(|task| task.is_stopping());
+    old.filter(|task| *counts.entry(&task.node_id).and_modify(|count| *count += 1).or_insert(1) > kept)
+        .collect()
+}
 
 /// Reads the output of `provision/ingress/report.sh`. Routers of former versions print nothing.
 fn parse(output: &str) -> Unserved {

@@ -248,8 +248,20 @@ pub(crate) fn image_of(spec: &models::ServiceSpec) -> Option<&str> {
     template.container_spec.as_ref()?.image.as_deref()
 }
 
+/// Undoes [`crate::labels::PACE_OF_RELEASE`].
+fn with_usual_pace(mut spec: models::ServiceSpec) -> models::ServiceSpec {
+    let mark = spec
+        .labels
+        .as_mut()
+        .and_then(|own| own.remove(crate::labels::PACE_OF_RELEASE));
+    if let Some(update) = mark.and(spec.update_config.as_mut()) {
+        (update.parallelism, update.delay) = (Some(1), None);
+    }
+    spec
+}
+
 fn observed_service(service: models::Service) -> ObservedService {
-    let spec = service.spec.unwrap_or_default();
+    let spec = with_usual_pace(service.spec.unwrap_or_default());
     let update = service.update_status.unwrap_or_default();
     let mode = spec.mode.as_ref();
     let replicas = mode.and_then(|mode| match (&mode.replicated, &mode.replicated_job) {
@@ -339,6 +351,19 @@ impl ObservedTask {
         self.state <= TaskState::Running && !is_abandoned
     }
 
+    /// Returns whether the cluster has told it to stop, and it has not ended yet.
+    #[doc(hidden)]
+    pub fn is_stopping(&self) -> bool {
+        self.may_run() && self.desired_state >= TaskState::Shutdown
+    }
+
+    /// Returns whether it joins the network with this id.
+    #[doc(hidden)]
+    pub fn joins(&self, network: &str) -> bool {
+        let mut all = self.spec.iter().flat_map(|own| own.networks.iter().flatten());
+        all.any(|own| own.target.as_deref() == Some(network))
+    }
+
     /// Returns whether the task was created from the service's current definition. If not, the
     /// cluster has yet to replace it. Compares the definitions instead of versions or times,
     /// because a change of labels alone replaces no task.
@@ -380,6 +405,7 @@ fn same(one: &Value, other: &Value) -> bool {
 
 /// Returns whether a service has the definition that was sent to replace that of `before`.
 fn has_taken_effect(now: &ObservedService, before: &ObservedService, sent: &models::ServiceSpec) -> bool {
+    let sent = with_usual_pace(sent.clone());
     // An engine fills in other values, but no labels.
     let sent_labels = sent.labels.clone().unwrap_or_default().into_iter().collect();
     if now.spec == before.spec || now.labels != sent_labels {

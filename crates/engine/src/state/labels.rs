@@ -127,6 +127,16 @@ pub const OFF_HOST: &str = "dev.hoist.off-host";
 pub const INGRESS: &str = "dev.hoist.ingress";
 /// On a Swarm service: the digest of its `pre_start` hooks, if they have run for this version.
 pub const PRE_START: &str = "dev.hoist.pre-start";
+/// On the replicas of a Swarm service: the keys of `healthcheck` that Hoist has set, separated by commas.
+#[doc(hidden)]
+pub const CHECK_DEFAULTS: &str = "dev.hoist.check-defaults";
+/// On a Swarm service: its `parallelism` and `delay` are meant for the last update only. An engine of this
+/// crate reports such a service without the label and with Swarm's defaults, so the next change restores them.
+#[doc(hidden)]
+pub const PACE_OF_RELEASE: &str = "dev.hoist.pace-of-release";
+/// On a router: a digest of the routes of each project that it serves, separated by commas.
+#[doc(hidden)]
+pub const SERVED_ROUTES: &str = "dev.hoist.served-routes";
 /// On the Swarm service of a trial replica or a hook: the service whose new version it runs.
 pub const TRIAL: &str = "dev.hoist.trial";
 /// On every resource that Hoist itself runs on a pool for all projects.

@@ -326,6 +326,7 @@ fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project:
             });
         }
         if let Some(container) = template.container_spec.as_mut() {
+            crate::swarm::release::quick_checks::remove(container);
             if let Some(own) = container.labels.as_mut() {
                 own.retain(|label, _| !is_own_label(label));
             }

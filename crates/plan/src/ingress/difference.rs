@@ -128,6 +128,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
         .settles_ingress()
         .then(|| (IngressChange::Change, "routes changed".to_owned()));
     let Some((change, reason)) = difference(wanted.as_ref(), &claims, builder.observed(), cluster)
+        .filter(|_| !super::is_their_change(&builder.project().name, &claims, builder.observed()))
         .or(changed_before)
         .or(requested)
     else {

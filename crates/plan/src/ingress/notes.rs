@@ -27,7 +27,9 @@ pub(super) fn of_connections(wanted: &System, ingress: &ObservedIngress, replace
             .iter()
             .filter_map(|found| found.labels.get(labels::PROJECT));
         let projects = Vec::from_iter(BTreeSet::from_iter(projects.map(|name| format!("`{name}`")))).join(", ");
-        notes.extend((!projects.is_empty()).then(|| format!("the routers are replaced: WebSockets and other long connections to {projects} are cut after {seconds} s")));
+        // Only the routers of former versions end that early.
+        let cuts = seconds.unsigned_abs() < super::old_routers::LIFETIME.as_secs();
+        notes.extend((cuts && !projects.is_empty()).then(|| format!("the routers are replaced: WebSockets and other long connections to {projects} are cut after {seconds} s")));
     }
     notes
 }

@@ -23,11 +23,10 @@ pub fn problem(observed: &Observation) -> Option<Problem> {
                 "hoist up",
             ));
         };
-        let running = observed
-            .ingress
-            .tasks
-            .iter()
-            .filter(|task| task.service_id == service.id && task.state == TaskState::Running);
+        let running =
+            observed.ingress.tasks.iter().filter(|task| {
+                task.service_id == service.id && task.state == TaskState::Running && !task.is_stopping()
+            });
         let lacks = |node: &&ObservedNode| {
             node.ready && node.active && !running.clone().any(|task| task.node_id.as_ref() == Some(&node.id))
         };

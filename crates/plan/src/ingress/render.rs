@@ -46,8 +46,8 @@ const MONITOR: u16 = 8404;
 /// Number of routers that one listener forwards connections to. With more hosts the load is still
 /// shared, because listeners use different routers.
 const ROUTERS_OF_A_LISTENER: u16 = 8;
-/// Minimum number of server slots for replicas, so that scaling rarely changes the configuration.
-const LEAST_SLOTS: u64 = 16;
+/// Minimum number of server slots for replicas, so that scaling up to half of it keeps the configuration.
+const LEAST_SLOTS: u64 = 128;
 /// Maximum number of server slots, so that one service cannot exhaust the memory of the routers.
 const MOST_SLOTS: u64 = 2048;
 /// Maximum length of a value in bytes.
@@ -129,7 +129,6 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
                 health => route.health.as_deref(),
                 health_host => health_host(route),
                 slots => slots(claim.replicas.unwrap_or(nodes)),
-                awaited => has_replicas(claim) || also_serving(claims, claim, route).any(|(other, _)| has_replicas(other)),
                 others => others(claims, claim, route, nodes),
             }
         })
@@ -204,9 +203,18 @@ fn others(claims: &[Claim], claim: &Claim, route: &ClaimedRoute, nodes: u64) -> 
     others.collect()
 }
 
-/// Returns whether a service has replicas. Routers do not wait for one without any.
-fn has_replicas(claim: &Claim) -> bool {
-    claim.replicas != Some(0)
+/// Returns the routers' variable `IDLE`: the backends whose services have no replicas, each between commas.
+pub(super) fn idle(claims: &[Claim]) -> String {
+    let is_idle = |claim: &Claim| claim.replicas == Some(0);
+    let mut list = ",".to_owned();
+    for claim in claims.iter().filter(|claim| is_idle(claim)) {
+        for (index, route) in claim.routes.iter().enumerate() {
+            if also_serving(claims, claim, route).all(|(other, _)| is_idle(other)) {
+                list += &(backend(claim, index) + ",");
+            }
+        }
+    }
+    list
 }
 
 fn backend(claim: &Claim, index: usize) -> String {

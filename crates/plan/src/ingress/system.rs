@@ -10,6 +10,7 @@ use super::claims::Claim;
 use super::clash::clashes;
 use super::error::IngressError;
 use super::networks::network_of;
+use super::old_routers::{self, LEAST_DRAIN};
 use super::render::{self, READY};
 use super::{NAME, automatic, redirects};
 use crate::engine_types::{nanoseconds, some_if_any};
@@ -29,8 +30,6 @@ const SYSCTLS: [(&str, &str); 2] = [
 ];
 /// Swarm replaces this with the id of a replica's node.
 const NODE: &str = "{{.Node.ID}}";
-/// Minimum time for open requests and connections when a router stops.
-const LEAST_DRAIN: Duration = Duration::from_secs(30);
 
 /// The services, networks and configurations of the ingress.
 #[derive(Debug, Clone)]
@@ -126,11 +125,49 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
     if !clashes.is_empty() {
         return Err(clashes);
     }
+    Ok(definitions(claims, nodes).map(|mut system| {
+        // Both are set after the digest, so that scaling replaces no router.
+        system.routers = system.routers.with_variable("IDLE", &render::idle(claims));
+        let projects = BTreeSet::from_iter(claims.iter().map(|claim| &claim.project));
+        let digests = Vec::from_iter(
+            projects
+                .iter()
+                .filter_map(|project| digest_of_project(claims, project, nodes)),
+        );
+        let container = system
+            .routers
+            .spec
+            .task_template
+            .get_or_insert_default()
+            .container_spec
+            .get_or_insert_default();
+        container
+            .labels
+            .get_or_insert_default()
+            .insert(labels::SERVED_ROUTES.to_owned(), digests.join(","));
+        system
+    }))
+}
+
+/// Returns the digest of the routers that a project would have alone. `None` if it has no routes.
+pub(super) fn digest_of_project(claims: &[Claim], project: &str, nodes: usize) -> Option<String> {
+    let own = Vec::from_iter(claims.iter().filter(|claim| claim.project == project).cloned());
+    Some(format!(
+        "{:.16}",
+        definitions(&own, nodes)?
+            .routers
+            .spec
+            .labels?
+            .get(labels::CONFIG_HASH)?
+    ))
+}
+
+fn definitions(claims: &[Claim], nodes: usize) -> Option<System> {
     let routes = || claims.iter().flat_map(|claim| &claim.routes);
     let mut ports: BTreeSet<u16> = routes().flat_map(|route| route.required_ports()).collect();
     let only_redirects = redirects::are_possible(claims) && ports.insert(redirects::PORT);
     if ports.is_empty() {
-        return Ok(None);
+        return None;
     }
     let listens: Vec<u16> = ports.iter().copied().collect();
     let own = routes().flat_map(|route| route.certificate.iter().chain(&route.options.users));
@@ -141,7 +178,6 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
             .keys()
             .map(|name| (acme::file_of(name), acme::secret_of(name, None))),
     );
-    let drain = routes().filter_map(|route| route.drain).max().map(Duration::from_secs);
     let config = config(NAME, render::router(claims, nodes as u64));
     let of_projects = claims.iter().map(|claim| network_of(&claim.project));
     let networks: BTreeSet<String> = of_projects.chain([NAME.to_owned()]).collect();
@@ -154,9 +190,10 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
         networks: networks.iter().map(String::as_str).collect(),
         monitor: render::monitor(&listens),
         publishes: None,
-        drain: drain.unwrap_or_default().max(LEAST_DRAIN),
+        drain: old_routers::drain(routes()).max(old_routers::LIFETIME),
     };
-    let routers = routers.plan(nodes);
+    let mut routers = routers.plan(nodes);
+    routers.release.leaves_old = true;
     let mut configs = vec![config];
     let mut listeners = BTreeMap::new();
     for port in ports {
@@ -167,13 +204,13 @@ pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<Ingr
         listeners.insert(port, planned);
         configs.push(config);
     }
-    Ok(Some(System {
+    Some(System {
         configs,
         networks,
         routers,
         listeners,
         only_redirects,
-    }))
+    })
 }
 
 fn listener(port: u16, https: bool, claims: &[Claim], nodes: usize) -> (ServicePlan, SystemConfig) {
@@ -232,6 +269,7 @@ fn config(stem: &str, content: String) -> SystemConfig {
     }
 }
 
+const RUN: &str = include_str!("../../../../provision/ingress/run.sh");
 const REPORT: &str = include_str!("../../../../provision/ingress/report.sh");
 
 /// One system service, which runs on every host.
@@ -280,6 +318,7 @@ impl SystemService<'_> {
             replicas: None,
             must_be: Readiness::Running,
             in_service: None,
+            release: Default::default(),
         }
     }
 
@@ -305,9 +344,20 @@ impl SystemService<'_> {
         let seconds = |seconds| Some(nanoseconds(Duration::from_secs(seconds)));
         let script = [if self.name == NAME { REPORT } else { "" }, READY].concat();
         let probe = ["CMD", "bash", "-c", &script, "ready", &self.monitor.to_string()].map(str::to_owned);
+        let program: &[&str] = if self.name == NAME {
+            &["bash", "-c", RUN, "router"]
+        } else {
+            &["haproxy", "-db", "-f"]
+        };
         models::TaskSpec {
             container_spec: Some(models::TaskSpecContainerSpec {
-                command: Some(["haproxy", "-db", "-f", CONFIGURATION].map(str::to_owned).to_vec()),
+                command: Some(
+                    program
+                        .iter()
+                        .chain(&[CONFIGURATION])
+                        .map(ToString::to_string)
+                        .collect(),
+                ),
                 // On this signal HAProxy accepts no new connections and finishes the open ones.
                 stop_signal: Some("SIGUSR1".to_owned()),
                 stop_grace_period: Some(nanoseconds(self.drain)),

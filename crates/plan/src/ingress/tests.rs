@@ -154,7 +154,7 @@ fn route_without_conditions_receives_all_requests() {
         mode http
         balance leastconn
         retry-on conn-failure empty-response
-        server-template replica 1-16 tasks.shop_web:8000
+        server-template replica 1-128 tasks.shop_web:8000
     "#);
 }
 
@@ -260,7 +260,7 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         http-check expect status 200-399
         cookie HOIST_REPLICA insert indirect nocache httponly dynamic
         dynamic-cookie-key shop_web.0
-        server-template replica 1-16 tasks.shop_web:8000
+        server-template replica 1-128 tasks.shop_web:8000
     "#);
 }
 
@@ -284,7 +284,7 @@ fn tcp_route_uses_tcp_mode() {
         mode tcp
         balance source
         hash-type consistent
-        server-template replica 1-16 tasks.data_db:5432
+        server-template replica 1-128 tasks.data_db:5432
     "#);
 }
 
@@ -337,10 +337,10 @@ fn scaling_within_bounds_keeps_the_configuration() {
         claim.replicas = replicas;
         render::router(&[claim], 3)
     };
-    assert_eq!(of(Some(1)), of(Some(8)));
+    assert_eq!(of(Some(0)), of(Some(64)));
     assert_eq!(of(Some(1)), of(None));
-    assert_ne!(of(Some(8)), of(Some(9)));
-    assert!(of(Some(9)).contains("replica 1-32 "));
+    assert_ne!(of(Some(64)), of(Some(65)));
+    assert!(of(Some(65)).contains("replica 1-256 "));
 }
 
 fn conflicts(claims: &[Claim]) -> Vec<String> {
@@ -386,9 +386,9 @@ fn upgrade_routes_requests_to_both_services() {
         mode http
         balance leastconn
         retry-on conn-failure empty-response
-        server-template replica 1-16 tasks.shop_green:9000
+        server-template replica 1-128 tasks.shop_green:9000
         # A service that this one replaces.
-        server-template other1- 1-16 tasks.shop_blue:8000
+        server-template other1- 1-128 tasks.shop_blue:8000
     "#);
     // The routers do not change during the whole upgrade.
     for (old, new) in [(2, 0), (2, 2), (0, 2)] {

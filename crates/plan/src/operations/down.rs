@@ -112,7 +112,7 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
     continuity::note_end(&mut plan, observed);
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
     if options.keep_resources {
-        settle_ingress(&mut plan, observed, &workloads);
+        settle_ingress(&mut plan, project, observed, &workloads);
         settle_controller(&mut plan, observed);
         return plan;
     }
@@ -137,7 +137,11 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
             &workloads,
         );
     }
-    let after = [workloads.clone(), settle_ingress(&mut plan, observed, &workloads)].concat();
+    let after = [
+        workloads.clone(),
+        settle_ingress(&mut plan, project, observed, &workloads),
+    ]
+    .concat();
     settle_controller(&mut plan, observed);
     remove_objects(&mut plan, observed, &left, &after);
     if options.volumes {
@@ -246,12 +250,18 @@ fn services(plan: &mut Plan, project: &Project, observed: &Observation, options:
 
 /// Adds the step that reduces the ingress to the routes of the remaining services, if that is a
 /// change.
-fn settle_ingress(plan: &mut Plan, observed: &Observation, workloads: &[usize]) -> Vec<usize> {
+fn settle_ingress(plan: &mut Plan, project: &Project, observed: &Observation, workloads: &[usize]) -> Vec<usize> {
     let gone = plan.steps.iter().filter_map(|step| match &step.action {
         Action::RemoveService { name, .. } => Some(name.as_str()),
         _ => None,
     });
-    let Some((ingress, reason, notes)) = crate::ingress::settle_with_notes(&gone.collect(), observed) else {
+    let gone = BTreeSet::from_iter(gone);
+    let (claims, _) = crate::ingress::valid_claims(&observed.ingress.services, &observed.ingress.secrets);
+    let keeps_routes = claims.iter().all(|claim| !gone.contains(claim.name.as_str()));
+    if keeps_routes && crate::ingress::is_their_change(&project.name, &claims, observed) {
+        return Vec::new();
+    }
+    let Some((ingress, reason, notes)) = crate::ingress::settle_with_notes(&gone, observed) else {
         return Vec::new();
     };
     plan.notes

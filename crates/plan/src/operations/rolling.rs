@@ -82,7 +82,7 @@ fn exclusive(project: &Project, new: &Service, old: &RunningService<'_>) -> Opti
     let writable = new.mounts.iter().filter(|mount| !mount.read_only);
     let mut sources = writable.filter_map(|mount| crate::backups::source_of(project, mount));
     let found = sources.find(|source| {
-        let is_shared = shared.contains(source) || project.volumes.get(&source.key).is_some_and(|own| own.shared);
+        let is_shared = shared.contains(source) || data::has_several_writers(project, source);
         !is_shared && written.iter().any(|name| source.overlaps(name))
     });
     found.map(|source| source.key)

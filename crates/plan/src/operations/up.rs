@@ -68,6 +68,10 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     }
     objects::remove_stale(&mut builder, &objects);
     let mut plan = builder.finish();
+    if cluster.is_some() {
+        crate::pre_start::hold_back(&mut plan, project);
+        crate::swarm::release::share_capacity(&mut plan, project, situation.observed);
+    }
     continuity::note_end(&mut plan, situation.observed);
     Ok(plan)
 }

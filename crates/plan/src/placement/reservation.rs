@@ -46,7 +46,7 @@ impl Reservation {
         }
     }
 
-    pub(super) fn add(&mut self, other: &Reservation) {
+    pub(crate) fn add(&mut self, other: &Reservation) {
         self.nano_cpus += other.nano_cpus;
         self.memory += other.memory;
         for (kind, number) in &other.generic {
@@ -64,7 +64,7 @@ impl Reservation {
 
     /// Returns whether a host with the reservations `self` can also reserve `wanted`. Does not
     /// check resources whose total the node does not report.
-    pub(super) fn check_capacity(&self, node: &ObservedNode, wanted: &Reservation) -> Fitness {
+    pub(crate) fn check_capacity(&self, node: &ObservedNode, wanted: &Reservation) -> Fitness {
         let lacks = |wanted: i64, taken: i64, has: i64| wanted > 0 && has > 0 && taken.saturating_add(wanted) > has;
         if lacks(wanted.nano_cpus, self.nano_cpus, node.nano_cpus) {
             let free = (node.nano_cpus - self.nano_cpus).max(0) as f64 / 1e9;

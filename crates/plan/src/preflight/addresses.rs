@@ -160,7 +160,7 @@ fn count(outer: u8, inner: u8) -> usize {
 }
 
 /// Returns the largest possible number of IPv4 addresses that a network assigns. `None` if unknown.
-fn capacity(network: &ObservedNetwork, subnet_size: u8) -> Option<usize> {
+pub(crate) fn capacity(network: &ObservedNetwork, subnet_size: u8) -> Option<usize> {
     let usable = |prefix: u8| count(prefix, 32).saturating_sub(RESERVED);
     let sizes = pools(&network.definition)?.iter().filter_map(|pool| {
         let whole = subnet(pool).filter(|subnet| subnet.address.is_ipv4())?;

@@ -93,6 +93,11 @@ pub(crate) fn ignored_attributes(builder: &PlanBuilder<'_>, service: &Service, a
     names.chain(writable).collect()
 }
 
+/// Returns whether all engines of a Swarm service know `start_interval`.
+pub(crate) fn know_start_interval(builder: &PlanBuilder<'_>, service: &Service) -> bool {
+    older_hosts(builder, service, false, &attributes::START_INTERVAL).is_empty()
+}
+
 fn is_manager(cluster: &Cluster, host: &str) -> bool {
     ObservedNode::of_host(&cluster.nodes, host).is_some_and(|node| node.manager)
 }

@@ -2,6 +2,8 @@
 
 pub mod outages;
 pub mod pin;
+#[doc(hidden)]
+pub mod release;
 pub mod replicas;
 pub mod runtime;
 pub mod service_changes;

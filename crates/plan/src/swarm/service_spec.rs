@@ -18,14 +18,14 @@ use hoist_compose::model::{
 use hoist_engine::{labels, models};
 
 /// Stop grace period of an engine for containers that set none.
-const ENGINES_GRACE: Duration = Duration::from_secs(10);
+pub(super) const ENGINES_GRACE: Duration = Duration::from_secs(10);
 
 /// Input from the cluster and the plan, in addition to the Compose file.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServiceInputs {
     /// Every host's kernel has IPVS, which virtual IPs and the routing mesh need.
     pub ipvs: bool,
-    /// The service is pinned, and a replica must not share its data with its successor.
+    /// The service stays with its data. Unless all of that has `x-shared`, [`Self::apart`] is set too.
     pub has_data: bool,
     /// The service runs to completion: it is a job, or a dependent waits for its completion.
     pub one_shot: bool,
@@ -114,6 +114,13 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
     }
     if around.apart.is_some() {
         updates::stop_first(&mut spec);
+    } else if around.has_data && !job {
+        let shared = ServiceInputs {
+            has_data: false,
+            ..around.clone()
+        };
+        spec.update_config = Some(updates::update_config(service, &shared));
+        spec.rollback_config = updates::rollback_config(service, &shared);
     }
     if around.one_shot || around.ended {
         updates::update_at_once(&mut spec);

@@ -3,7 +3,7 @@
 
 use crate::ingress::network_of;
 use crate::operations::orphans;
-use crate::{Readiness, ServicePlan, Step, digest};
+use crate::{Readiness, ServicePlan, Step, data, digest};
 use hoist_compose::Project;
 use hoist_compose::model::cinder;
 use hoist_engine::observation::ObservedService;
@@ -33,13 +33,14 @@ pub fn has_routes_to_lose(current: &ObservedService, planned: &ServicePlan) -> b
 /// forbid that.
 pub fn is_possible(project: &Project, planned: &ServicePlan) -> bool {
     let is_pinned = (planned.spec.labels.as_ref()).is_some_and(|own| own.contains_key(labels::PINNED_TO));
-    let order = |name: &str| project.services.get(name)?.deploy.update.as_ref()?.order.as_deref();
-    let mut volumes = project
-        .services
-        .get(&planned.service)
-        .into_iter()
-        .flat_map(cinder::of_service);
-    !is_pinned && volumes.next().is_none() && order(&planned.service) != Some("stop-first")
+    let Some(service) = project.services.get(&planned.service) else {
+        return !is_pinned;
+    };
+    let sources = data::exclusive(project, service);
+    let shares_data = !sources.is_empty() && sources.iter().all(|own| data::has_several_writers(project, own));
+    let has_data = is_pinned || cinder::of_service(service).next().is_some();
+    let order = service.deploy.update.as_ref().and_then(|own| own.order.as_deref());
+    (shares_data || !has_data) && order != Some("stop-first")
 }
 
 /// Returns the service of a trial replica for the new specification of a service. It publishes no

@@ -1,7 +1,8 @@
 //! Creates and removes the networks of the ingress.
 
-use super::system_label;
+use super::{old_routers, system_label};
 use crate::error::StepError;
+use crate::event::{Event, ResourceKind, ResourceProgress};
 use crate::step_context::StepContext;
 use crate::steps::{networks, remove_resource};
 use hoist_engine::networks::DEFAULT_MTU;
@@ -45,22 +46,52 @@ pub(super) async fn lacks_any(manager: &Engine, routers: &ObservedService, syste
     Ok(wanted.any(|network| routers.networks().all(|joined| joined != network.id)))
 }
 
-/// Removes the network of this project after its last route, unless a rollback may need it. Those
-/// of other projects stay, because their first routed services may be about to start.
-pub(super) async fn remove_own_if_unused(context: &StepContext, system: &System) -> Result<(), StepError> {
-    let own = ingress::network_of(&context.project.name);
-    let project = format!("{}={}", labels::PROJECT, context.project.name);
-    let manager = context.manager()?;
-    if system.networks.contains(&own) || !manager.services(&[&project, labels::UPGRADED]).await?.is_empty() {
-        return Ok(());
+/// Removes the networks of projects without routes. One stays while a rollback may need it, while another
+/// command may be about to start its first routed service, and while old routers hold it: Swarm would
+/// assign its subnet again, which their hosts would refuse.
+pub(super) async fn remove_unused(context: &StepContext, system: &System) -> Result<(), StepError> {
+    let (manager, own) = (context.manager()?, ingress::network_of(&context.project.name));
+    for network in manager.networks(&[&system_label()]).await? {
+        if network.host.is_some() || system.networks.contains(&network.name) {
+            continue;
+        }
+        let (services, locks) =
+            tokio::try_join!(manager.services(&[labels::PROJECT]), manager.configs(&[labels::LOCK]))?;
+        let is_owner = |project: Option<&String>| project.is_some_and(|name| ingress::network_of(name) == network.name);
+        let needs = |found: &ObservedService| {
+            found.labels.contains_key(labels::UPGRADED) && is_owner(found.labels.get(labels::PROJECT))
+                || found.networks().any(|id| id == network.id)
+        };
+        let is_own = network.name == own;
+        if services.iter().any(needs) || !is_own && locks.iter().any(|lock| is_owner(lock.labels.get(labels::LOCK))) {
+            continue;
+        }
+        let limit = if is_own {
+            old_routers::LAST_REQUEST
+        } else {
+            std::time::Duration::ZERO
+        };
+        if old_routers::left_after(context, limit, |task| task.joins(&network.id))
+            .await?
+            .is_empty()
+        {
+            remove_resource::network(context, None, &network.name, &network.id).await?;
+        } else if is_own {
+            let reason = "former routers still have connections; a later change of routes removes it".to_owned();
+            context.events.emit(Event::Resource {
+                kind: ResourceKind::Network,
+                name: network.name,
+                progress: ResourceProgress::Kept { reason },
+            });
+        }
     }
-    remove(context, |name| name == own).await
+    Ok(())
 }
 
-/// Removes the networks with the selected names, unless a service still uses them.
-pub(super) async fn remove(context: &StepContext, is_selected: impl Fn(&str) -> bool) -> Result<(), StepError> {
+/// Removes all networks, unless a service still uses them.
+pub(super) async fn remove_all(context: &StepContext) -> Result<(), StepError> {
     for network in context.manager()?.networks(&[&system_label()]).await? {
-        if network.host.is_none() && is_selected(&network.name) {
+        if network.host.is_none() {
             remove_resource::network(context, None, &network.name, &network.id).await?;
         }
     }

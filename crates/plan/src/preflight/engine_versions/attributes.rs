@@ -101,6 +101,9 @@ pub(super) const RECURSIVE_READ_ONLY: Since = Since {
     source: "v1.44 API changes",
 };
 
+/// `healthcheck.start_interval` of a Swarm service.
+pub(crate) const START_INTERVAL: Since = api(44, Release(25, 0, 1), "25.0.1").expect("`api` always has a value");
+
 /// The attributes of services.
 pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
     NewerAttribute {
@@ -249,7 +252,7 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
             of_service(service, "healthcheck.start_interval", is_set)
         },
         containers: api(44, Release(25, 0, 0), "v1.44 API changes"),
-        services: api(44, Release(25, 0, 1), "25.0.1"),
+        services: Some(START_INTERVAL),
         // The service only takes longer until it counts as healthy.
         consequence: OldEngineEffect::Warned,
         otherwise: "use `interval` from the start",

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use super::{is_global, replicas_wanted};
 use crate::operations::rebalance;
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
+use crate::preflight::engine_versions;
 use crate::resources::{anonymous_volumes, host_paths, images};
+use crate::swarm::release::{Release, quick_checks};
 use crate::swarm::replicas::{self, Replicas};
 use crate::swarm::service_spec;
 use crate::swarm::{pin, runtime, stopped, update_order};
@@ -53,10 +55,12 @@ impl<'a> PlacedService<'a> {
         let mut fitting = placement::fitting(service, &cluster.nodes).map_err(explained)?;
         fitting.retain(|node| pinned_to.is_empty() || pinned_to.iter().any(|host| host == node.host_name()));
         let stays_with_data = !pinned_to.is_empty() || cinder::of_service(service).next().is_some();
+        let mut sources = data::exclusive(project, service);
+        sources.retain(|_| stays_with_data);
         let capacity = update_order::Capacity {
-            volume: data::exclusive(project, service)
-                .first()
-                .filter(|_| stays_with_data)
+            volume: sources
+                .iter()
+                .find(|source| !data::has_several_writers(project, source))
                 .map(|source| source.key.clone()),
             host_port: service_spec::host_port(service, ipvs),
             replicas,
@@ -71,7 +75,7 @@ impl<'a> PlacedService<'a> {
             replicas,
             fitting,
             ipvs,
-            has_data: capacity.volume.is_some(),
+            has_data: !sources.is_empty(),
             has_ended: running.is_some_and(|running| {
                 let own = observed.tasks.iter().filter(|task| task.service_id == running.id);
                 Replicas::of(&running.spec, own).have_ended()
@@ -123,6 +127,7 @@ impl<'a> PlacedService<'a> {
             replicas: self.count(),
             must_be: readiness(builder.project(), self.service),
             in_service: previous.and(builder.intent().in_service().cloned()),
+            release: Release::default(),
             force,
             exact_image,
             spec,
@@ -196,6 +201,10 @@ impl<'a> PlacedService<'a> {
         if let Some(reason) = &change {
             if self.running.is_none() || planned.force || comparison::replaces_replicas(&reason.differences) {
                 crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
+                planned.release.quick_checks = quick_checks::are_wanted(self.service)
+                    && engine_versions::know_start_interval(builder, self.service);
+            } else if let Some(running) = self.running {
+                quick_checks::keep(&mut planned.spec, &running.spec);
             }
             self.pre_start(builder, &mut planned, reason, &mut before);
         }

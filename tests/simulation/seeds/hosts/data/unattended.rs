@@ -3,7 +3,9 @@
 mod alerts;
 mod dependencies;
 mod health;
+mod old_routers;
 mod plans;
+mod releases;
 mod retention;
 mod schedules;
 mod waits;

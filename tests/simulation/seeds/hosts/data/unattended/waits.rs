@@ -16,7 +16,7 @@ use crate::seeds::commands::Ending;
 const NOTIFY: &str = "#notify: [{url: 'https://a.test'}]";
 
 impl Lab {
-    fn has_noted(&self, words: &str) -> bool {
+    pub fn has_noted(&self, words: &str) -> bool {
         self.world
             .pool
             .trace()
