@@ -156,7 +156,13 @@ async fn bring_up(
             ..listener.with_variable("LISTENERS", &subnet)
         };
         listeners.push(async move {
-            match bring_up_service(context, &listener, find(&listener), image).await {
+            let outcome = match find(&listener) {
+                found if is_optional && found.is_none_or(|own| config_of(&own.spec).is_none()) => {
+                    Box::pin(redirects::create(context, &listener, found, image)).await
+                }
+                found => bring_up_service(context, &listener, found, image).await,
+            };
+            match outcome {
                 Err(error @ StepError::PortTaken { .. }) if is_optional => Ok(Some(error)),
                 outcome => outcome.map(|()| None),
             }

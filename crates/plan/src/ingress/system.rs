@@ -65,6 +65,19 @@ impl ServicePlan {
         planned
     }
 
+    /// Returns a system service with the same hosts, networks and ports, which does nothing.
+    #[doc(hidden)]
+    pub fn idle(&self) -> ServicePlan {
+        let mut idle = self.clone();
+        idle.spec.labels = Some(system_labels());
+        idle.spec.task_template.get_or_insert_default().container_spec = Some(models::TaskSpecContainerSpec {
+            command: Some(["sleep", "infinity"].map(str::to_owned).to_vec()),
+            stop_signal: Some("SIGKILL".to_owned()),
+            ..unprivileged()
+        });
+        idle
+    }
+
     /// Returns whether a running system service has this definition, apart from its image.
     pub fn is_met_by(&self, running: &ObservedService) -> bool {
         let wanted = self.spec.labels.as_ref().and_then(|own| own.get(labels::CONFIG_HASH));
@@ -96,15 +109,9 @@ impl System {
     /// (*swarmkit*: `reconcileOneNode`). So a new router must not be that first replica.
     pub fn connector(&self) -> ServicePlan {
         let digest: String = digest::of(&self.networks).chars().take(8).collect();
-        let mut connector = self.routers.clone();
+        let mut connector = self.routers.idle();
         connector.service = format!("{NAME}-connect-{digest}");
         connector.spec.name = Some(connector.service.clone());
-        connector.spec.labels = Some(system_labels());
-        connector.spec.task_template.get_or_insert_default().container_spec = Some(models::TaskSpecContainerSpec {
-            command: Some(["sleep", "infinity"].map(str::to_owned).to_vec()),
-            stop_signal: Some("SIGKILL".to_owned()),
-            ..unprivileged()
-        });
         connector
     }
 

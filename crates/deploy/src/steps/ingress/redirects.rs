@@ -3,8 +3,9 @@
 use crate::error::StepError;
 use crate::step_context::StepContext;
 use crate::steps::services;
-use hoist_engine::Engine;
-use hoist_engine::observation::ObservedIngress;
+use hoist_engine::observation::{ObservedIngress, ObservedService};
+use hoist_engine::{Engine, ImageName};
+use hoist_plan::ServicePlan;
 use hoist_plan::ingress::redirects::{PORT, PORT_TAKEN, publisher};
 use hoist_plan::ingress::{IngressPlan, NAME, System, SystemConfig};
 
@@ -22,6 +23,29 @@ pub(super) async fn yield_port(
         mark_as_taken(manager, system).await?;
     }
     Ok(())
+}
+
+/// Creates the listener, after an idle service of its name has tried the port on no overlay network. On Docker
+/// 29.7, a container that does not get its port leaves such a network twice, which can tear it down for
+/// the others on its host. `left`: the idle service of an interrupted run.
+pub(super) async fn create(
+    context: &StepContext,
+    listener: &ServicePlan,
+    left: Option<&ObservedService>,
+    image: ImageName,
+) -> Result<(), StepError> {
+    let mut idle = listener.idle();
+    idle.force = false;
+    idle.spec.task_template.get_or_insert_default().networks = None;
+    let quiet = &StepContext {
+        events: context.events.only_warnings(),
+        ..context.clone()
+    };
+    super::bring_up_service(quiet, &idle, left, image.clone()).await?;
+    if let Some(found) = context.manager()?.service(&idle.service).await? {
+        services::remove(quiet, &found.name, &found.id).await?;
+    }
+    super::bring_up_service(context, listener, None, image).await
 }
 
 /// Removes the listener that has not got the port.
