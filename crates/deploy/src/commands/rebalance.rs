@@ -24,7 +24,7 @@ use crate::operator::Operator;
 use crate::pipeline::{self, Command, Planned, Planner};
 use crate::session::Session;
 use crate::steps::images::from_hosts;
-use crate::wait::condition::{all_run_once, is_alive};
+use crate::wait::condition::{all_run_once, is_alive, none_stopping};
 use hoist_compose::Project;
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::transfer::transfer;
@@ -249,6 +249,8 @@ async fn leave(context: &StepContext, at: &ClusterService<'_>, one: &ReplicaMove
     };
     context.report_progress(&one.service, ServiceProgress::Updating);
     copy_image_to_target(at.engines, one, &found).await?;
+    // The old replicas of a release would count as replicas to keep.
+    context.wait_for_tasks(&one.service, none_stopping(at.id)).await?;
     // When a node reports to a new leader, Swarm stops all its replicas that break a constraint.
     drain_host::reported_nodes(&one.from, at.engines, manager).await?;
     let before = manager.tasks_of(&[at.id]).await?;

@@ -33,6 +33,8 @@ pub struct Capacity {
     /// The replicas that fit in addition to the old ones and the trial replica.
     spare: u64,
     lacks_memory: bool,
+    /// Swarm could put all new replicas on one host, because it counts the old ones too.
+    may_gather: bool,
 }
 
 /// Returns the hosts on which Swarm may start a replica.
@@ -84,7 +86,9 @@ impl Capacity {
                 .flat_map(|task| &task.spec)
                 .for_each(|own| reserved.add(&Reservation::of_task(own)));
             HostUse {
-                replicas: tasks.map(|task| i64::from(task.service_id == id)).sum(),
+                replicas: tasks
+                    .map(|task| i64::from(task.service_id == id && !task.is_stopping()))
+                    .sum(),
                 // A program may need more while it starts.
                 memory: load.available.get(&node.id).map(|bytes| bytes / 4 * 3 / shares),
                 reserved,
@@ -92,6 +96,9 @@ impl Capacity {
             }
         }));
         let replicas = planned.replicas.unwrap_or(hosts.len() as u64);
+        hosts.sort_by_key(|host| host.replicas);
+        let may_gather =
+            matches!(&hosts[..], [first, second, ..] if second.replicas.abs_diff(first.replicas) + 1 >= replicas);
         let (mut placed, mut lacks_memory) = (0, false);
         while placed < (replicas + 2).min(planned.release.addresses / shares) {
             let open = hosts
@@ -111,6 +118,7 @@ impl Capacity {
             replicas,
             spare: placed.saturating_sub(1),
             lacks_memory,
+            may_gather,
         }
     }
 
@@ -119,9 +127,10 @@ impl Capacity {
         self.spare > self.replicas
     }
 
-    /// Sets the pace for one update. Returns the note for an update that needs several batches.
+    /// Sets the pace for one update. Returns the note if the capacity slows it down.
     pub fn pace(self, planned: &mut ServicePlan) -> Option<String> {
-        let (spec, batch) = (&mut planned.spec, self.spare.min(self.replicas).max(1));
+        let most = self.replicas.saturating_sub(self.may_gather.into());
+        let (spec, batch) = (&mut planned.spec, self.spare.min(most).max(1));
         let grace = spec
             .task_template
             .as_ref()
@@ -137,7 +146,7 @@ impl Capacity {
             .get_or_insert_default()
             .insert(labels::PACE_OF_RELEASE.to_owned(), "true".to_owned());
         let lacking = if self.lacks_memory { "memory" } else { "capacity" };
-        (batch < self.replicas).then(|| {
+        (batch < most).then(|| {
             format!(
                 "service `{}` replaces {batch} of {} replicas at a time: the pool has no {lacking} for more",
                 planned.service, self.replicas

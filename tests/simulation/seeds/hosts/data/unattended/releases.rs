@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use hoist::deploy::commands::{plan_up, up};
+use hoist::deploy::commands::{plan_up, rebalance, up};
 use hoist::plan::{Plan, UpOptions};
 use serde_json::Value;
 
 use super::{Lab, deployed};
 use crate::seeds::commands::{Ending, all_services};
+use crate::seeds::hosts::data::session::Step;
 use crate::seeds::observed;
 
 const WEB: &str = "web: {image: 'web:1', healthcheck: {test: 'true'}, deploy: {replicas: 6}, x-ingress: {port: 80}}";
@@ -117,11 +118,28 @@ fn version_that_answers_but_is_unhealthy_replaces_nothing() {
 }
 
 #[test]
+fn rebalance_works_while_old_replicas_stop() {
+    deployed(1, WEB, "", async |lab| {
+        lab.session
+            .succeed(&[Step::Drain("lab-2"), Step::Activate("lab-2")])
+            .await;
+        lab.write(&WEB.replace("web:1", "web:2"), "");
+        let both = lab.session.command("both", async |operator| {
+            up::up(lab.project.clone(), operator, &UpOptions::default()).await?;
+            rebalance::rebalance(lab.project.clone(), operator, &[]).await
+        });
+        assert_eq!(both.await, Ending::Succeeded);
+    });
+}
+
+#[test]
 fn file_and_memory_limit_the_pace() {
     let large = WEB.replace("image", "environment: [MEMORY=500000000], image");
     for (file, batch) in [
         (WEB.replace("6}", "6, update_config: {parallelism: 3}}"), 3),
         (large, 2),
+        // Together, both could land on the third host.
+        (WEB.replace("6}", "2}"), 1),
     ] {
         deployed(1, &file, "", async |lab| {
             lab.write(&file.replace("web:1", "web:2"), "");
