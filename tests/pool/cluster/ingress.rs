@@ -344,7 +344,12 @@ fn route_conflict_names_both_services(project: &Project, hoist_other: &impl Fn(&
     assert!(!services.contains("page"), "{services}");
     assert_all_hosts_answer(project, "http://shop.example.org/cart/", "cart", "200");
     assert_eq!(
-        docker(&["ps", "--quiet", "--filter", "label=com.docker.compose.service=page"]),
+        docker(&[
+            "ps",
+            "--quiet",
+            "--filter",
+            &format!("label=com.docker.compose.project={}-n", project.name)
+        ]),
         ""
     );
 }

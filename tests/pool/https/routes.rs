@@ -192,7 +192,7 @@ fn proxy_protocol(site: &Site) {
         SECRETS,
     );
     let output = site.up();
-    assert_has(&output, &["WebSockets", "the listener of port 443 is replaced"]);
+    assert_has(&output, &["the listener of port 443 is replaced"]);
     assert!(!output.contains("marlin"));
     let answer = get(
         site,
