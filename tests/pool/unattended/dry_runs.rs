@@ -22,7 +22,7 @@ const LINES: &str = "hosts up --rejoin | nothing
     pki rotate --host lab-1 | new key
     pki protect --none | CA key
     pki migrate --yes | pool
-    pki revoke first | - operator first
+    pki revoke first@ci-pipeline | - operator first
     ci create second | pipeline `second`
     ci revoke first | pipeline `first`
     context export | + context

@@ -272,7 +272,7 @@ impl Summary {
         }
         let rows = ps::replicas(&observed, &hosts, &MeshPorts::new());
         let now = async { engines.manager.as_ref()?.now().await };
-        let (unserved, now) = tokio::join!(routers::of_project(engines, &observed), now);
+        let (unserved, now, failed) = tokio::join!(routers::of_project(engines, &observed), now, kept.last_failed(1));
         observed.unattended.now = now.unwrap_or(observed.unattended.now);
         let mut facts = Facts::of(&observed);
         facts.unserved = unserved.as_ref().ok();
@@ -291,10 +291,9 @@ impl Summary {
         self.problems.extend(jobs::problems(project, &self.jobs, &observed));
         let changed = revision::changed_since(self.revision.as_ref(), &observed);
         if self.change.is_none()
-            && !changed.is_empty()
-            && let Some(failed) = kept.failed().await?.pop()
+            && let Some(failed) = failed?.pop()
         {
-            self.problems.push(failed.problem(&changed, self.revision.as_ref()));
+            self.problems.extend(failed.problem(&changed, self.revision.as_ref()));
             self.unrecorded = changed;
         }
         Ok((observed, rows))

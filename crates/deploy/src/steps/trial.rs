@@ -75,18 +75,16 @@ pub(super) async fn update(
     context.report_progress(service, ServiceProgress::Updating);
     let first = start(context, planned, false).await?;
     let (verdict, capacity) = tokio::join!(judge(context, planned, &first), release::capacity(context, planned, id));
-    // A later step may remove a network that the old replicas have.
-    let may_leave = capacity.is_ample() && !reason.differences.iter().any(|own| own.path.starts_with("networks"));
     let rest = async {
         match verdict? {
             Verdict::NotStarted => services::update(context, planned, id).await,
-            verdict => Box::pin(replace(context, planned, id, verdict, capacity, may_leave)).await,
+            verdict => Box::pin(replace(context, planned, id, verdict, capacity, reason)).await,
         }
     };
     let (removed, updated) = tokio::join!(context.manager()?.remove_service(&first), rest);
     let ended = async {
         unless_missing(removed)?;
-        if may_leave && updated.is_ok() {
+        if may_leave(capacity, reason) && updated.is_ok() {
             Ok(())
         } else {
             context.wait_for_tasks(service, at_most(&first, 0)).await
@@ -96,15 +94,25 @@ pub(super) async fn update(
     updated.and(ended)
 }
 
-/// Replaces the replicas with a version that has passed. `may_leave`: nothing needs what the old ones hold.
+fn changes(reason: &Reason, key: &str) -> bool {
+    reason.differences.iter().any(|own| own.path.starts_with(key))
+}
+
+/// Returns whether nothing needs what the old replicas hold. A later step may remove a former network.
+fn may_leave(capacity: Capacity, reason: &Reason) -> bool {
+    capacity.is_ample() && !changes(reason, "networks")
+}
+
+/// Replaces the replicas with a version that has passed.
 async fn replace(
     context: &StepContext,
     planned: &ServicePlan,
     id: &str,
     verdict: Verdict,
     capacity: Capacity,
-    may_leave: bool,
+    reason: &Reason,
 ) -> Result<(), StepError> {
+    let may_leave = may_leave(capacity, reason);
     let (service, mut planned) = (planned.service.as_str(), planned.clone());
     planned.release.leaves_old = planned.release.shares > 0;
     if verdict == Verdict::PassedLate {
@@ -125,9 +133,12 @@ async fn replace(
     if !is_bypassed {
         context.wait_for_tasks(service, none_stopping(id)).await?;
     }
-    context
-        .events
-        .note(format!("service `{service}`: the new version serves all requests"));
+    // Changed routes serve only after the step of the ingress.
+    if !changes(reason, "x-ingress") {
+        context
+            .events
+            .note(format!("service `{service}`: the new version serves all requests"));
+    }
     if may_leave {
         Ok(())
     } else {

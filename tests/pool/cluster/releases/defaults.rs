@@ -65,8 +65,9 @@ fn release_waits_for_its_migration_and_for_no_timer() {
     project.hoist(&["plan", "--exit-code"]);
     project.hoist(&["status"]);
 
-    assert_has(&up("3").error(), &["pre_start"]);
+    assert_has(up("3").error(), &["pre_start"]);
     assert_eq!(versions(), ["2\n"; 2]);
+    assert_has(&project.hoist(&["status"]), &["has failed at", "those of revision 2"]);
     let tally = load.end();
     assert_eq!(tally.failures, 0, "{:#?}", tally.reasons);
     for host in project.hosts() {

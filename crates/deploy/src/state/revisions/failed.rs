@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use super::{KEPT, Revisions, Storage, write_private};
 use crate::error::DeployError;
 use hoist_engine::error::{cause_chain, unless_missing};
-use hoist_engine::labels;
 use hoist_engine::objects::object_name;
 use hoist_engine::observation::ObservedObject;
+use hoist_engine::{Engine, labels};
 use hoist_plan::operations::revision::{FailedChange, FailedResult};
 
 /// Returns the result that `hoist history` shows for this error, or `None` if nothing was changed.
@@ -39,18 +39,25 @@ impl Revisions {
     ///
     /// The same as [`Revisions::all`].
     pub async fn failed(&self) -> Result<Vec<FailedChange>, DeployError> {
+        self.last_failed(usize::MAX).await
+    }
+
+    /// Reads only the last ones.
+    pub(crate) async fn last_failed(&self, count: usize) -> Result<Vec<FailedChange>, DeployError> {
         let mut found = Vec::new();
         match &self.storage {
             Storage::Cluster(manager) => {
-                for config in manager.configs(&[&self.label()]).await? {
+                let configs = self.failed_configs(manager).await?;
+                for config in &configs[configs.len().saturating_sub(count)..] {
                     if let Some(content) = manager.config_content(&config.id).await? {
                         found.push(self.read_failed(&config.name, &content)?);
                     }
                 }
             }
             Storage::Folder(folder) => {
-                for path in files(folder).map_err(|error| self.unreadable(folder.display(), &error))? {
-                    let content = std::fs::read(&path).map_err(|error| self.unreadable(path.display(), &error))?;
+                let paths = files(folder).map_err(|error| self.unreadable(folder.display(), &error))?;
+                for path in &paths[paths.len().saturating_sub(count)..] {
+                    let content = std::fs::read(path).map_err(|error| self.unreadable(path.display(), &error))?;
                     found.push(self.read_failed(&path.display().to_string(), &content)?);
                 }
             }
@@ -89,10 +96,7 @@ impl Revisions {
     pub(super) async fn keep_failed(&self, kept: usize) -> Result<(), DeployError> {
         match &self.storage {
             Storage::Cluster(manager) => {
-                let mut configs = manager.configs(&[&self.label()]).await?;
-                let at = |config: &ObservedObject| config.labels.get(labels::FAILED_CHANGE_AT).cloned();
-                configs.sort_by_key(at);
-                for config in configs.iter().rev().skip(kept) {
+                for config in self.failed_configs(manager).await?.iter().rev().skip(kept) {
                     unless_missing(manager.remove_config(&config.id).await)?;
                 }
             }
@@ -111,6 +115,13 @@ impl Revisions {
             }
         }
         Ok(())
+    }
+
+    /// Lists them, the oldest first.
+    async fn failed_configs(&self, manager: &Engine) -> Result<Vec<ObservedObject>, DeployError> {
+        let mut configs = manager.configs(&[&self.label()]).await?;
+        configs.sort_by_key(|config| config.labels.get(labels::FAILED_CHANGE_AT).cloned());
+        Ok(configs)
     }
 
     fn label(&self) -> String {

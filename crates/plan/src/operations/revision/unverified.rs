@@ -43,9 +43,18 @@ pub fn changed_since(last: Option<&Revision>, observed: &Observation) -> Vec<Str
 }
 
 impl FailedChange {
-    /// Returns the problem of the services that it has left behind.
+    /// Returns the problem of the services that it has left behind. Without any, it is a note until the next
+    /// revision.
     #[doc(hidden)]
-    pub fn problem(&self, services: &[String], last: Option<&Revision>) -> Problem {
+    pub fn problem(&self, services: &[String], last: Option<&Revision>) -> Option<Problem> {
+        if services.is_empty() {
+            let last = last.filter(|last| last.at < self.at && self.result == super::FailedResult::Failed)?;
+            let cause = format!(
+                "`hoist {}` has failed at {}; the services are those of revision {}",
+                self.command, self.at, last.number
+            );
+            return Some(Problem::new(Severity::Note, "project", cause, "hoist history"));
+        }
         let cause = format!(
             "`hoist {}` has stopped halfway, after it changed {}",
             self.command,
@@ -54,7 +63,7 @@ impl FailedChange {
         let command = last.map_or("hoist up".to_owned(), |last| {
             format!("hoist rollback --to {}", last.number)
         });
-        Problem::new(Severity::Warning, "project", cause, command)
+        Some(Problem::new(Severity::Warning, "project", cause, command))
     }
 }
 

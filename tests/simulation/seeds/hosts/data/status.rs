@@ -61,7 +61,11 @@ pub async fn status(session: &mut Session) -> Summary {
 
 /// Returns the problems without the note about the version of the engines.
 pub fn problems(summary: &Summary) -> Vec<String> {
-    let own = summary.problems.iter().filter(|one| !one.cause.starts_with("Docker "));
+    // The note about a failed change depends on the real time.
+    let own = summary
+        .problems
+        .iter()
+        .filter(|one| !one.cause.starts_with("Docker ") && !one.cause.contains("` has failed at "));
     own.map(|one| format!("{} {}: {}", one.severity.as_str(), one.subject, one.command))
         .collect()
 }
