@@ -15,7 +15,7 @@ use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use crate::wait::condition::{at_most, none_stopping};
 use crate::wait::failure_log;
-use crate::wait::failure_reason::{replica_ended, why_replica_failed};
+use crate::wait::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
 use crate::wait::routers;
 use crate::wait::routes::{self, RouteWatch};
 use hoist_engine::error::unless_missing;
@@ -204,8 +204,12 @@ async fn judge(context: &StepContext, planned: &ServicePlan, trial: &str) -> Res
             return Ok(Progress::Pending("the trial replica has no task".to_owned()));
         };
         match task.state {
+            TaskState::Failed | TaskState::Complete if task.exit_code.is_some() && !task.health_checked => {
+                Err(exited(context, service, task).await)
+            }
+            // The update would take as long again to fail.
             TaskState::Failed | TaskState::Complete
-                if task.exit_code.is_some() && (planned.release.together || !task.health_checked) =>
+                if planned.release.together && why_replica_failed(context, task).await.starts_with(UNHEALTHY) =>
             {
                 Err(exited(context, service, task).await)
             }
