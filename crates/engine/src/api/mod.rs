@@ -32,4 +32,5 @@ mod secret_contents;
 pub mod services;
 pub(crate) mod signing;
 mod task_attachments;
+mod tasks;
 mod volumes;
