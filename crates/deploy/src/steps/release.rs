@@ -76,10 +76,7 @@ pub(super) async fn capacity(context: &StepContext, planned: &ServicePlan, id: &
         return Capacity::default();
     }
     let load = tokio::time::timeout(ANSWER_LIMIT, Box::pin(load(context, planned, id))).await;
-    load.ok()
-        .flatten()
-        .map(|load| Capacity::of(planned, id, &load))
-        .unwrap_or_default()
+    Capacity::of(planned, id, &load.ok().flatten().unwrap_or_default())
 }
 
 async fn load(context: &StepContext, planned: &ServicePlan, id: &str) -> Option<Load> {

@@ -32,9 +32,19 @@ pub struct Capacity {
     replicas: u64,
     /// The replicas that fit in addition to the old ones and the trial replica.
     spare: u64,
-    lacks_memory: bool,
+    limit: Limit,
     /// Swarm could put all new replicas on one host, because it counts the old ones too.
     may_gather: bool,
+}
+
+/// What prevents more replicas.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Limit {
+    Memory,
+    /// Reservations, addresses or the placement.
+    Capacity,
+    #[default]
+    Unmeasured,
 }
 
 /// Returns the hosts on which Swarm may start a replica.
@@ -99,7 +109,12 @@ impl Capacity {
         hosts.sort_by_key(|host| host.replicas);
         let may_gather =
             matches!(&hosts[..], [first, second, ..] if second.replicas.abs_diff(first.replicas) + 1 >= replicas);
-        let (mut placed, mut lacks_memory) = (0, false);
+        let mut placed = 0;
+        let mut limit = if load.nodes.is_empty() {
+            Limit::Unmeasured
+        } else {
+            Limit::Capacity
+        };
         while placed < (replicas + 2).min(planned.release.addresses / shares) {
             let open = hosts
                 .iter_mut()
@@ -108,7 +123,7 @@ impl Capacity {
                 break;
             };
             let Some(left) = host.memory.and_then(|bytes| bytes.checked_sub(load.used)) else {
-                lacks_memory = host.memory.is_some();
+                limit = host.memory.map_or(Limit::Unmeasured, |_| Limit::Memory);
                 break;
             };
             host.reserved.add(&wanted);
@@ -117,7 +132,7 @@ impl Capacity {
         Capacity {
             replicas,
             spare: placed.saturating_sub(1),
-            lacks_memory,
+            limit,
             may_gather,
         }
     }
@@ -141,14 +156,19 @@ impl Capacity {
         let update = spec.update_config.get_or_insert_default();
         update.parallelism = i64::try_from(batch).ok();
         // Swarm starts the next batch while the last one still stops. It waits for all else, but not for memory.
-        update.delay = (self.lacks_memory && batch < self.replicas).then(|| stop.min(nanoseconds(LONGEST_DELAY)));
+        update.delay =
+            (self.limit == Limit::Memory && batch < self.replicas).then(|| stop.min(nanoseconds(LONGEST_DELAY)));
         spec.labels
             .get_or_insert_default()
             .insert(labels::PACE_OF_RELEASE.to_owned(), "true".to_owned());
-        let lacking = if self.lacks_memory { "memory" } else { "capacity" };
+        let reason = match self.limit {
+            Limit::Memory => "the pool has no memory for more",
+            Limit::Capacity => "the pool has no capacity for more",
+            Limit::Unmeasured => "the hosts did not report how much memory it uses and how much is free",
+        };
         (batch < most).then(|| {
             format!(
-                "service `{}` replaces {batch} of {} replicas at a time: the pool has no {lacking} for more",
+                "service `{}` replaces {batch} of {} replicas at a time: {reason}",
                 planned.service, self.replicas
             )
         })

@@ -253,3 +253,26 @@ fn failed_migration_holds_back_what_shares_its_image() {
         );
     });
 }
+
+#[test]
+fn release_says_that_it_could_not_measure_the_memory() {
+    deployed(1, WEB, "", async |lab| {
+        for host in ["lab-1", "lab-2", "lab-3"] {
+            let pool = &lab.world.pool;
+            pool.with(|state| {
+                state.answer_instead(
+                    host,
+                    "GET /containers/*/stats",
+                    9,
+                    Err(hoist_simulated_engine::Refusal {
+                        status: 500,
+                        message: "busy".into(),
+                    }),
+                )
+            });
+        }
+        lab.write(&WEB.replace("web:1", "web:2"), "");
+        lab.release().await;
+        assert!(lab.has_noted("replaces 1 of 6 replicas at a time: the hosts did not report"));
+    });
+}
