@@ -80,6 +80,7 @@ pub struct State {
     /// Whether containers with a healthcheck stay `starting`.
     holds_health: bool,
     has_streams: bool,
+    loses_scale_down: bool,
     timeline: Option<timeline::Timeline>,
     measurements: measurements::Measurements,
 }
@@ -130,6 +131,7 @@ impl State {
             changes: 0,
             holds_health: false,
             has_streams: false,
+            loses_scale_down: false,
             timeline: None,
             measurements: measurements::Measurements::default(),
         };

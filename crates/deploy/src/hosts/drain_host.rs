@@ -16,6 +16,7 @@
 mod replacements;
 mod replicas;
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -39,7 +40,7 @@ use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
 use hoist_engine::quorum::NEW_LEADER;
 use hoist_engine::transfer::transfer;
-use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
+use hoist_engine::wait::{Progress as Waiting, WaitError};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_plan::operations::draining::{Draining, ServiceMove, draining};
 use hoist_plan::swarm::replicas::Replicas;
@@ -165,7 +166,7 @@ pub fn drain<'a>(
             // might run.
             let come = moves
                 .iter()
-                .map(|one| wait_elsewhere(manager, &node.id, &one.id, one.running, operator));
+                .map(|one| wait_elsewhere(manager, &node.id, (&one.id, &one.service), one.running, operator));
             let _ = tokio::time::timeout(LAST_MOMENT, join_all(come)).await;
         }
         if interrupted || !broken.is_empty() {
@@ -192,9 +193,15 @@ pub fn drain<'a>(
         let (changed, drained) = (drains.map_err(draining_it)?, Instant::now());
         // Swarm now replaces the stopped replicas. Wait until all run: scaling back down removes
         // replicas from the hosts that have the most, whether they run or not.
-        let all_run = ahead
-            .iter()
-            .map(|one| wait_elsewhere(manager, &node.id, &one.id, one.running + one.here, operator));
+        let all_run = ahead.iter().map(|one| {
+            wait_elsewhere(
+                manager,
+                &node.id,
+                (&one.id, &one.service),
+                one.running + one.here,
+                operator,
+            )
+        });
         let _ = interruptible(&operator.interrupt, join_all(all_run)).await;
         put_numbers_back(manager).await.map_err(draining_it)?;
         wait_until_empty(host, engines, manager, &node.id, drained, operator).await?;
@@ -203,9 +210,7 @@ pub fn drain<'a>(
             .iter()
             .filter(|one| purpose == Purpose::Leave || one.overlap.is_ok());
         for one in awaited {
-            let missing = interruptible(&operator.interrupt, wait_for_all_replicas(manager, one, operator))
-                .await?
-                .map_err(draining_it)?;
+            let missing = wait_for_all_replicas(host, manager, one, operator).await?;
             if let Some((running, reason)) = missing.filter(|_| purpose == Purpose::Leave) {
                 return Err(HostFailureCause::ReplicasDoNotFit {
                     host: host.to_owned(),
@@ -373,31 +378,39 @@ async fn wait_until_empty(
 /// If the cluster finds no host for some replicas, returns the number of running ones and the
 /// reason. Any other delay is only a warning.
 async fn wait_for_all_replicas(
+    host: &str,
     manager: &Engine,
     one: &ServiceMove,
     operator: &Operator,
-) -> Result<Option<(u64, String)>, EngineError> {
-    let began = Instant::now();
+) -> Result<Option<(u64, String)>, HostFailureCause> {
+    let (began, reminders) = (Instant::now(), AtomicU32::new(0));
+    let subject = format!("service {}", one.service);
     let watch = TaskWatch::of_service(manager.clone(), &one.id);
-    let waited = wait_until(operator.service_timeout, INTERVAL, || async {
-        let tasks = watch.since(Instant::now()).await?;
-        // Only replicated services move, and the default specification counts their replicas
-        // correctly.
-        let replicas = Replicas::of(&ServiceSpec::default(), tasks.iter());
-        let all = tasks.iter().filter(|task| task.state == TaskState::Running).count() as u64;
-        if replicas.running + replicas.completed >= one.running && all <= one.replicas {
-            return Ok(Waiting::Ready(None));
-        }
-        Ok(match placement_error(&tasks) {
-            Some(reason) if began.elapsed() > PENDING_LIMIT => {
-                Waiting::Ready(Some((replicas.running, reason.to_owned())))
+    let waited = operator
+        .wait_for(&subject, operator.service_timeout, INTERVAL)
+        .until(|| async {
+            let tasks = watch.since(Instant::now()).await?;
+            // Only replicated services move, and the default specification counts their replicas
+            // correctly.
+            let replicas = Replicas::of(&ServiceSpec::default(), tasks.iter());
+            let all = tasks.iter().filter(|task| task.state == TaskState::Running).count() as u64;
+            if replicas.running + replicas.completed >= one.running && all <= one.replicas {
+                return Ok(Waiting::Ready(None));
             }
-            _ => Waiting::Pending(format!("{all} of {} replicas run", one.replicas)),
-        })
-    });
-    match waited.await {
+            if began.elapsed() > PENDING_LIMIT * (reminders.load(Ordering::Relaxed) + 1) {
+                reminders.fetch_add(1, Ordering::Relaxed);
+                replicas::repeat_scale_down(manager, &one.id, &tasks).await?;
+            }
+            Ok(match placement_error(&tasks) {
+                Some(reason) if began.elapsed() > PENDING_LIMIT => {
+                    Waiting::Ready(Some((replicas.running, reason.to_owned())))
+                }
+                _ => Waiting::Pending(format!("{all} of {} replicas run", one.replicas)),
+            })
+        });
+    match waited.await? {
         Ok(missing) => Ok(missing),
-        Err(WaitError::Failed(error)) => Err(error),
+        Err(WaitError::Failed(error)) => Err(during(host, error)),
         Err(timed_out @ WaitError::TimedOut { .. }) => {
             operator.events.warn_with(
                 format!("service {}: {timed_out}", one.service),

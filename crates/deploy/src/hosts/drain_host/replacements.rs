@@ -25,14 +25,14 @@ pub(super) async fn start_replacements(
     let more = one.replicas + one.here;
     let changed = change_replicas(manager, &one.id, |_| Some((more, Some(one.replicas)))).await;
     changed.map_err(|error| StartFailure::Broken(error.to_string()))?;
-    wait_elsewhere(manager, node, &one.id, one.running, operator).await
+    wait_elsewhere(manager, node, (&one.id, &one.service), one.running, operator).await
 }
 
 /// Waits until `wanted` replicas run on other nodes. Fails with the reason why they do not.
 pub(super) async fn wait_elsewhere(
     manager: &Engine,
     node: &str,
-    service: &str,
+    (service, name): (&str, &str),
     wanted: u64,
     operator: &Operator,
 ) -> Result<(), StartFailure> {
@@ -68,7 +68,9 @@ pub(super) async fn wait_elsewhere(
             _ => Waiting::Pending(format!("{elsewhere} of {wanted} replicas run on other hosts")),
         })
     });
-    match waited.await {
+    // It also runs after an interruption.
+    let subject = format!("the new replicas of service {name}");
+    match operator.events.awaiting(&subject, waited).await {
         Ok(outcome) => outcome,
         Err(WaitError::Failed(error)) => Err(StartFailure::Broken(error.to_string())),
         Err(timed_out @ WaitError::TimedOut { .. }) => Err(StartFailure::Broken(timed_out.to_string())),
@@ -89,6 +91,13 @@ pub(crate) async fn until_running(
     service: &ObservedService,
     operator: &Operator,
 ) -> Result<(), String> {
-    let waited = wait_elsewhere(manager, "", &service.id, service.replicas.unwrap_or(1), operator).await;
+    let waited = wait_elsewhere(
+        manager,
+        "",
+        (&service.id, &service.name),
+        service.replicas.unwrap_or(1),
+        operator,
+    )
+    .await;
     waited.map_err(|(StartFailure::Unschedulable(reason) | StartFailure::Broken(reason))| reason)
 }

@@ -1,7 +1,7 @@
 //! Changes the number of replicas of running services: raises it during a drain, restores it, and
 //! lowers it before hosts are removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{INTERVAL, PENDING_LIMIT};
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
@@ -87,6 +87,19 @@ pub(super) async fn put_numbers_back(manager: &Engine) -> Result<(), EngineError
         .await?;
     }
     Ok(())
+}
+
+/// Sends a service's definition again if the cluster keeps more replicas than it has. A busy leader
+/// can fail to remove them, and tries again only when the service changes.
+pub(super) async fn repeat_scale_down(
+    manager: &Engine,
+    service: &str,
+    tasks: &[ObservedTask],
+) -> Result<(), EngineError> {
+    let kept = tasks.iter().filter(|task| task.desired_state <= TaskState::Running);
+    let kept = BTreeSet::from_iter(kept.map(|task| task.slot)).len() as u64;
+    let same = |found: &ObservedService| (kept > found.replicas?).then(|| found.spec.clone());
+    manager.modify_service(service, same).await.map(drop)
 }
 
 /// Changes the number of replicas of a service, and the label that stores the original number.

@@ -115,20 +115,28 @@ impl State {
         }
     }
 
+    /// Lets the leader fail once to remove surplus replicas, as it does when a write times out.
+    pub fn lose_next_scale_down(&mut self) {
+        self.loses_scale_down = true;
+    }
+
     fn reconcile_replicated(&mut self, service: &str, slots: Slots, replicas: u64) {
         let current = slots
             .iter()
             .map(|(replica, slot)| (replica.clone(), self.current_tasks(service, slot)));
         let mut current: Slots = current.filter(|(_, tasks)| !tasks.is_empty()).collect();
         let replicas = usize::try_from(replicas).unwrap_or(usize::MAX);
-        if current.len() > replicas {
+        if current.len() > replicas && !std::mem::take(&mut self.loses_scale_down) {
             for replica in self.by_preference(&current).split_off(replicas) {
                 current.remove(&replica);
             }
         }
         self.begin_rollout(service, &current);
         let free = (1..).filter(|slot| !current.contains_key(&(*slot, None)));
-        let added: Vec<Replica> = free.take(replicas - current.len()).map(|slot| (slot, None)).collect();
+        let added: Vec<Replica> = free
+            .take(replicas.saturating_sub(current.len()))
+            .map(|slot| (slot, None))
+            .collect();
         for (replica, slot) in &slots {
             if !current.contains_key(replica) && !added.contains(replica) {
                 self.desire_all(slot, DesiredState::Remove);

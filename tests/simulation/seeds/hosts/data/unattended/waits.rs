@@ -12,6 +12,7 @@ use super::health::TICK;
 use super::{Lab, deployed};
 use crate::deploy::load_as;
 use crate::seeds::commands::Ending;
+use crate::seeds::hosts::data::session::Step;
 
 const NOTIFY: &str = "#notify: [{url: 'https://a.test'}]";
 
@@ -93,5 +94,15 @@ fn rollback_with_nothing_to_undo_names_the_revision_before() {
             async |operator: &_| in_service::decide(lab.project.clone(), operator, Decision::RollBack, &[]).await;
         assert_eq!(lab.session.command("rollback", work).await, Ending::Succeeded);
         assert!(lab.has_noted("`hoist rollback --to 1`"));
+    });
+}
+
+#[test]
+fn drain_repeats_a_scale_down_that_the_leader_has_lost() {
+    deployed(1, "a: {image: a, deploy: {replicas: 3}}", "", async |lab| {
+        lab.world.pool.with(|state| state.lose_next_scale_down());
+        lab.session.succeed(&[Step::Drain("lab-2")]).await;
+        assert_eq!(lab.tasks("shop_a").len(), 3);
+        assert!(lab.has_noted("4 of 3 replicas run"));
     });
 }
