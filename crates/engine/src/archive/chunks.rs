@@ -35,8 +35,14 @@ pub struct ChunkWriter(pub mpsc::Sender<io::Result<Bytes>>);
 
 impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
-        sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
+        // An unused encoder writes its trailer when an interrupted task drops it, and a task must not block.
+        let is_sent = match self.0.try_send(Ok(Bytes::copy_from_slice(bytes))) {
+            Err(mpsc::error::TrySendError::Full(chunk)) => self.0.blocking_send(chunk).is_ok(),
+            outcome => outcome.is_ok(),
+        };
+        is_sent
+            .then_some(bytes.len())
+            .ok_or_else(|| io::ErrorKind::BrokenPipe.into())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -63,5 +69,20 @@ impl Read for ChunkReader {
         let taken = self.rest.split_to(buffer.len().min(self.rest.len()));
         buffer[..taken.len()].copy_from_slice(&taken);
         Ok(taken.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn task_can_drop_an_unused_encoder() {
+        let (sender, mut queue) = mpsc::channel(1);
+        drop(flate2::write::GzEncoder::new(
+            io::BufWriter::new(ChunkWriter(sender)),
+            Default::default(),
+        ));
+        assert!(queue.recv().await.is_some());
     }
 }
