@@ -74,6 +74,9 @@ fn of_service(project: &Project, service: &Service, ties: &Ties) -> Vec<String> 
     for source in ties.sources(&service.name) {
         notes.push(format!("is pinned to the host that has the data of `{}`", source.key));
     }
+    if project.hosts.values().map(|group| group.count).sum::<u32>() > 1 {
+        notes.extend(ties.cost(service));
+    }
     for mount in &service.mounts {
         if let Some(source) = project_files::copied(project, mount) {
             notes.push(format!(

@@ -175,3 +175,17 @@ fn relative_sources_are_copied_also_from_a_revision() {
         }
     }
 }
+
+#[test]
+fn pinned_replicas_of_a_route_get_the_cost_and_the_ways_out() {
+    let said = |more: &str| {
+        let services = format!("web: {{volumes: ['one:/x'], {more}}}, worker: {{volumes: ['one:/x']}}");
+        notes(&up(&on_pool(&services), &cluster(3)))
+    };
+    let all = said("scale: 3, x-ingress: {port: 80}");
+    assert!(
+        all.contains("all 3 replicas on the host of `one`, with `worker`") && all.contains("S3"),
+        "{all}"
+    );
+    assert!(!(said("scale: 3") + &said("x-ingress: {port: 80}")).contains("S3"));
+}

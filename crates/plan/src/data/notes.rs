@@ -89,6 +89,12 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
         let (sources, own) = (builder.pins().ties.sources(name), hosts.join(", "));
         let volumes = listed(sources.iter().map(|source| &source.key));
         messages.push(format!("service `{name}` runs only on {own}, because of its {volumes}"));
+        let cost = builder
+            .pins()
+            .ties
+            .cost(service)
+            .filter(|_| hosts.len() == 1 && observed.nodes().len() > 1);
+        messages.extend(cost.map(|cost| format!("service `{name}` {cost}")));
         if let [path, ..] = &super::of_service(project, service)[..]
             && path.is_path()
             && !service.ingress.is_empty()

@@ -125,6 +125,25 @@ impl Ties {
         self.0.get(service).map_or(&[], Vec::as_slice)
     }
 
+    /// Says what it costs that data pins a routed service of several replicas. The service is the subject.
+    #[doc(hidden)]
+    pub fn cost(&self, service: &hoist_compose::Service) -> Option<String> {
+        let (source, replicas) = (self.sources(&service.name).first()?, service.replicas());
+        let others = self.services(source).filter(|other| **other != service.name);
+        let others = Vec::from_iter(others.map(|name| format!("`{name}`"))).join(", ");
+        let others = if others.is_empty() {
+            others
+        } else {
+            format!(", with {others}")
+        };
+        (replicas > 1 && !service.ingress.is_empty()).then(|| format!(
+            "has all {replicas} replicas on the host of `{}`{others}, so the site is down whenever that host is; keep \
+             uploads in S3, or put the volume on NFS (`driver_opts: {{type: nfs}}`, `x-shared: true`): see the guide \
+             \"Survive the loss of a host\"",
+            source.key
+        ))
+    }
+
     pub fn all_sources(&self) -> BTreeSet<&DataSource> {
         self.0.values().flatten().collect()
     }
