@@ -24,6 +24,9 @@ def call(
 
     if "nova-2.60" in switches and service == "nova" and int(version.split(".")[1]) > 60:
         return refuse("406 Not Acceptable", f"Version {version.split()[1]} is not supported by the API.")
+    if "only-ovn" in switches and path.endswith("/lbaas/providers"):
+        start_response("200 OK", [("Content-Type", "application/json")])
+        return [json.dumps({"providers": [{"name": "ovn"}]}).encode()]
     for switch, part in (("no-tags", "/tags"), ("no-security-groups", "/security-group")):
         if switch in switches and service == "neutron" and part in path:
             return refuse("404 Not Found", "The resource could not be found.")
