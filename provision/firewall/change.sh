@@ -5,9 +5,6 @@
 #   revert   restores the stored rules
 #   admit    runs the nft commands in `rules` if the host filters traffic for `pool`
 #   remove   removes everything
-set -eu
-LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 PATH=$PATH:/usr/local/sbin:/usr/sbin:/sbin
-export LC_ALL DEBIAN_FRONTEND NEEDRESTART_SUSPEND PATH
 stored=/etc/hoist/firewall.nft
 service=/etc/systemd/system/hoist-firewall.service
 timer=hoist-firewall-rollback
@@ -15,25 +12,6 @@ restore="if [ -e $stored ]; then nft -f $stored; else nft 'add table inet hoist;
 
 load() { printf '%s\n' "${rules:?}" | nft "$@" -f -; }
 stop_timer() { systemctl stop "$timer.timer" "$timer.service" 2>/dev/null || true; }
-apt() { apt-get -q -y -o DPkg::Lock::Timeout=300 --no-install-recommends "$@"; }
-
-# write FILE MODE TEXT
-write() {
-  printf '%s\n' "$3" >"$1.new"
-  chmod "$2" "$1.new"
-  sync "$1.new"
-  mv -f "$1.new" "$1"
-}
-
-install_nftables() {
-  if command -v apt-get >/dev/null; then
-    apt install nftables || { apt update && apt install nftables; }
-  elif command -v dnf >/dev/null; then
-    dnf -q -y install nftables
-  else
-    zypper --non-interactive install nftables
-  fi
-}
 
 case ${action:?} in
   check)
@@ -42,7 +20,7 @@ case ${action:?} in
         echo 'nftables is not installed, and the file forbids installing it' >&2
         exit 1
       fi
-      install_nftables
+      install_packages nftables
     fi
     load --check
     ;;

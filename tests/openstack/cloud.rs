@@ -66,6 +66,19 @@ impl Cloud {
         cloud
     }
 
+    /// Starts Octavia too, and gives this machine a route to the floating IPs for as long as the uplink exists.
+    pub fn start_octavia(&self) {
+        let mut up = Command::new(lab().join("up"));
+        up.env("LAB_HOOK", lab().join("hosts/booted-host"));
+        run(up.envs([("LAB_NETNS", NAMESPACE), ("LAB_OCTAVIA", "1")])).succeeds();
+        for route in [
+            "-n lab route replace unreachable 198.51.100.0/24",
+            "route replace 198.51.100.0/24 via 10.201.0.2",
+        ] {
+            run(Command::new("ip").args(route.split(' '))).succeeds();
+        }
+    }
+
     /// Uploads the image for servers, unless the lab already has it.
     fn upload_image(&self, name: &str) {
         let mark = self.state.join(format!("has-{name}"));
@@ -171,8 +184,13 @@ impl Cloud {
 
     /// Kills a server. Nova still reports it as ACTIVE.
     pub fn crash(&self, server: &str) {
+        self.call_hook("crash", server);
+    }
+
+    /// Runs an action of `hosts/booted-host` without Nova.
+    pub fn call_hook(&self, action: &str, server: &str) {
         let mut hook = inside(lab().join("hosts/booted-host").to_str().unwrap());
-        run(hook.arg("crash").arg(self.state.join("nova/instances").join(server))).succeeds();
+        run(hook.arg(action).arg(self.state.join("nova/instances").join(server))).succeeds();
     }
 
     /// Does the same as [`Cloud::typed`] as the cloud's administrator.

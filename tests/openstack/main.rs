@@ -6,6 +6,7 @@
 #![expect(clippy::print_stdout, reason = "a test that kills at random points prints them")]
 
 mod attacks;
+mod balancer;
 mod bastion;
 mod changes;
 mod cinder;
@@ -18,6 +19,9 @@ mod init;
 mod interruption;
 mod keys;
 mod lab;
+#[expect(dead_code, reason = "the tests on pools use the rest")]
+#[path = "../pool/cluster/load.rs"]
+mod load;
 mod logins;
 mod mission;
 mod parallel_servers;

@@ -19,7 +19,10 @@ use super::{Api, BootstrapError, BootstrapSettings, Install, SshSession};
 use hoist_hosts::Host;
 
 const RULES: &str = include_str!("../../../provision/firewall/rules.nft.j2");
-const SCRIPT: &str = include_str!("../../../provision/firewall/change.sh");
+const SCRIPT: &str = concat!(
+    include_str!("../../../provision/functions.sh"),
+    include_str!("../../../provision/firewall/change.sh")
+);
 const UNIT: &str = include_str!("../../../provision/firewall/hoist-firewall.service");
 const STEP: &str = "changing the firewall";
 /// Time limit for a connection to a host that has just answered.
@@ -44,6 +47,8 @@ pub struct Sources {
     pub hosts: BTreeSet<IpAddr>,
     /// Whether `publish_to` may also reach the host's own ports 80 and 443 over IPv6.
     pub web_over_ipv6: bool,
+    /// Whether the hosts agree on the holder of a virtual address.
+    pub vrrp: bool,
 }
 
 impl Rules {
@@ -78,6 +83,7 @@ impl Rules {
             ports => api_port(settings).into_iter().chain([ssh_port]).collect::<Vec<_>>(),
             hosts => vec![hosts(true), hosts(false)],
             web_over_ipv6 => sources.web_over_ipv6,
+            vrrp => sources.vrrp,
             allow => matches(&sources.allow),
             publish_to => matches(&sources.publish_to),
         };

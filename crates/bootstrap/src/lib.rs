@@ -25,6 +25,8 @@ pub mod prober;
 mod ready;
 mod ssh;
 mod templates;
+#[doc(hidden)]
+pub mod vrrp;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -3,6 +3,7 @@
 //! The tree keeps the values as written, for the output of `hoist config`. This module reads
 //! converted copies of them.
 
+pub(crate) mod address;
 mod ingress;
 mod networks;
 mod openstack;

@@ -33,7 +33,7 @@ pub use hosts::{
     LocalHosts, Pool, PoolNetworks, SshHost, nftables_excludes_swarm,
 };
 pub use image::{Build, NamedContext, PullPolicy};
-pub use ingress::{IngressOptions, IngressProtocol, IngressRoute, IngressTls, PoolIngress};
+pub use ingress::{IngressOptions, IngressProtocol, IngressRoute, IngressTls, LoadBalancer, PoolAddress, PoolIngress};
 pub use limits::{BlockIo, DeviceRate, DeviceRequest, GenericResource, MemoryUse, Scheduling};
 pub use openstack::{
     Bastion, BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy,

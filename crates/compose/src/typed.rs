@@ -105,6 +105,7 @@ pub fn project(
         files: frame.files,
     };
     hosts::apply_bastion(&mut project, &tree, findings);
+    hosts::address::apply(&mut project, &tree, findings);
     cinder::translate(&mut project, &tree, findings);
     project
 }

@@ -11,6 +11,7 @@
 //! | verify | waits until the touched services run and their routes answer |
 //! | record | stores the revision or the failure, prunes images, reports addresses |
 
+mod address;
 mod builds;
 mod execute;
 mod planner;

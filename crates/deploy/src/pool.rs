@@ -3,6 +3,8 @@
 //! The survey also decides which hosts need a bootstrap. `pool/engines.rs` queries the engines,
 //! `make_ready` prepares hosts and `remove_hosts` removes them.
 
+#[doc(hidden)]
+pub mod address;
 mod engines;
 pub(crate) mod firewall;
 pub(crate) mod host_data;

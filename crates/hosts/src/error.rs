@@ -57,6 +57,13 @@ pub enum HostError {
     /// The requested `ssh` host is not in the file.
     #[error("host `{host}` is not in the file")]
     NotInFile { host: String },
+    /// `x-pool.address` cannot be set up, or leads to no host.
+    #[error("the pool's address {address}: {reason}")]
+    Address {
+        address: String,
+        reason: String,
+        hint: String,
+    },
     /// An error of a cloud or of its configuration.
     #[error(transparent)]
     Cloud(Box<CloudError>),
@@ -77,6 +84,7 @@ impl HostError {
     pub fn hint(&self) -> Option<String> {
         match self {
             HostError::Cloud(error) => error.hint(),
+            HostError::Address { hint, .. } => Some(hint.clone()),
             HostError::Unrecorded { .. } => Some(
                 "if an operator of the pool created these resources, run `hoist --adopt hosts trust`, or `hoist \
                  --adopt pki migrate` for a pool of an older version; otherwise remove them with `docker`"

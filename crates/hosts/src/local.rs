@@ -35,7 +35,7 @@ use super::{
 };
 use addresses::Addresses;
 use container::{ADDRESS, AUTHORIZED_KEYS, ContainerInputs, HOST_KEY_FILE, LOGIN_USER_ID, Privilege};
-use hoist_compose::model::GroupProvider;
+use hoist_compose::model::{GroupProvider, PoolAddress};
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::labels::{HOST, POOL};
@@ -84,6 +84,14 @@ impl LocalProvider {
     /// Sets whether hosts without a record are adopted, and the receiver of warnings about them.
     pub fn adopting(self, adopt: bool, warn: Warn) -> LocalProvider {
         LocalProvider { adopt, warn, ..self }
+    }
+
+    /// Gives a new pool the network of its virtual address.
+    pub(crate) fn around(mut self, address: &PoolAddress) -> LocalProvider {
+        if let PoolAddress::Virtual(address) = address {
+            self.addresses.shared = Some(*address);
+        }
+        self
     }
 
     /// Sets the script that installs Docker in host images. Without one, all hosts are bare.
@@ -462,7 +470,15 @@ impl Provider for LocalProvider {
         pool: &'a str,
         hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        resources::missing(&self.engine, &self.images, &self.state, pool, hosts).boxed()
+        resources::missing(
+            &self.engine,
+            &self.images,
+            &self.state,
+            pool,
+            hosts,
+            self.addresses.shared,
+        )
+        .boxed()
     }
 
     fn create<'a>(

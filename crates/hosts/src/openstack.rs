@@ -6,6 +6,8 @@
 //! therefore be read and checked without access to the cloud.
 
 mod apply;
+#[doc(hidden)]
+pub mod balancer;
 mod caller;
 mod change;
 mod cloud_spec;
@@ -176,6 +178,9 @@ impl OpenstackProvider {
                 self.cloud_spec.first().timeout,
             )
             .await?;
+        }
+        if !plan.balancer.is_empty() {
+            Box::pin(self.update_balancer(done)).await?;
         }
         let shown = plan.shown();
         *self.server_inputs.lock().await = Some(Arc::new(ServerInputs {

@@ -51,6 +51,7 @@ impl Providers {
         if has(ProviderKind::Local) {
             let engine = local_engine().map_err(HostError::NoLocalEngine)?;
             let local = LocalProvider::new(engine, machine.state.to_owned()).with_docker((machine.install_script)());
+            let local = local.around(&pool.ingress.address);
             by_kind.push(Arc::new(local.adopting(machine.adopt, machine.caller.warn.clone())));
         }
         if has(ProviderKind::Ssh) {

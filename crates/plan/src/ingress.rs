@@ -13,6 +13,8 @@
 //!
 //! A label of each service contains its routes. Only `tls: auto` keeps further state.
 
+#[doc(hidden)]
+pub mod address;
 pub mod automatic;
 mod certificates;
 mod claims;
@@ -42,7 +44,7 @@ pub use networks::{network, network_of};
 pub use options::{RouteOptions, SecretKind};
 #[doc(hidden)]
 pub use problems::problem;
-pub use system::{System, SystemConfig, system};
+pub use system::{System, SystemConfig, system, system_on};
 pub use validate::valid_claims;
 
 pub(super) use certificates::missing as missing_certificates;

@@ -171,9 +171,16 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
     findings.extend(ingress::check(examined));
     findings.extend(leftovers::check(examined));
     findings.extend(probes::not_run(examined));
-    let notes = examined.kernel_notes.iter().cloned();
-    findings
-        .extend(notes.map(|note| Finding::new(note.severity, Check::Host, &note.subject, note.cause, note.command)));
+    for (check, all) in [
+        (Check::Host, &examined.kernel_notes),
+        (Check::Ingress, &examined.address_problems),
+    ] {
+        findings.extend(
+            all.iter()
+                .cloned()
+                .map(|one| Finding::new(one.severity, check, &one.subject, one.cause, one.command)),
+        );
+    }
     findings.extend(examined.data_unchecked.iter().map(|reason| {
         let cause = format!("cannot check whether data is lost: {reason}");
         Finding::new(Severity::Unknown, Check::Data, "pool", cause, "hoist doctor".to_owned())

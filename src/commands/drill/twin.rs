@@ -9,7 +9,7 @@ use std::path::Path;
 
 use serde_json::{Map, Value, json};
 
-use hoist_compose::model::{FileSource, GroupProvider, MountKind, RuntimeChoice, Service, VolumesSource};
+use hoist_compose::model::{FileSource, GroupProvider, MountKind, PoolAddress, RuntimeChoice, Service, VolumesSource};
 use hoist_compose::{Diagnostic, LoadRequest, Project, Stages};
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
@@ -135,6 +135,18 @@ fn hosts_file(real: &Project, options: &TwinOptions, changes: &mut Vec<String>) 
         pool["managers"] = managers.into();
     }
     changes.push("`x-pool` has its defaults, except for `managers`".to_owned());
+    if matches!(
+        real.pool.ingress.address,
+        PoolAddress::Virtual(_) | PoolAddress::Balancer(_)
+    ) {
+        // Other local pools take the low subnets of this range first.
+        let subnet = 128 | u8::from_str_radix(&digest::of(&options.name)[..2], 16).unwrap_or_default();
+        let address = format!("10.213.{subnet}.250");
+        changes.push(format!(
+            "the virtual address {address} stands for the pool's, and gets all requests to routes"
+        ));
+        pool["address"] = json!({"virtual": address});
+    }
     let file = json!({"x-hosts": Value::Object(groups), "x-pool": pool});
     // The values are final, and must not be interpolated again.
     file.to_string().replace('$', "$$")

@@ -65,11 +65,26 @@ pub async fn pool(
         chosen["allow"] = choose_allow(&content.data, &questions, output)?;
     }
     let count = questions.ask("Number of servers", Some("1"), parse_count)?;
-    if existing.is_some() {
-        return Ok(pool_of(json!({"count": count, "openstack": chosen})));
-    }
+    let external = chosen["network"]["router"]["external"].clone();
     let mut keys = pool_of(json!({"count": count, "openstack": {}}));
-    keys["x-openstack"] = chosen;
+    match existing {
+        Some(_) => keys["x-hosts"]["site"]["openstack"] = chosen,
+        None => keys["x-openstack"] = chosen,
+    }
+    if let Some(external) = external.as_str().filter(|_| offers.has_octavia) {
+        let choices = [
+            "a load balancer, which the cloud may bill",
+            "none: each host has its own",
+        ];
+        if count < 2 || content.data.get("x-pool").is_some() {
+            output.remark(&format!(
+                "The cloud has load balancers. For one address of several servers, add to `x-pool`: \
+                 `address: {{load_balancer: {{floating_ip: {external}}}}}`"
+            ));
+        } else if questions.choose("One address that survives a server", &choices)? == 0 {
+            keys["x-pool"] = json!({"address": {"load_balancer": {"floating_ip": external}}});
+        }
+    }
     Ok(keys)
 }
 

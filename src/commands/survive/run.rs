@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use super::survival::{GroupModel, PoolModel, PoolRules, PoolState};
 use hoist_bootstrap as bootstrap;
 use hoist_compose::Project;
-use hoist_compose::model::GroupProvider;
+use hoist_compose::model::{GroupProvider, PoolAddress};
 use hoist_deploy::data::on_host::KnownPaths;
 use hoist_deploy::error::DeployError;
 use hoist_deploy::operator::Operator;
@@ -47,10 +47,33 @@ pub async fn model(project: &Project, operator: &Operator, plan: Option<&Plan>) 
         model.apply(project, plan);
     }
     model.read_container_rules(project);
+    model.visitors = visitors(project, &model, plan.is_some());
     if let Some(manager) = &survey.engines.manager {
         model.backups = backups(manager, &state).await?;
     }
     Ok(model)
+}
+
+fn visitors(project: &Project, model: &PoolModel, is_planned: bool) -> Option<String> {
+    let ingress = &project.pool.ingress;
+    let (has_address, is_virtual) = match is_planned {
+        true => (
+            !matches!(ingress.address, PoolAddress::Unset | PoolAddress::None),
+            matches!(ingress.address, PoolAddress::Virtual(_)),
+        ),
+        false => (
+            pool::address::of(&model.nodes).is_some(),
+            model.nodes.iter().any(|node| node.labels.contains_key(labels::VRRP)),
+        ),
+    };
+    let note = match (has_address, is_virtual) {
+        (true, true) => "if the holder of the pool's address is lost, another host takes it within 5 s",
+        (true, false) => "the pool's load balancer takes a lost host out within 12 s",
+        (false, _) => {
+            "visitors of a lost host's address fail until DNS or your own load balancer drops it; `x-pool.address` gives the routes one address that survives"
+        }
+    };
+    (model.nodes.len() > 1 && model.workloads.iter().any(|one| !one.routes.is_empty())).then(|| note.to_owned())
 }
 
 async fn backups(manager: &Engine, state: &PoolState) -> Result<Vec<String>, DeployError> {

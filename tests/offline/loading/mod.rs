@@ -2,6 +2,7 @@
 //! project loads to the same project, an empty file changes nothing, and interpolation changes
 //! nothing without variables.
 
+mod address;
 mod strings;
 
 use std::collections::BTreeMap;

@@ -42,6 +42,62 @@ pub struct Tally {
     pub answers: BTreeMap<String, u64>,
 }
 
+/// A service whose page `/cgi-bin/client` takes half a second, and has the address of the client.
+pub const SLOW_PAGE: &str = "
+services:
+  web:
+    image: busybox:latest
+    command:
+      - sh
+      - -c
+      - |
+        mkdir -p /www/cgi-bin; echo up >/www/index.html
+        printf '#!/bin/sh\\nsleep 0.5; echo; echo $$HTTP_X_REAL_IP' >/www/cgi-bin/client; chmod +x /www/cgi-bin/client
+        trap 'sleep 2; exit 0' TERM
+        httpd -f -p 8000 -h /www & wait
+    deploy: {replicas: 3}
+    x-ingress: [{port: 8000}]
+";
+
+/// Asserts that no request to [`SLOW_PAGE`] at one address fails during `work`. Some are open at any time.
+pub fn loses_nothing<T>(what: &str, address: &str, work: impl FnOnce() -> T) -> T {
+    let load = Load::on(&vec![format!("{address}:80"); 3], "shop.test", "/cgi-bin/client");
+    let done = work();
+    std::thread::sleep(Duration::from_secs(3));
+    let tally = load.end();
+    println!("{what}: {} of {} requests failed", tally.failures, tally.requests);
+    assert!(
+        tally.failures == 0 && tally.requests > 0,
+        "{what}: {:#?}",
+        tally.reasons
+    );
+    done
+}
+
+/// Sends ten requests a second for 20 s, each on a new connection with a limit of 1 s. Returns the times of the
+/// first one that was answered, and of the one from which all were.
+pub fn recovery(address: &str) -> [Duration; 2] {
+    let step = Duration::from_millis(100);
+    let requests = Vec::from_iter((0..200).map(|_| {
+        let (address, began) = (format!("{address}:80"), Instant::now());
+        let request =
+            std::thread::spawn(move || hoist_test_support::get(&address, "/").is_ok() && began.elapsed().as_secs() < 1);
+        std::thread::sleep(step);
+        request
+    }));
+    let answered = Vec::from_iter(requests.into_iter().map(|request| request.join().unwrap()));
+    assert!(
+        answered.ends_with(&[true; 10]),
+        "{address} does not answer again: {answered:?}"
+    );
+    println!(
+        "{}",
+        String::from_iter(answered.iter().map(|good| if *good { '.' } else { 'x' }))
+    );
+    let all = answered.iter().rposition(|good| !good).map_or(0, |last| last + 1);
+    [answered.iter().position(|good| *good).unwrap(), all].map(|index| step * index as u32)
+}
+
 /// A running load.
 pub struct Load {
     stop: Arc<AtomicBool>,

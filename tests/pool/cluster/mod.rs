@@ -5,6 +5,7 @@
 
 #![expect(clippy::print_stdout, reason = "the tests print the times that they measure")]
 
+mod address;
 mod all_attributes;
 mod anonymous_volumes;
 #[expect(dead_code, reason = "only `tests/simulation` checks that the table is complete")]

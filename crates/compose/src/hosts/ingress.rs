@@ -18,6 +18,7 @@ pub(super) fn settings(pool: &Node, base: &Base<'_>, findings: &mut Findings) ->
         .get("ingress")
         .and_then(|own| super::cidrs(own, "trusted_proxies", findings));
     let settings = PoolIngress {
+        address: Default::default(),
         trusted_proxies: trusted.unwrap_or_default(),
         proxy_protocol: node("ingress", "proxy_protocol").is_some_and(Node::is_true),
         acme_directory: text("acme", "directory"),

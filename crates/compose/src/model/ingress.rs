@@ -60,9 +60,36 @@ pub struct IngressOptions {
     pub access_log: bool,
 }
 
-/// `ingress`, `acme` and `controller` of `x-pool`.
+/// `x-pool.address`: the one address of all routes.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub enum PoolAddress {
+    /// The file does not have the key.
+    #[default]
+    Unset,
+    /// `false`: an existing address is removed.
+    None,
+    /// One host at a time holds it, by VRRP.
+    Virtual(std::net::Ipv4Addr),
+    /// A load balancer of OpenStack.
+    Balancer(LoadBalancer),
+}
+
+/// `x-pool.address.load_balancer`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct LoadBalancer {
+    /// An existing floating IP, or the name or id of the external network for a new one.
+    pub floating_ip: String,
+    /// The balancer's own subnet, from which it connects if it is a proxy.
+    pub subnet: Cidr,
+    /// The IPv4 networks that each `publish_to` admits.
+    pub clients: Vec<Cidr>,
+}
+
+/// `address`, `ingress`, `acme` and `controller` of `x-pool`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PoolIngress {
+    /// Where clients reach the routes, apart from the addresses of the hosts.
+    pub address: PoolAddress,
     /// The load balancers that may state the address and the scheme of a client.
     pub trusted_proxies: Vec<Cidr>,
     /// Whether their connections start with the PROXY protocol.

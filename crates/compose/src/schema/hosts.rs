@@ -46,12 +46,17 @@ const POOL: Object = closed(&[
     key("host_updates", In(&HOST_UPDATES)),
     key("prune", In(&PRUNE)),
     key("container_secrets", choice(&["disk", "memory"])),
+    key("address", Either(&[TEXT, BOOLEAN, In(&ADDRESS)])),
     key("ingress", In(&POOL_INGRESS)),
     key("acme", In(&ACME)),
     key("controller", In(&CONTROLLER)),
     key("notify", super::unattended::NOTIFY),
     key("heartbeat", super::unattended::HEARTBEAT),
 ]);
+
+const ADDRESS: Object = closed(&[key("virtual", TEXT), key("load_balancer", In(&LOAD_BALANCER))]);
+
+const LOAD_BALANCER: Object = closed(&[key("floating_ip", TEXT)]).requires(&["floating_ip"]);
 
 const POOL_INGRESS: Object = closed(&[key("trusted_proxies", DISTINCT_TEXTS), key("proxy_protocol", BOOLEAN)]);
 

@@ -17,6 +17,7 @@ pub use self::rm::remove;
 use crate::error::{DeployError, HostFailure};
 use crate::event::{Event, HostProgress};
 use crate::hosts::drain_host;
+use crate::hosts::handover::Handover;
 use crate::hosts::make_ready::HostOptions;
 #[doc(hidden)]
 pub use crate::hosts::remove_hosts::planned as planned_down;
@@ -100,7 +101,7 @@ pub fn activate<'a>(
 ) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         let started = Instant::now();
-        let (_survey, manager, nodes) = members(project, operator, names).await?;
+        let (survey, manager, nodes) = members(project, operator, names).await?;
         let mut changed = 0;
         for (_, node) in &nodes {
             changed += usize::from(drain_host::activate(&manager, &node.id).await?);
@@ -109,6 +110,11 @@ pub fn activate<'a>(
             serving::wait(host, &node.id, &manager, operator).await?;
             operator.report_host(host, HostProgress::Activated);
         }
+        changed = changed.max(
+            Handover::of(operator, &survey.providers, &survey.as_it_is())
+                .settle(false)
+                .await?,
+        );
         finished("hosts activate", project, operator, changed, started);
         Ok(())
     })

@@ -9,7 +9,7 @@ pub use super::lists::{HostStatus, VolumeStatus, hosts, volumes};
 
 use std::collections::BTreeMap;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use hoist_plan::ingress::automatic::{self, CertificateStatus};
 
 pub use self::jobs::{BackupSummary, EndedRun, JobSummary};
@@ -135,10 +135,13 @@ pub(super) async fn read(
         rows: Vec::new(),
     };
     if survey.is_none_or(|survey| survey.engines.manager.is_some()) {
-        (details.observed, details.rows) = details
+        let of_address = survey.map(|survey| pool::address::health::of_survey(operator, survey, false));
+        let adding = details
             .summary
-            .add_project(project, &mut details.defined, operator, survey)
-            .await?;
+            .add_project(project, &mut details.defined, operator, survey);
+        let (added, of_address) = tokio::join!(adding, OptionFuture::from(of_address));
+        (details.observed, details.rows) = added?;
+        details.summary.problems.extend(of_address.into_iter().flatten());
     }
     if let Some(survey) = survey {
         add_pool(&mut details, project, operator, survey);

@@ -73,6 +73,10 @@ impl<'a> HostChangeContext<'a> {
         }
     }
 
+    pub(super) fn handover<'b>(&'b self, pool: &'b Pool) -> super::handover::Handover<'b> {
+        super::handover::Handover::of(self.operator, self.providers, pool)
+    }
+
     /// Creates new hosts, bootstraps new and existing ones, and joins them to the cluster.
     pub(super) async fn connect(
         &self,

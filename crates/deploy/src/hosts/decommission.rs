@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use super::drain_host::{Purpose, activate, close, drain, plan_drain};
+use super::drain_host::{Purpose, activate, close, plan_drain};
+use super::handover::Handover;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
@@ -144,7 +145,13 @@ async fn one(
         {
             super::serving::announce_ports(&host.name, &ports, operator);
         }
-        drain(&host.name, engines, operator, Purpose::Leave).await?;
+        let handover = Handover {
+            operator,
+            providers,
+            engines,
+            nodes,
+        };
+        handover.drain(host, Purpose::Leave).await?;
         report_progress(HostProgress::Removing);
         let remaining = remaining_engine(host, engines).await;
         if let Some(node) = ObservedNode::of_host(nodes, &host.name).filter(|_| host.provider == ProviderKind::Ssh) {
@@ -154,6 +161,7 @@ async fn one(
         if let Some(engine) = remaining {
             // The node of a demoted manager may be removed while its engine reconnects.
             bootstrap::leave(host, engine, &operator.runtime).await?;
+            crate::pool::address::members::release(host, nodes, operator).await?;
             crate::pool::firewall::release(host, nodes, operator).await?;
         }
         let provider = providers.of_host(host)?;

@@ -428,7 +428,7 @@ fn placement_error(tasks: &[ObservedTask]) -> Option<&str> {
     pending.find_map(|task| task.error.as_deref())
 }
 
-fn during(host: &str, source: EngineError) -> HostFailureCause {
+pub(super) fn during(host: &str, source: EngineError) -> HostFailureCause {
     HostFailureCause::Bootstrap(BootstrapError::Engine {
         host: host.to_owned(),
         action: "draining".to_owned(),

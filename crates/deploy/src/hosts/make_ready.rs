@@ -1,7 +1,7 @@
 //! Makes the hosts of a project match its Compose file: creates, bootstraps, joins and removes
 //! hosts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::connect::{Connected, HostChangeContext};
 use super::decommission::{ProviderRemoval, decommission, settle_managers};
@@ -12,13 +12,13 @@ use crate::event::{Event, HostProgress};
 use crate::hosts::cloud_volumes::evacuation::{self, Evacuation, Stranded};
 use crate::lock::{self, Acquisition, Lock};
 use crate::operator::Operator;
-use crate::pool::firewall;
 use crate::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
+use crate::pool::{address, firewall};
 use crate::pool::{protection, trust};
 use futures_util::future::BoxFuture;
 use hoist_base::difference::Reason;
 use hoist_compose::Project;
-use hoist_compose::model::DockerApi;
+use hoist_compose::model::{DockerApi, PoolAddress};
 use hoist_engine::observation::ObservedNode;
 use hoist_hosts::{Host, HostChanges};
 
@@ -136,6 +136,13 @@ async fn change_with_lock(
         &survey.unready,
     ))
     .await?;
+    Box::pin(address::check(
+        project,
+        operator,
+        &survey.difference.keep,
+        &survey.nodes,
+    ))
+    .await?;
     // This comes first, because a missing rule or address may be why the cluster has no leader.
     let changes = survey.host_changes(options.replace);
     let mut updated = resources::update(project, operator, &survey.providers, &changes).await?;
@@ -155,10 +162,12 @@ async fn change_with_lock(
         for host in &survey.difference.keep {
             operator.report_host(&host.name, HostProgress::UpToDate);
         }
-        return Ok(Pool {
+        let mut pool = Pool {
             changed: updated.planned,
             ..survey.as_it_is()
-        });
+        };
+        update_address(&HostChangeContext::new(project, operator, survey), &mut pool).await?;
+        return Ok(pool);
     }
     let mut hosts = survey.difference.keep.clone();
     // If no remaining host is a manager, the hosts would create a second cluster. So include the
@@ -200,6 +209,10 @@ async fn change_with_lock(
         lock.take_if_led(&pool.engines, &pool.tunnels).await?;
     }
     stopped?;
+    // The firewalls admit VRRP for as long as a host speaks it.
+    if project.pool.ingress.address == PoolAddress::None {
+        update_address(&work, &mut pool).await?;
+    }
     let firewalls = Box::pin(firewall::update(
         project,
         operator,
@@ -210,6 +223,7 @@ async fn change_with_lock(
     .await?;
     // A host counts once.
     pool.changed = pool.changed.max(firewalls);
+    update_address(&work, &mut pool).await?;
     news::of_changed_hosts(project, operator, survey, &pool);
     if pool.failed.is_empty() && !options.keep_hosts {
         machines::remember(project, operator, &pool.hosts);
@@ -221,6 +235,23 @@ async fn change_with_lock(
         }
     }
     Ok(pool)
+}
+
+async fn update_address(work: &HostChangeContext<'_>, pool: &mut Pool) -> Result<(), DeployError> {
+    // Surplus hosts stay members until they have left.
+    let mut hosts = [&pool.hosts, work.existing].concat();
+    let mut seen = BTreeSet::from_iter(pool.failed.iter().map(|failure| failure.host.clone()));
+    hosts.retain(|host| ObservedNode::of_host(&pool.nodes, &host.name).is_some() && seen.insert(host.name.clone()));
+    let updating = address::update(
+        work.project,
+        work.operator,
+        work.providers,
+        &hosts,
+        &mut pool.nodes,
+        &pool.engines,
+    );
+    pool.changed = pool.changed.max(Box::pin(updating).await?);
+    Ok(())
 }
 
 /// Reports how hosts differ from the file, and which of them stay as they are.
@@ -270,6 +301,15 @@ async fn remove_surplus(
         // Otherwise, the cluster would move replicas that are no longer requested to the remaining
         // hosts.
         drain_host::lower(manager, &work.project.name, replicas).await?;
+    }
+    if address::of(&pool.nodes).is_some() {
+        // The new hosts may be the only ones that stay.
+        update_address(work, pool).await?;
+        for node in &pool.nodes {
+            if node.ready && work.nodes.iter().all(|former| former.id != node.id) {
+                serving::restore(node, &pool.engines, work.operator).await?;
+            }
+        }
     }
     let surplus: Vec<&Host> = surplus.iter().collect();
     pool.hosts
@@ -346,9 +386,13 @@ async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: 
             engines: &pool.engines,
         };
         Box::pin(volumes.move_volumes(&[], Stranded::Stays)).await?;
+        if address::of(&pool.nodes).is_some() {
+            update_address(work, pool).await?;
+        }
         if let Some(node) = ObservedNode::of_host(&pool.nodes, &host.name) {
             serving::restore(node, &pool.engines, work.operator).await?;
         }
+        work.handover(pool).settle(false).await?;
     }
     Ok(())
 }

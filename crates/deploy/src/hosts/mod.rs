@@ -7,6 +7,7 @@ pub(crate) mod decommission;
 pub(crate) mod drain_host;
 mod engine_mix;
 pub mod engine_warnings;
+pub(crate) mod handover;
 pub mod make_ready;
 mod news;
 pub(crate) mod outages;

@@ -15,6 +15,7 @@ use futures_util::future::join_all;
 use super::baseline::Baseline;
 use super::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use super::drain_host::{self, Purpose};
+use super::handover::Handover;
 use super::serving;
 use super::{engine_mix, outages, patch_host};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
@@ -56,7 +57,11 @@ pub async fn update_with_patches(
     patches: &BTreeMap<String, HostPatch>,
     pool: &mut Pool,
 ) -> Result<(), DeployError> {
+    let was_interrupted = pool.nodes.iter().any(is_closed);
     reopen(work.operator, &hosts, pool).await?;
+    if was_interrupted {
+        work.handover(pool).settle(false).await?;
+    }
     if hosts.is_empty() {
         return Ok(());
     }
@@ -95,7 +100,9 @@ pub async fn update_with_patches(
         {
             return Err(interrupted(&turns[number..]));
         }
+        let settled = work.handover(pool).settle(false).await;
         if failed.is_empty() {
+            settled?;
             done.extend(turn);
             continue;
         }
@@ -235,6 +242,12 @@ async fn one_turn(
         hosts: pool.engines.hosts.clone(),
     };
     let mesh_ports = serving::mesh_ports(&manager).await?;
+    let handover = Handover {
+        operator,
+        providers: work.providers,
+        engines: &engines,
+        nodes: &nodes,
+    };
     let mut closed = Vec::new();
     for host in hosts {
         let Some(node) = ObservedNode::of_host(&nodes, &host.name) else {
@@ -247,13 +260,15 @@ async fn one_turn(
             closed.push(node.id.clone());
         }
         serving::announce_ports(&host.name, &mesh_ports, operator);
-        if !(ours && work.project.pool.host_updates.drain && empties(&manager, node, &nodes).await?) {
+        let emptied = if ours && work.project.pool.host_updates.drain && empties(&manager, node, &nodes).await? {
+            handover.drain(host, Purpose::Update).await.map(drop)
+        } else {
             serving::announce_ports(&host.name, &serving::ports(&manager, &node.id).await?, operator);
             // An engine that shuts down waits for the tasks that are stopping.
             crate::steps::ingress::old_routers::end(&engines, &manager, &manager.tasks_on(&node.id).await?).await?;
-            continue;
-        }
-        if let Err(error) = drain_host::drain(&host.name, &engines, operator, Purpose::Update).await {
+            handover.pause(host).await
+        };
+        if let Err(error) = emptied {
             for node in &closed {
                 drain_host::activate(&manager, node).await?;
             }

@@ -34,7 +34,10 @@ impl Command<'_> {
             )
         };
         let counted = plan.images();
-        run.changes += operator.events.phase("execute", work).await?;
+        let executed = operator.events.phase("execute", work).await;
+        // After a failure, the other services still need their ports.
+        let followed = super::address::follow(planner, session).await;
+        run.changes += executed? + followed?;
         run.changes += run.built.iter().filter(|image| !counted.contains(image)).count();
         if run.changes == 0 && planned.changes_nothing() {
             return Ok(observed);

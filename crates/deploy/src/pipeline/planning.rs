@@ -61,6 +61,7 @@ impl Command<'_> {
             planned.routes.extend(checked.routes.clone());
         }
         if run.is_dry_run() {
+            Box::pin(super::address::show(planner, session, observed, &mut planned.plan)).await?;
             self.show_other_stages(run, session, observed, &mut planned).await?;
         }
         Ok(planned)

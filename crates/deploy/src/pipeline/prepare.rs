@@ -47,6 +47,8 @@ impl ForeseenHosts {
         let pace = &session.project.pool.host_updates;
         (self.notes).extend(host_updates::notes(&restarting, observed, pace, self.all_at_once));
         hosts::apply_host_changes(observed, &self.difference);
+        let nodes = &mut observed.cluster.get_or_insert_default().nodes;
+        hoist_plan::ingress::address::foresee(&session.project.pool.ingress.address, nodes);
     }
 }
 
@@ -238,6 +240,13 @@ impl Command<'_> {
         options: &HostOptions,
     ) -> Result<Pool, DeployError> {
         let (project, operator) = (self.project, self.operator);
+        Box::pin(pool::address::check(
+            project,
+            operator,
+            &survey.difference.keep,
+            &survey.nodes,
+        ))
+        .await?;
         let has_cluster = survey.compare_over_ssh(project, operator).await;
         let (steps, mut notes) = survey.plan(&project.pool.name, options.replace).await?;
         if project.pool.docker.install != DockerInstall::Never {

@@ -43,6 +43,7 @@ impl Command<'_> {
         let mut addresses = Vec::new();
         if run.waits {
             if planner.reports_addresses() {
+                Box::pin(super::address::verify(session, &observed)).await?;
                 observed = Box::pin(session.await_certificates(observed)).await?;
             }
             // An earlier command may have deployed these and failed here.

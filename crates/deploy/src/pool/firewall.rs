@@ -13,8 +13,8 @@ use crate::pool::settings::settings;
 use hoist_bootstrap::firewall::{self, Rules, Sources};
 use hoist_bootstrap::{BootstrapError, BootstrapSettings, ReadyHost};
 use hoist_compose::Project;
-use hoist_compose::model::Cidr;
-use hoist_engine::labels::FIREWALL;
+use hoist_compose::model::{Cidr, PoolAddress};
+use hoist_engine::labels::{FIREWALL, VRRP};
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, Engines};
@@ -49,6 +49,8 @@ impl<'a> DesiredRules<'a> {
                 .iter()
                 .flatten()
                 .any(|network| network.address.is_ipv6()),
+            vrrp: matches!(project.pool.ingress.address, PoolAddress::Virtual(_))
+                || nodes.iter().any(|node| node.labels.contains_key(VRRP)),
             hosts: addresses.filter_map(|address| address.parse().ok()).collect(),
         });
         DesiredRules {

@@ -6,6 +6,7 @@ use futures_util::future::try_join_all;
 use crate::error::{DeployError, HostFailureCause};
 use crate::event::HostProgress;
 use crate::operator::Operator;
+use crate::pool::address;
 use crate::pool::firewall::{self, DesiredRules};
 use hoist_base::difference::Reason;
 use hoist_bootstrap::{BootstrapError, BootstrapProgress, SshSession, esp, host_key};
@@ -35,6 +36,8 @@ pub(crate) fn add_unready(
             "still has the SSH host key from `user_data`"
         } else if ObservedNode::of_host(nodes, &host.name).is_some_and(|node| rules.differs(host.provider, node)) {
             "its firewall rules change"
+        } else if let Some(reason) = address::why_outdated(project, nodes, host) {
+            reason
         } else if project.pool.encrypt == Some(true) && without_esp.contains(&host.name) {
             "had no ESP when it was last checked"
         } else {

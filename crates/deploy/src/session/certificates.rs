@@ -104,6 +104,9 @@ impl Session {
     }
 
     async fn missing_records(&self, name: &str) -> String {
+        if let Some(address) = crate::pool::address::of(&self.pool.nodes) {
+            return format!("add the DNS record `{name}. A {address}`");
+        }
         if !self.project.pool.ingress.trusted_proxies.is_empty() {
             return "point the name at your load balancer".to_owned();
         }

@@ -7,15 +7,16 @@
 use std::path::Path;
 
 use crate::error::DeployError;
-use hoist_engine::backups::WITH_GENERATIONS;
 use hoist_engine::{Engine, EngineError, Engines, labels};
 
 /// The format of a pool whose controller only renews certificates.
 pub(crate) const WITH_CERTIFICATES: u32 = 2;
 /// The format of a pool with scheduled jobs or alerts.
 pub(crate) const WITH_JOBS: u32 = 3;
+/// The format of a pool with `x-pool.address`. Older versions would set up its ingress and firewall without it.
+pub(crate) const WITH_ADDRESS: u32 = 6;
 /// The newest format that this version reads and writes.
-const KNOWN: u32 = WITH_GENERATIONS;
+const KNOWN: u32 = WITH_ADDRESS;
 
 /// Keeps older versions from changing the pool. They would remove its controller or certificates.
 pub(crate) async fn raise(manager: &Engine, format: u32) -> Result<(), EngineError> {

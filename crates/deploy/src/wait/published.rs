@@ -67,13 +67,20 @@ pub(crate) fn addresses(
     // Drained hosts run no ingress router.
     let nodes = observed.nodes();
     let is_drained = |host: &Host| nodes.iter().any(|node| node.host_name() == host.name && !node.active);
-    let with_router: Vec<&Host> = hosts.iter().filter(|host| !is_drained(host)).collect();
+    let entrances = match ingress::address::of(nodes) {
+        Some(address) => vec![address],
+        None => hosts
+            .iter()
+            .filter(|host| !is_drained(host))
+            .map(|host| &host.login.address)
+            .collect(),
+    };
     for service in project.services.values() {
         let mut found = of_containers(observed, &service.name, hosts);
         let runs = of_tasks(observed, &service.name, hosts, &mut found);
         let is_own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(&service.name);
         if let Some(running) = observed.services.iter().find(is_own).filter(|_| runs) {
-            found.extend(routes(running, &with_router));
+            found.extend(routes(running, &entrances));
         }
         found.sort();
         found.dedup();
@@ -163,11 +170,11 @@ fn of_tasks(observed: &Observation, service: &str, hosts: &[Host], found: &mut V
     true
 }
 
-/// Returns the addresses of a service's ingress routes on each of these hosts.
-fn routes(service: &ObservedService, hosts: &[&Host]) -> Vec<PublishedAddress> {
+/// Returns the addresses of a service's ingress routes at each of these IP addresses or names.
+fn routes(service: &ObservedService, entrances: &[&String]) -> Vec<PublishedAddress> {
     let mut all = Vec::new();
     for route in ingress::ClaimedRoute::of_spec(&service.spec) {
-        for host in hosts.iter().map(|host| &host.login.address) {
+        for &host in entrances {
             let probe = |name: &str| Probe {
                 host: host.clone(),
                 port: route.listen,

@@ -81,6 +81,12 @@ pub const ESP: &str = "dev.hoist.esp";
 pub const MTU: &str = "dev.hoist.mtu";
 /// On a node: the kind of its host's firewall rules, and their digest.
 pub const FIREWALL: &str = "dev.hoist.firewall";
+/// On a node: the IP address of `x-pool.address`.
+pub const ADDRESS: &str = "dev.hoist.address";
+/// On a node: the subnet of the pool's load balancer, from which listeners expect the PROXY protocol.
+pub const BALANCER: &str = "dev.hoist.balancer";
+/// On a node that can hold a virtual address: its own address on that network, and the digest of its settings.
+pub const VRRP: &str = "dev.hoist.vrrp";
 /// On the config that records the hosts of a volume or path: the project.
 pub const DATA: &str = "dev.hoist.data";
 /// On the same config: the record in format 1, as JSON.

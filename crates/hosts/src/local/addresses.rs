@@ -17,6 +17,8 @@ use hoist_engine::{Engine, EngineError};
 /// and while an address is chosen.
 #[derive(Debug, Default)]
 pub struct Addresses {
+    /// The virtual address of the pool, which no host gets as its own.
+    pub shared: Option<Ipv4Addr>,
     by_pool: Mutex<HashMap<String, PoolAddresses>>,
 }
 
@@ -48,7 +50,9 @@ impl Addresses {
             Some(found) => found,
             None => {
                 let record = on_create()?;
-                network::create(engine, pool, &record).await.map_err(failed)?
+                network::create(engine, pool, &record, self.shared)
+                    .await
+                    .map_err(failed)?
             }
         };
         own.network = Some(network.clone());
@@ -75,7 +79,7 @@ impl Addresses {
             .filter_map(|container| container.labels.get(ADDRESS)?.parse().ok())
             .collect();
         taken.extend(own.promised.values());
-        taken.extend(&own.refused);
+        taken.extend(own.refused.iter().chain(&self.shared));
         let address = network
             .subnet
             .lowest_free(&taken)

@@ -1,6 +1,7 @@
 //! Finds, creates and removes the network that a pool's local hosts share.
 
 use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
 
 use hoist_engine::labels::POOL;
 use hoist_engine::models::{Ipam, IpamConfig, NetworkCreateRequest};
@@ -57,15 +58,23 @@ pub async fn find(engine: &Engine, pool: &str) -> Result<Option<PoolNetwork>, En
     }))
 }
 
-/// Creates the pool's network on a subnet that neither the engine nor this machine uses.
-pub async fn create(engine: &Engine, pool: &str, record: &str) -> Result<PoolNetwork, EngineError> {
+/// Creates the pool's network on a subnet that neither the engine nor this machine uses, or on that of
+/// its `shared` address.
+pub async fn create(
+    engine: &Engine,
+    pool: &str,
+    record: &str,
+    shared: Option<Ipv4Addr>,
+) -> Result<PoolNetwork, EngineError> {
     let mut taken = used_subnets(engine).await?;
     for _ in 0..TRIES {
-        let Some(subnet) = free_subnet(&taken) else { break };
+        let Some(subnet) = shared.map(Ipv4Subnet::around).or_else(|| free_subnet(&taken)) else {
+            break;
+        };
         match engine.create_network(request(pool, subnet, record)).await {
             Ok(id) => return keep_the_oldest(engine, pool, id).await,
             // Another run has just used the subnet, or the lists do not show its user.
-            Err(error) if error.to_string().contains("overlap") => taken.push(subnet),
+            Err(error) if shared.is_none() && error.to_string().contains("overlap") => taken.push(subnet),
             Err(error) => return Err(error),
         }
     }
@@ -115,7 +124,7 @@ async fn keep_the_oldest(engine: &Engine, pool: &str, own: String) -> Result<Poo
     Ok(oldest)
 }
 
-async fn used_subnets(engine: &Engine) -> Result<Vec<Ipv4Subnet>, EngineError> {
+pub async fn used_subnets(engine: &Engine) -> Result<Vec<Ipv4Subnet>, EngineError> {
     // The file exists only on Linux. On other systems, the engine runs in a virtual machine, so the
     // local routes do not matter.
     let table = std::fs::read_to_string("/proc/net/route").unwrap_or_default();

@@ -36,7 +36,15 @@ impl Ipv4Subnet {
         Ipv4Subnet::new(address.parse().ok()?, bits.parse().ok()?)
     }
 
-    fn overlaps(self, other: Ipv4Subnet) -> bool {
+    /// Returns the subnet for a pool that contains this address.
+    pub fn around(address: Ipv4Addr) -> Ipv4Subnet {
+        Ipv4Subnet {
+            first: Ipv4Addr::from_bits(address.to_bits() & mask(POOL_BITS)),
+            bits: POOL_BITS,
+        }
+    }
+
+    pub fn overlaps(self, other: Ipv4Subnet) -> bool {
         let common = mask(self.bits.min(other.bits));
         self.first.to_bits() & common == other.first.to_bits() & common
     }

@@ -165,16 +165,7 @@ async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut Refere
             known.router = create(ROUTER, body, by_name).await?;
         }
         CloudAction::ConnectRouter => connect_router(creator, name, known).await?,
-        CloudAction::DisconnectRouter { router, port } => {
-            let path = format!("routers/{router}/remove_router_interface");
-            let request = CloudRequest::put(
-                CloudService::Network,
-                path,
-                json!({"port_id": port}),
-                "disconnect the router from the network",
-            );
-            creator.session.remove(&request).await?;
-        }
+        CloudAction::DisconnectRouter { router, port } => creator.disconnect_router(router, port).await?,
         CloudAction::CreateSecurityGroup => {
             known.security_group = create(SECURITY_GROUP, json!({"name": name}), by_name).await?
         }

@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 use super::error::CloudError;
 use hoist_compose::model::{
     Cidr, CloudName, CloudNetwork, CloudRouter, DockerApi, FloatingIp, GroupProvider, HostGroup, IpVersion, NamedBy,
-    Openstack, Pool,
+    Openstack, Pool, PoolAddress,
 };
 
 /// Nova allows 60 characters in a tag, and the ownership mark needs some of them.
@@ -30,6 +30,7 @@ pub struct CloudSpec {
     pub pool: String,
     pub project: String,
     pub network: NetworkSpec,
+    pub address: PoolAddress,
     pub published: Vec<PublishedHostPort>,
     /// The Docker API's port, if it is used over the network.
     pub docker_port: Option<u16>,
@@ -120,6 +121,7 @@ pub fn read(asked: SpecInputs<'_>) -> Result<Option<CloudSpec>, CloudError> {
         pool: asked.pool.name.clone(),
         project: asked.project.to_owned(),
         network: network(&asked.pool.name, first),
+        address: asked.pool.ingress.address.clone(),
         published: asked.published.to_vec(),
         docker_port: (docker.api != DockerApi::Ssh).then_some(docker.port),
         encrypt: crate::groups::wants_encryption(asked.groups, asked.pool),

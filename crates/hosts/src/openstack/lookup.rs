@@ -155,7 +155,11 @@ pub fn network_of<'a>(
             network: None,
             subnet: None,
         } => {
-            let inner: Vec<&NeutronNetwork> = observed.networks.iter().filter(|network| !network.external).collect();
+            let inner: Vec<&NeutronNetwork> = observed
+                .networks
+                .iter()
+                .filter(|network| !network.external && mark::balancer_of(*network).is_none())
+                .collect();
             match inner[..] {
                 [one] => Ok(Some(one)),
                 _ => Err(CloudError::Settings {

@@ -71,6 +71,17 @@ pub fn host_of<'a>(resource: &'a impl Marked, pool: &str) -> Option<&'a str> {
     resource.description()?.strip_prefix(&of_host(pool, ""))
 }
 
+/// Returns the description of a pool's load balancer, and of its network and floating IP. It differs from the
+/// pool's mark, so that no version of Hoist takes these for resources of the hosts.
+pub fn of_balancer(pool: &str) -> String {
+    format!("hoist-balancer={pool}")
+}
+
+/// Returns the pool to whose load balancer a resource belongs.
+pub fn balancer_of(resource: &impl Marked) -> Option<&str> {
+    resource.description()?.strip_prefix(&of_balancer(""))
+}
+
 /// Returns the name of a host's server and port.
 pub fn host_resource(pool: &str, host: &str) -> String {
     format!("{pool}-{host}")

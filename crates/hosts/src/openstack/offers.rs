@@ -33,6 +33,8 @@ pub struct Offer {
 pub struct Offers {
     /// Whether the operator has an SSH key for new servers.
     pub has_login_key: bool,
+    /// Whether the cloud has load balancers.
+    pub has_octavia: bool,
     has_cinder: bool,
     images: Vec<Value>,
     flavors: Vec<Value>,
@@ -56,6 +58,7 @@ impl Offers {
         )?;
         Ok(Offers {
             has_login_key: login_key(settings, "", inputs.home()).is_ok(),
+            has_octavia: session.endpoint(CloudService::LoadBalancer).is_ok(),
             has_cinder: session.endpoint(CloudService::Volume).is_ok(),
             images,
             flavors,

@@ -19,6 +19,7 @@ pub struct CloudPlan {
     pub keypair: Option<String>,
     /// Nova creates them with their servers.
     boot_volumes: Vec<ResourceChange>,
+    pub balancer: Vec<ResourceChange>,
 }
 
 impl CloudPlan {
@@ -27,6 +28,7 @@ impl CloudPlan {
             .all()
             .map(CloudChange::shown)
             .chain(self.boot_volumes.clone())
+            .chain(self.balancer.clone())
             .collect()
     }
 
@@ -98,6 +100,7 @@ impl OpenstackProvider {
             }
         }
         demand.check(session).await?;
+        let balancer = Box::pin(self.plan_balancer(&cloud, &difference)).await?;
         for warning in &difference.warnings {
             self.caller.warn.show(warning.clone());
         }
@@ -108,6 +111,7 @@ impl OpenstackProvider {
             difference,
             group_inputs,
             boot_volumes,
+            balancer,
             keypair: key.map(|key| key.name),
         })
     }

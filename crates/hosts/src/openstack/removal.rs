@@ -18,7 +18,7 @@ use super::resource_creator::{
     FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
 };
 use super::watch::ServerPoller;
-use super::{mark, servers, survey};
+use super::{balancer, mark, servers, survey};
 use crate::resources::NO_HOSTS;
 use crate::{Host, OnChange, ResourceChange};
 
@@ -91,6 +91,7 @@ pub async fn pool(
         }
     }
     let observed = survey::resources(&creator.session, Vec::new()).await?;
+    Box::pin(balancer::remove(creator, cloud_spec, &observed, done)).await?;
     in_order(creator, &removals(cloud_spec, &observed), References::default(), done)
         .await
         .map(drop)

@@ -23,6 +23,7 @@ pub enum CloudService {
     Compute,
     Identity,
     Image,
+    LoadBalancer,
     Network,
     Volume,
 }
@@ -34,6 +35,7 @@ impl CloudService {
             CloudService::Compute => &["compute"],
             CloudService::Identity => &["identity"],
             CloudService::Image => &["image"],
+            CloudService::LoadBalancer => &["load-balancer"],
             CloudService::Network => &["network"],
             CloudService::Volume => &["block-storage", "volumev3", "block-store"],
         }
@@ -44,6 +46,7 @@ impl CloudService {
             CloudService::Compute => "Nova",
             CloudService::Identity => "Keystone",
             CloudService::Image => "Glance",
+            CloudService::LoadBalancer => "Octavia",
             CloudService::Network => "Neutron",
             CloudService::Volume => "Cinder",
         }
@@ -54,7 +57,7 @@ impl CloudService {
     fn version(self) -> &'static str {
         match self {
             CloudService::Compute => "v2.1",
-            CloudService::Image => "v2",
+            CloudService::Image | CloudService::LoadBalancer => "v2",
             CloudService::Network => "v2.0",
             CloudService::Identity | CloudService::Volume => "v3",
         }

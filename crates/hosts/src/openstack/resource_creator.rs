@@ -159,6 +159,22 @@ impl ResourceCreator {
         self.session.call(&request).await.map(drop)
     }
 
+    /// Removes a router's port in a network. Succeeds if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// The cloud refuses the call or does not answer.
+    pub async fn disconnect_router(&self, router: &str, port: &str) -> Result<(), CloudError> {
+        let path = format!("routers/{router}/remove_router_interface");
+        let request = CloudRequest::put(
+            CloudService::Network,
+            path,
+            json!({"port_id": port}),
+            "disconnect the router from the network",
+        );
+        self.session.remove(&request).await
+    }
+
     /// Removes a resource. Succeeds if it does not exist.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::claims::Claim;
 use super::error::IngressError;
 use super::networks::{self, network_of};
-use super::system::{System, system};
+use super::system::{System, system_on};
 use super::validate::{self, valid_claims};
 use super::{clash, notes, redirects};
 use crate::controller::Duties;
@@ -75,7 +75,7 @@ pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), 
                 .map(|error| explain(error, &claims, builder))
                 .collect::<Vec<_>>()
         };
-        system(&claims, cluster.nodes.len()).map_err(explained)?;
+        system_on(&claims, &cluster.nodes).map_err(explained)?;
         let published = published(&claims, &observed.ingress, builder);
         if published.is_empty() { Ok(()) } else { Err(published) }
     });
@@ -115,7 +115,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
     }
     let claims = after(builder);
     // `check` has already reported conflicts.
-    let Ok(mut wanted) = system(&claims, cluster.nodes.len()) else {
+    let Ok(mut wanted) = system_on(&claims, &cluster.nodes) else {
         return;
     };
     if taken_ports(ingress, builder).contains_key(&redirects::PORT) {
@@ -245,7 +245,7 @@ fn of_running(
     let cluster = observed.cluster.as_ref()?;
     let (mut rest, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
     rest.retain(|claim| !gone.contains(claim.name.as_str()));
-    let mut wanted = system(&rest, cluster.nodes.len()).ok()?;
+    let mut wanted = system_on(&rest, &cluster.nodes).ok()?;
     if drops_redirects {
         wanted.iter_mut().for_each(System::drop_redirects);
     }

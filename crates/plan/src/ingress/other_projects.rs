@@ -1,6 +1,6 @@
 //! Recognises a change of the ingress that only other projects need.
 
-use super::system::{digest_of_project, system};
+use super::system::{digest_of_project, system_on};
 use super::{Claim, NAME, network_of};
 use crate::resources::kept_images;
 use hoist_engine::observation::{ObservedTask, TaskState};
@@ -18,7 +18,7 @@ pub(crate) fn is_their_change(project: &str, claims: &[Claim], observed: &Observ
     {
         return false;
     }
-    let Ok(Some(wanted)) = system(claims, nodes.len()) else {
+    let Ok(Some(wanted)) = system_on(claims, nodes) else {
         return false;
     };
     let digest = digest_of_project(claims, project, nodes.len());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::ingress;
+use crate::ingress::{self, address};
 use crate::problem::{Problem, Severity::Error};
 use hoist_engine::observation::{Observation, ObservedNode, TaskState};
 
@@ -23,6 +23,20 @@ pub fn problem(observed: &Observation) -> Option<Problem> {
                 "hoist up",
             ));
         };
+        let variables = service
+            .spec
+            .task_template
+            .as_ref()
+            .and_then(|own| own.container_spec.as_ref()?.env.as_deref());
+        let balancer = address::balancer(observed.nodes()).filter(|_| name != ingress::NAME);
+        if balancer.is_some_and(|own| !variables.unwrap_or_default().contains(&address::variable(own))) {
+            return Some(Problem::new(
+                Error,
+                "pool",
+                "the ingress does not expect the load balancer yet",
+                "hoist up",
+            ));
+        }
         let running =
             observed.ingress.tasks.iter().filter(|task| {
                 task.service_id == service.id && task.state == TaskState::Running && !task.is_stopping()

@@ -167,8 +167,14 @@ fn proxies(claims: &[Claim], is_selected: impl Fn(&&ClaimedRoute) -> bool) -> Ve
 }
 
 /// Renders the configuration of the listener for a port.
-pub(super) fn listener(port: u16, https: bool, claims: &[Claim]) -> String {
-    let balancers = proxies(claims, |route| route.options.proxy_protocol);
+pub(super) fn listener(
+    port: u16,
+    https: bool,
+    claims: &[Claim],
+    balancer: Option<hoist_compose::model::Cidr>,
+) -> String {
+    let mut balancers = proxies(claims, |route| route.options.proxy_protocol);
+    balancers.extend(balancer.map(|subnet| subnet.to_string()));
     let values = context! { monitor => monitor(&[port]), port, routers => NAME, slots => ROUTERS_OF_A_LISTENER, https, balancers };
     render("listener.cfg", values)
 }

@@ -12,10 +12,11 @@ use super::error::IngressError;
 use super::networks::network_of;
 use super::old_routers::{self, LEAST_DRAIN};
 use super::render::{self, READY};
-use super::{NAME, automatic, redirects};
+use super::{NAME, address, automatic, redirects};
 use crate::engine_types::{nanoseconds, some_if_any};
 use crate::{Readiness, ServicePlan, digest};
-use hoist_engine::observation::ObservedService;
+use hoist_compose::model::Cidr;
+use hoist_engine::observation::{ObservedNode, ObservedService};
 use hoist_engine::{ImageName, acme, labels, models};
 
 /// Path of the configuration in a container of the ingress.
@@ -128,11 +129,21 @@ impl System {
 ///
 /// All conflicts between the claims.
 pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<IngressError>> {
+    behind(None, claims, nodes)
+}
+
+/// Does the same as [`system`], with the load balancer that these nodes have.
+#[doc(hidden)]
+pub fn system_on(claims: &[Claim], nodes: &[ObservedNode]) -> Result<Option<System>, Vec<IngressError>> {
+    behind(address::balancer(nodes), claims, nodes.len())
+}
+
+fn behind(balancer: Option<Cidr>, claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<IngressError>> {
     let clashes = clashes(claims);
     if !clashes.is_empty() {
         return Err(clashes);
     }
-    Ok(definitions(claims, nodes).map(|mut system| {
+    Ok(definitions(claims, nodes, balancer).map(|mut system| {
         // Both are set after the digest, so that scaling replaces no router.
         system.routers = system.routers.with_variable("IDLE", &render::idle(claims));
         let projects = BTreeSet::from_iter(claims.iter().map(|claim| &claim.project));
@@ -161,7 +172,7 @@ pub(super) fn digest_of_project(claims: &[Claim], project: &str, nodes: usize) -
     let own = Vec::from_iter(claims.iter().filter(|claim| claim.project == project).cloned());
     Some(format!(
         "{:.16}",
-        definitions(&own, nodes)?
+        definitions(&own, nodes, None)?
             .routers
             .spec
             .labels?
@@ -169,7 +180,7 @@ pub(super) fn digest_of_project(claims: &[Claim], project: &str, nodes: usize) -
     ))
 }
 
-fn definitions(claims: &[Claim], nodes: usize) -> Option<System> {
+fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>) -> Option<System> {
     let routes = || claims.iter().flat_map(|claim| &claim.routes);
     let mut ports: BTreeSet<u16> = routes().flat_map(|route| route.required_ports()).collect();
     let only_redirects = redirects::are_possible(claims) && ports.insert(redirects::PORT);
@@ -205,9 +216,9 @@ fn definitions(claims: &[Claim], nodes: usize) -> Option<System> {
     let mut listeners = BTreeMap::new();
     for port in ports {
         let https = routes().any(|route| route.listen == port && route.is_https());
-        let (mut planned, config) = listener(port, https, claims, nodes);
+        let (mut planned, config) = listener(port, https, claims, nodes, balancer);
         // Either kind of listener serves any route, so a running one need not close its port.
-        planned.spec.labels = listener(port, false, claims, nodes).0.spec.labels;
+        planned.spec.labels = listener(port, false, claims, nodes, balancer).0.spec.labels;
         listeners.insert(port, planned);
         configs.push(config);
     }
@@ -220,15 +231,26 @@ fn definitions(claims: &[Claim], nodes: usize) -> Option<System> {
     })
 }
 
-fn listener(port: u16, https: bool, claims: &[Claim], nodes: usize) -> (ServicePlan, SystemConfig) {
+fn listener(
+    port: u16,
+    https: bool,
+    claims: &[Claim],
+    nodes: usize,
+    balancer: Option<Cidr>,
+) -> (ServicePlan, SystemConfig) {
     let name = format!("{NAME}-{port}");
-    let config = config(&name, render::listener(port, https, claims));
+    let config = config(&name, render::listener(port, https, claims, balancer));
     let listener = SystemService {
         name,
         config: &config,
         secrets: BTreeMap::new(),
         host_name: None,
-        variables: Vec::from_iter(https.then(|| format!("NODE={NODE}"))),
+        variables: Vec::from_iter(
+            https
+                .then(|| format!("NODE={NODE}"))
+                .into_iter()
+                .chain(balancer.map(address::variable)),
+        ),
         networks: vec![NAME],
         monitor: render::monitor(&[port]),
         publishes: Some(port),

@@ -307,7 +307,7 @@ fn special_characters_in_paths_are_escaped() {
 
 #[test]
 fn listener_configuration_forwards_to_the_routers() {
-    let listener = render::listener(8404, false, &[]);
+    let listener = render::listener(8404, false, &[], None);
     insta::assert_snapshot!(part(&listener, "frontend monitor"), @r#"
     frontend monitor
         mode http

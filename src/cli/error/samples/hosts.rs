@@ -36,6 +36,11 @@ pub fn providers() -> Vec<Sample> {
                 reason: "manifest unknown".into()
             }),
         },
+        Address {
+            address: "192.0.2.50".into(),
+            reason: "host `web-1` is not on its network, only on 10.0.0.0/24".into(),
+            hint: "choose a free address of a network that all hosts are on".into()
+        },
         StoppedAtBoot {
             host: "lab-1".into(),
             output: lines([

@@ -32,6 +32,8 @@ pub struct Examination {
     pub routes_unchecked: Option<String>,
     /// What the kernels of the hosts cannot do.
     pub kernel_notes: Vec<hoist_plan::problem::Problem>,
+    /// What is wrong with the pool's address.
+    pub address_problems: Vec<hoist_plan::problem::Problem>,
     /// The running containers on overlay networks.
     pub replicas: Vec<Replica>,
     pub probes: Vec<Probe>,

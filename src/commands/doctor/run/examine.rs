@@ -73,7 +73,8 @@ pub(super) async fn examine(
         (examined, prober)
     });
     let cluster = (survey.engines.manager.as_ref()).map(|manager| within(cluster_state(manager)));
-    let (hosts, cluster) = tokio::join!(join_all(hosts), OptionFuture::from(cluster));
+    let of_address = pool::address::health::of_survey(operator, &survey, true);
+    let (hosts, cluster, address_problems) = tokio::join!(join_all(hosts), OptionFuture::from(cluster), of_address);
     let (hosts, probers): (Vec<ExaminedHost>, Vec<Result<Prober, String>>) = hosts.into_iter().unzip();
     let mut examined = Examination {
         project: project.name.clone(),
@@ -82,6 +83,7 @@ pub(super) async fn examine(
         ca_expires: known.map(|known| known.record().ca.certificate.expires),
         hosts,
         cluster,
+        address_problems,
         kernel_notes: Vec::from_iter(
             no_encryption(project, &survey.nodes)
                 .into_iter()

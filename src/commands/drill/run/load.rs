@@ -1,7 +1,8 @@
 //! Sends requests to the routes and published ports of the twin during a drill.
 //!
 //! The clients act like a load balancer with a perfect health check: they send nothing to the host
-//! with the current fault. So a lost request is one that the remaining hosts did not answer.
+//! with the current fault. So a lost request is one that the remaining hosts did not answer. If the pool
+//! has one address, the clients of routes know only that.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -12,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use crate::commands::drill::verdict::Sample;
 use hoist_compose::Project;
-use hoist_compose::model::Protocol;
+use hoist_compose::model::{PoolAddress, Protocol};
 use hoist_deploy::wait::address_probe;
 use hoist_deploy::wait::published::{Probe, ProbeRequest};
 use hoist_engine::in_memory;
@@ -36,6 +37,8 @@ pub(super) struct Target {
     is_route: bool,
     /// The protocol is not known to be HTTP.
     is_guess: bool,
+    /// The pool's one address, which takes the place of the hosts'.
+    address: Option<String>,
 }
 
 /// Returns the routes and the TCP ports with a fixed number.
@@ -52,6 +55,10 @@ pub(super) fn targets(project: &Project) -> Vec<Target> {
             port: route.listen,
             request: Some(request(route.hosts.first(), route.path.as_ref(), route.has_tls())),
             is_route: true,
+            address: match project.pool.ingress.address {
+                PoolAddress::Virtual(address) => Some(address.to_string()),
+                _ => None,
+            },
             is_guess: route.protocol != RouteProtocol::Http,
         }));
         let ports = service.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
@@ -60,6 +67,7 @@ pub(super) fn targets(project: &Project) -> Vec<Target> {
             port,
             request: Some(request(None, None, false)),
             is_route: false,
+            address: None,
             is_guess: true,
         }));
     }
@@ -97,7 +105,7 @@ impl Target {
         let asking = async {
             for address in addresses {
                 let probe = Probe {
-                    host: address.clone(),
+                    host: self.address.as_ref().unwrap_or(address).clone(),
                     port: self.port,
                     request: self.request.clone(),
                 };

@@ -17,6 +17,8 @@ pub struct PoolModel {
     pub rules: PoolRules,
     /// How old the backups of the volumes are, one sentence each.
     pub backups: Vec<String>,
+    /// What becomes of the visitors of a lost host.
+    pub visitors: Option<String>,
     /// Hosts whose containers and volumes are unknown.
     pub(super) unasked: Vec<String>,
     /// Hosts that stand for future managers. Hoist may promote other workers instead.
@@ -130,6 +132,7 @@ impl PoolModel {
     pub fn new(nodes: Vec<ObservedNode>, rules: PoolRules) -> PoolModel {
         PoolModel {
             backups: Vec::new(),
+            visitors: None,
             nodes,
             workloads: Vec::new(),
             volumes: Vec::new(),
@@ -240,6 +243,7 @@ impl PoolModel {
             meant.map(ObservedNode::host_name).collect::<Vec<_>>().join(", ")
         };
         let mut notes = self.backups.clone();
+        notes.extend(self.visitors.clone());
         let down = names(&|node| !node.ready && node.active);
         if !down.is_empty() {
             notes.push(format!("down already, and counted as failed in every case: {down}"));

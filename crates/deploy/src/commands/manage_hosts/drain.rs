@@ -8,6 +8,7 @@ use super::{ended, interrupted, needs_groups, nodes_of};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::hosts::drain_host::{self, Purpose};
+use crate::hosts::handover::Handover;
 use crate::operator::Operator;
 use crate::pipeline::{self, Command, Locking, Planned, Planner};
 use crate::pool::{Pool, PoolSurvey};
@@ -123,15 +124,17 @@ impl Planner for Drain<'_> {
             1 => Vec::new(),
             _ => drain_host::close(manager, nodes.clone()).await?,
         };
+        let handover = Handover::of(
+            &session.operator,
+            session.providers.as_ref().expect("the project has hosts"),
+            &session.pool,
+        );
         let (mut failed, mut changed) = (Vec::new(), moved);
         for (turn, node) in nodes.iter().enumerate() {
-            match drain_host::drain(
-                node.host_name(),
-                &session.pool.engines,
-                &session.operator,
-                Purpose::Leave,
-            )
-            .await
+            let host = session.pool.hosts.iter().find(|host| host.name == node.host_name());
+            match handover
+                .drain(host.expect("the plan has only hosts of the pool"), Purpose::Leave)
+                .await
             {
                 Ok(drained) => changed += usize::from(drained),
                 Err(HostFailureCause::Interrupted) => {
@@ -146,6 +149,8 @@ impl Planner for Drain<'_> {
                 }),
             }
         }
-        ended(failed, nodes.len()).map(|()| changed)
+        // A host whose drain has failed is active again.
+        let settled = handover.settle(false).await;
+        ended(failed, nodes.len()).and(settled).map(|_| changed)
     }
 }

@@ -6,15 +6,18 @@ use std::sync::Arc;
 use super::{ended, named, needs_groups};
 use crate::error::DeployError;
 use crate::hosts::decommission::{ProviderRemoval, decommission, settle_managers};
+use crate::hosts::handover::Handover;
 use crate::operator::Operator;
 use crate::pipeline::{Command, Locking, Planned, Planner};
 use crate::pool::Pool;
+use crate::pool::address;
 use crate::pool::firewall;
 use crate::pool::{PoolSurvey, machines};
 use crate::session::Session;
 use futures_util::future::BoxFuture;
 use hoist_bootstrap as bootstrap;
 use hoist_compose::Project;
+use hoist_compose::model::PoolAddress;
 use hoist_engine::Observation;
 use hoist_engine::observation::ObservedNode;
 use hoist_hosts::groups::difference;
@@ -135,6 +138,27 @@ impl Planner for Removing<'_> {
             }
         }
         Box::pin(firewall::update(project, operator, &left, &survey.nodes, &engines)).await?;
+        let mut nodes = survey.nodes.clone();
+        if matches!(project.pool.ingress.address, PoolAddress::Virtual(own) if address::of(&nodes) == Some(&own.to_string()))
+        {
+            Box::pin(address::update(
+                project,
+                operator,
+                &survey.providers,
+                &left,
+                &mut nodes,
+                &engines,
+            ))
+            .await?;
+        }
+        Handover {
+            operator,
+            providers: &survey.providers,
+            engines: &engines,
+            nodes: &nodes,
+        }
+        .settle(false)
+        .await?;
         warn_if_still_in_file(project, operator, &left);
         ended(failed, named.len())?;
         Ok(removed)

@@ -22,6 +22,7 @@ fn cloud_spec() -> CloudSpec {
         ..Openstack::default()
     };
     CloudSpec {
+        address: Default::default(),
         pool: "dev".into(),
         project: "shop".into(),
         network: NetworkSpec::New {

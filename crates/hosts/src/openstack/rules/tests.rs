@@ -16,6 +16,7 @@ fn cloud_spec() -> CloudSpec {
         ..Openstack::default()
     };
     CloudSpec {
+        address: Default::default(),
         pool: "dev".into(),
         project: "shop".into(),
         network: NetworkSpec::Existing {

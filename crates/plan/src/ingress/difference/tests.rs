@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::ingress::claims;
+use crate::ingress::{claims, system};
 use crate::{self as plan, Intent, Plan, Situation, UpOptions};
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{labels, models};

@@ -1,0 +1,169 @@
+//! Keeps new connections to the pool's address away from a host before planned work, and lets its open ones end.
+
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all, try_join_all};
+
+use super::drain_host::{self, Purpose, during};
+use super::resources;
+use crate::error::{DeployError, HostFailureCause};
+use crate::operator::Operator;
+use crate::polling::interruptible;
+use crate::pool::Pool;
+use crate::pool::address::{self, members};
+use crate::steps::ingress::old_routers;
+use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Engine, EngineError, Engines};
+use hoist_hosts::openstack::balancer::Targets;
+use hoist_hosts::{Host, HostError, OpenstackProvider, Providers};
+
+/// The least time after which hosts end a handover themselves, in case the command was killed.
+const LEAST_LIMIT: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy)]
+pub(crate) struct Handover<'a> {
+    pub operator: &'a Operator,
+    pub providers: &'a Providers,
+    pub engines: &'a Engines,
+    /// As last listed. They only say whether the pool has an address.
+    pub nodes: &'a [ObservedNode],
+}
+
+impl<'a> Handover<'a> {
+    pub fn of(operator: &'a Operator, providers: &'a Providers, pool: &'a Pool) -> Self {
+        Handover {
+            operator,
+            providers,
+            engines: &pool.engines,
+            nodes: &pool.nodes,
+        }
+    }
+
+    /// Takes a host out, and drains it. Its listeners then wait for their connections.
+    pub fn drain(self, host: &'a Host, purpose: Purpose) -> BoxFuture<'a, Result<bool, HostFailureCause>> {
+        let draining = move |_| drain_host::drain(&host.name, self.engines, self.operator, purpose);
+        Box::pin(self.without(host, draining))
+    }
+
+    /// Takes a host out whose engine restarts without a drain, and gives its connections the time of one.
+    pub fn pause(self, host: &'a Host) -> BoxFuture<'a, Result<(), HostFailureCause>> {
+        Box::pin(self.without(host, move |was_in_use| async move {
+            let Some(manager) = self.engines.manager.as_ref().filter(|_| was_in_use) else {
+                return Ok(());
+            };
+            let time = old_routers::drain_time(manager)
+                .await
+                .map_err(|source| during(&host.name, source))?;
+            let waiting = self
+                .operator
+                .events
+                .awaiting("open requests to end", tokio::time::sleep(time));
+            Ok(interruptible(&self.operator.interrupt, waiting).await?)
+        }))
+    }
+
+    /// `work` learns whether the address has led to the host.
+    async fn without<T, Work>(self, host: &Host, work: impl FnOnce(bool) -> Work) -> Result<T, HostFailureCause>
+    where
+        Work: Future<Output = Result<T, HostFailureCause>>,
+    {
+        let (Some(address), Some(manager)) = (address::of(self.nodes), &self.engines.manager) else {
+            return work(false).await;
+        };
+        let (name, operator) = (&host.name, self.operator);
+        let (nodes, mut targets) = read(manager).await.map_err(|source| during(name, source))?;
+        let node = ObservedNode::of_host(&nodes, name).filter(|node| host.running && (node.ready || node.unknown));
+        if node.is_none() || targets.ports.is_empty() {
+            return work(false).await;
+        }
+        if let Some(cloud) = self.providers.cloud() {
+            targets.hosts.insert(name.clone(), false);
+            let has_others = targets.hosts.values().any(|serves| *serves);
+            if has_others {
+                self.point(cloud, &targets).await?;
+            }
+            return work(has_others).await;
+        }
+        let Some((_, own_address)) = node.and_then(members::addresses) else {
+            return work(false).await;
+        };
+        let hosts = [vec![host.clone()], self.providers.list().await?].concat();
+        let (mut own, mut others, mut has_successor) = (None, Vec::new(), false);
+        let states = members::states(operator, &hosts, &nodes).await;
+        let knows_holder = states
+            .iter()
+            .any(|(_, found)| found.as_ref().is_ok_and(|(_, state)| state.holds));
+        for (other, found) in states {
+            if other == name && (found.is_ok() || !knows_holder) {
+                own = Some(found?).filter(|(_, state)| state.runs);
+            } else if let Ok((member, state)) = found {
+                has_successor |= state.serves;
+                others.push(member);
+            }
+        }
+        if !has_successor {
+            operator
+                .events
+                .warn(format!("no other host can take the address {address} from `{name}`"));
+        }
+        let Some((own, state)) = own.filter(|_| has_successor) else {
+            return work(false).await;
+        };
+        others.retain(|_| state.holds);
+        let limit = operator.service_timeout.max(LEAST_LIMIT);
+        let outcome = async {
+            try_join_all(others.iter().map(|other| other.relay(own_address, limit))).await?;
+            own.leave(limit).await?;
+            if state.holds {
+                operator
+                    .events
+                    .note(format!("host `{name}` has passed the address {address} on"));
+            }
+            work(state.holds).await
+        };
+        let outcome = outcome.await;
+        others.push(own);
+        for error in join_all(others.iter().map(|member| member.resume()))
+            .await
+            .into_iter()
+            .filter_map(Result::err)
+        {
+            operator.events.warn(format!(
+                "the move of {address} ends by itself within {} s: {error}",
+                limit.as_secs()
+            ));
+        }
+        outcome
+    }
+
+    /// Points the load balancer, if the pool has one, at the current ports and hosts. Returns the number of changes.
+    pub fn settle(self, applies_file: bool) -> BoxFuture<'a, Result<usize, DeployError>> {
+        Box::pin(async move {
+            let (Some(_), Some(cloud), Some(manager)) =
+                (address::of(self.nodes), self.providers.cloud(), &self.engines.manager)
+            else {
+                return Ok(0);
+            };
+            let targets = Targets {
+                applies_file,
+                ..read(manager).await?.1
+            };
+            self.point(cloud, &targets).await.map_err(DeployError::Provider)
+        })
+    }
+
+    async fn point(self, cloud: &OpenstackProvider, targets: &Targets) -> Result<usize, HostError> {
+        let done = AtomicUsize::new(0);
+        cloud
+            .point_balancer(targets, Some(&|change| resources::report(self.operator, &done, change)))
+            .await?;
+        Ok(done.into_inner())
+    }
+}
+
+async fn read(manager: &Engine) -> Result<(Vec<ObservedNode>, Targets), EngineError> {
+    let (nodes, ports) = tokio::try_join!(manager.nodes(), address::ports(manager))?;
+    let targets = address::targets(ports, &nodes);
+    Ok((nodes, targets))
+}
