@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::cloud::count;
 use crate::lab::Lab;
-use crate::load::{SLOW_PAGE, loses_nothing, recovery};
+use crate::load::{SLOW_PAGE, is_whole, loses_nothing, recovery};
 
 /// This machine, as the lab sees it.
 const CLIENT: &str = "10.201.0.1";
@@ -145,7 +145,7 @@ fn monitor_takes_a_killed_host_out(lab: &Lab) {
         lab.cloud.call_hook("start", server);
         wait_for("the host", Duration::from_secs(180), || {
             let status = lab.hoist(&["status"]);
-            (status.code == Some(0)).then_some(()).ok_or(status.to_string())
+            is_whole(&status.stdout, 3).then_some(()).ok_or(status.to_string())
         });
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hoist_test_support::{LocalHost, Project, docker, get, inside, run_parts, try_inside, wait_for};
 
-use crate::cluster::load::{SLOW_PAGE, loses_nothing, recovery};
+use crate::cluster::load::{SLOW_PAGE, is_whole, loses_nothing, recovery};
 use crate::cluster::project;
 
 const ADDRESS: &str = "10.213.120.250";
@@ -64,7 +64,7 @@ fn holder(project: &Project) -> LocalHost {
             .hosts()
             .iter()
             .all(|host| try_inside(&host.id, "/etc/hoist/address-check").code == Some(0));
-        (serve && status.code == Some(0))
+        (serve && is_whole(&status.stdout, project.hosts().len()))
             .then_some(())
             .ok_or(status.to_string())
     });

@@ -59,6 +59,11 @@ services:
     x-ingress: [{port: 8000}]
 ";
 
+/// Returns whether `status` shows all hosts and replicas of [`SLOW_PAGE`]. After several kills, it also warns.
+pub fn is_whole(status: &str, hosts: usize) -> bool {
+    status.contains(" 3/3 ") && status.matches("  ready  ").count() == hosts && !status.contains("error: ")
+}
+
 /// Asserts that no request to [`SLOW_PAGE`] at one address fails during `work`. Some are open at any time.
 pub fn loses_nothing<T>(what: &str, address: &str, work: impl FnOnce() -> T) -> T {
     let load = Load::on(&vec![format!("{address}:80"); 3], "shop.test", "/cgi-bin/client");
