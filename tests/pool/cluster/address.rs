@@ -146,6 +146,12 @@ fn host_without_its_listener_gives_it_up(project: &Project) {
             .then_some(())
             .ok_or(String::new())
     });
+    // Each run of the check now waits for the listener.
+    let waiting = inside(
+        &first.id,
+        "grep -lsaP '^timeout\\x005\\x00bash' /proc/[0-9]*/cmdline | wc -l",
+    );
+    assert!(waiting.trim().parse::<u8>().unwrap() <= 1, "{waiting} checks at once");
     inside(&first.id, "docker unpause $(docker ps -qf status=paused)");
     edit(project, ", {port: 8000, listen: 81}", "");
     project.hoist(&["up"]);
