@@ -27,12 +27,17 @@ pub fn render(summary: &Summary) -> String {
         .as_ref()
         .map(|pool| format!(" on pool `{pool}`"))
         .unwrap_or_default();
+    let at = summary
+        .address
+        .as_ref()
+        .map(|own| format!(" at {own}"))
+        .unwrap_or_default();
     let verdict = match problems.len() {
         0 => style::paint(style::GOOD, "is healthy"),
         number => style::paint(style::BAD, &format!("has {}", count(number, "problem"))),
     };
     let parts = [
-        sentence(&format!("project `{}`{place} {verdict}", summary.project)) + &listed(&problems),
+        sentence(&format!("project `{}`{place}{at} {verdict}", summary.project)) + &listed(&problems),
         services(&summary.services),
         String::from_iter((!summary.jobs.is_empty()).then(|| super::jobs::table(&summary.jobs))),
         String::from_iter((!summary.backups.is_empty()).then(|| super::jobs::backups(&summary.backups))),
@@ -186,6 +191,7 @@ pub fn json(summary: &Summary) -> String {
         "certificates": Value::from_iter(certificates),
         "jobs": Value::from_iter(summary.jobs.iter().map(JobSummary::json)),
         "backups": Value::from_iter(summary.backups.iter().map(BackupSummary::json)),
+        "address": summary.address,
         "change": change,
         "revision": revision,
         "differences": summary.differences,

@@ -61,6 +61,7 @@ pub(crate) fn pool(overview: &Overview, start: &str) -> Value {
         .map(|(index, (details, all))| project(details, all, index == 0));
     json!({
         "name": overview.projects[0].summary.pool,
+        "address": overview.projects[0].summary.address,
         "problems": problems(false),
         "notes": problems(true),
         "hosts": Value::from_iter(hosts),

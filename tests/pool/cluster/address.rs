@@ -78,7 +78,7 @@ fn commands_show_it_and_clients_keep_their_address(project: &Project) {
     );
     for (command, words) in [
         ("up", "nothing to change"),
-        ("status", ADDRESS),
+        ("status", "at 10.213.120.250 is healthy"),
         ("hosts survive", "another host takes it"),
     ] {
         let output = project.run(&Vec::from_iter(command.split(' '))).succeeds().output();

@@ -39,6 +39,8 @@ pub struct Summary {
     pub project: String,
     /// `None` on one engine.
     pub pool: Option<String>,
+    /// That of `x-pool.address`.
+    pub address: Option<String>,
     /// The most urgent first.
     pub problems: Vec<Problem>,
     /// With the ready replicas of this project only.
@@ -127,6 +129,7 @@ pub(super) async fn read(
 ) -> Result<Details, DeployError> {
     let mut details = Details {
         summary: Summary {
+            address: survey.and_then(|own| pool::address::of(&own.nodes)).cloned(),
             project: project.name.clone(),
             ..Summary::default()
         },
