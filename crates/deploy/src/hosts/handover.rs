@@ -162,6 +162,25 @@ impl<'a> Handover<'a> {
     }
 }
 
+/// Returns the result of [`Handover::settle`] after some work. If that has failed, its error comes first.
+pub(crate) fn after(
+    has_succeeded: bool,
+    settled: Result<usize, DeployError>,
+    operator: &Operator,
+) -> Result<usize, DeployError> {
+    match settled {
+        Err(error) if !has_succeeded => {
+            let message = format!(
+                "the load balancer is not up to date: {}",
+                hoist_engine::error::cause_chain(&error)
+            );
+            operator.events.warn_with(message, "run `hoist hosts up`");
+            Ok(0)
+        }
+        settled => settled,
+    }
+}
+
 async fn read(manager: &Engine) -> Result<(Vec<ObservedNode>, Targets), EngineError> {
     let (nodes, ports) = tokio::try_join!(manager.nodes(), address::ports(manager))?;
     let targets = address::targets(ports, &nodes);

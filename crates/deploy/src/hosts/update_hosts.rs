@@ -101,8 +101,8 @@ pub async fn update_with_patches(
             return Err(interrupted(&turns[number..]));
         }
         let settled = work.handover(pool).settle(false).await;
+        super::handover::after(failed.is_empty(), settled, work.operator)?;
         if failed.is_empty() {
-            settled?;
             done.extend(turn);
             continue;
         }

@@ -3,7 +3,7 @@
 use super::{Command, Planned, Planner, Run};
 use crate::data::backups;
 use crate::error::DeployError;
-use crate::hosts::paths;
+use crate::hosts::{handover, paths};
 use crate::pipeline::volume_changes;
 use crate::session::Session;
 use hoist_engine::Observation;
@@ -37,7 +37,7 @@ impl Command<'_> {
         let executed = operator.events.phase("execute", work).await;
         // After a failure, the other services still need their ports.
         let followed = super::address::follow(planner, session).await;
-        run.changes += executed? + followed?;
+        run.changes += handover::after(executed.is_ok(), followed, operator)? + executed?;
         run.changes += run.built.iter().filter(|image| !counted.contains(image)).count();
         if run.changes == 0 && planned.changes_nothing() {
             return Ok(observed);
