@@ -9,9 +9,20 @@ impl Plan {
     /// Returns the plan without these values in its differences.
     #[doc(hidden)]
     pub fn hiding(mut self, values: &hoist_base::difference::confidential::SecretValues) -> Plan {
-        let of_steps = self.steps.iter_mut().flat_map(|step| &mut step.reason.differences);
-        let of_notes = self.notes.iter_mut().flat_map(|note| &mut note.differences);
-        of_steps.chain(of_notes).for_each(|own| values.hide_in(own));
+        for step in &mut self.steps {
+            let mut reasons = vec![&mut step.reason];
+            if let Action::ReplaceContainers { replacements, .. } = &mut step.action {
+                reasons.extend(replacements.iter_mut().map(|own| &mut own.reason));
+            }
+            reasons
+                .into_iter()
+                .flat_map(|own| &mut own.differences)
+                .for_each(|own| values.hide_in(own));
+        }
+        self.notes
+            .iter_mut()
+            .flat_map(|note| &mut note.differences)
+            .for_each(|own| values.hide_in(own));
         self
     }
 
